@@ -45,14 +45,14 @@ use crate::{
     task_logs::LogStore,
 };
 
-/// What a node calls beside the handlers.
+/// The parts of the gateway that a node uses directly, in addition to the handlers.
 pub use cluster::secrets;
 pub use http::{listen, starting};
 pub use runs::progress;
 
-/// Bytes of pending requests and large answers, over all connections.
+/// The maximum memory for pending requests and large answers of all connections, in bytes.
 const CALLS_BYTES_MAX: usize = 64 << 20;
-/// Bytes buffered for readers of streams, over all streams.
+/// The maximum memory for the stream buffers of all readers, in bytes.
 const STREAMS_BYTES_MAX: usize = 32 << 20;
 
 /// The context of all handlers.
@@ -106,12 +106,12 @@ pub struct Actors {
 /// The phases of a node's life, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// Still catching up with the log.
+    /// The node is still catching up with the log.
     Starting,
     Ready,
-    /// Refuses new work, and ends streams and sessions.
+    /// The node refuses new work, and ends streams and sessions.
     Draining,
-    /// Accepts no connections.
+    /// The node accepts no connections.
     Closed,
 }
 
@@ -150,7 +150,7 @@ impl Gateway {
         }
     }
 
-    /// Enters a later phase; an earlier one is ignored.
+    /// Enters a later phase. A call with an earlier phase than the current one has no effect.
     pub fn enter(&self, phase: Phase) {
         self.phase.send_if_modified(|now| {
             let later = phase > *now;
@@ -176,7 +176,7 @@ impl Gateway {
     fn reached(&self, phase: Phase) -> impl Future<Output = ()> + Send + 'static {
         let mut phases = self.phase.subscribe();
         async move {
-            // An error means that the gateway was dropped, which counts as reached.
+            // An error means that the gateway was dropped. The phase then counts as reached.
             let _ = phases.wait_for(|now| *now >= phase).await;
         }
     }
@@ -186,7 +186,7 @@ impl Gateway {
         self.actors.get().map(|actors| actors.health.status())
     }
 
-    /// Messages that wait for a reply, for each component connected to this node.
+    /// The number of messages that wait for a reply, for each component connected to this node.
     pub fn message_queues(&self) -> Vec<(ComponentId, usize)> {
         self.actors.get().map(|actors| actors.coordinator.message_queues()).unwrap_or_default()
     }

@@ -1,5 +1,5 @@
-//! `GET /cluster/backup`: streams the state of this node at one log index as a file. A reader that stalls is
-//! disconnected and notices it by the `Content-Length`.
+//! `GET /cluster/backup`: streams the state of this node at one log index as a file. A stalled reader is
+//! disconnected. Because of the `Content-Length`, it notices that the file is incomplete.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,7 +25,7 @@ use crate::{
     },
 };
 
-/// Pieces buffered for the reader.
+/// The maximum number of pieces buffered for the reader.
 const PIECES_MAX: usize = 2;
 /// A reader that accepts no data for this long is disconnected, since an open backup occupies disk space.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -33,8 +33,8 @@ const BUSY_FOR: Duration = Duration::from_secs(5);
 
 type Pieces = mpsc::Sender<Result<Bytes, BackupError>>;
 
-/// `GET /cluster/backup`: contains every write acknowledged before the call, or with `consistency=stale` what
-/// this node has applied.
+/// `GET /cluster/backup`: the backup contains every write acknowledged before the call. With
+/// `consistency=stale`, it contains the writes that this node has applied.
 pub async fn backup(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.actors()?;
     if let Err(refusal) = gateway.fresh(&call).await {
@@ -67,8 +67,8 @@ pub async fn backup(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::ready(response).header(header::CONTENT_DISPOSITION, &name).rev(rev))
 }
 
-/// Sends the file until its end, an error, or a stalled reader. A body shorter than announced breaks the
-/// connection.
+/// Sends the file. If a read fails or the reader stalls, the body ends before its announced length, so the
+/// reader notices the error.
 async fn send(mut backup: Backup, pieces: Pieces) {
     loop {
         let piece = match backup.next_piece().await {

@@ -26,7 +26,7 @@ use crate::{
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// `GET /cluster`: as this node sees it, also without a leader.
+/// `GET /cluster`: the status of the cluster as this node knows it, even if there is no leader.
 pub async fn status(gateway: Arc<Gateway>, _: Call) -> Answered {
     Ok(Reply::json(&gateway.cluster_status().await))
 }
@@ -94,10 +94,10 @@ impl Gateway {
     }
 }
 
-/// A node as the API shows it; one that is down has only its name and addresses.
+/// Converts the status of a node to its API form. If the node is down, only its name and addresses are known.
 pub fn show_node(node: &NodeStatus, leader_log: Option<u64>) -> ClusterNode {
     let up = node.role != Role::Down;
-    // The state hash is shown with the index at which it was computed.
+    // The API shows the state hash together with the log index at which the hash was computed.
     let applied = node.state_hash.map(|(index, _)| index).or(node.applied);
     ClusterNode {
         id: NodeId(node.id).to_string(),

@@ -35,8 +35,8 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&show_node(node, leader_log)))
 }
 
-/// `POST /cluster/nodes`: cannot add a node, since a node must join with the identity of its data folder. If
-/// it has not joined, the answer says how to start it.
+/// `POST /cluster/nodes`: cannot add a node, because only the node itself can join, with the identity in its
+/// data folder. If the node has not joined yet, the answer says how to start it.
 pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: AddNode = call.json()?;
     let id = node_id(&body.id)?;

@@ -1,5 +1,6 @@
-//! Finds out which nodes have which secrets; only names are exchanged, never values. A task gets its secrets
-//! from the node that its worker is connected to, so a run may start if any node has them.
+//! Finds out which nodes have which secrets. Nodes exchange only the names of secrets, never their values. A
+//! task gets its secrets from the node that its worker is connected to, so a run may start if at least one
+//! node has the secrets.
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
@@ -10,17 +11,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Gateway, http::problem::Refusal, settings::Secrets};
 
-/// Time for another node to answer.
+/// How long to wait for the answer of another node.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// A request to another node, encoded as JSON so that nodes of different versions understand it.
 #[derive(Serialize, Deserialize)]
 enum Question {
-    /// Which of these secrets the node has.
+    /// Asks which of these secrets the node has.
     HasSecrets(BTreeSet<String>),
 }
 
-/// Answers another node; none if the request is of another kind.
+/// Answers a request from another node. Returns `None` if the request is not about secrets.
 pub fn answer(secrets: &Secrets, request: &[u8]) -> Option<Vec<u8>> {
     let Question::HasSecrets(wanted) = serde_json::from_slice(request).ok()?;
     serde_json::to_vec(&present(secrets, &wanted)).ok()
@@ -30,12 +31,13 @@ fn present(secrets: &Secrets, wanted: &BTreeSet<String>) -> BTreeSet<String> {
     wanted.iter().filter(|name| secrets.get(name).is_some()).cloned().collect()
 }
 
-/// A secret that some nodes lack.
+/// A secret that at least one node does not have.
 pub struct MissingSecret {
     pub name: String,
-    /// The nodes that lack it.
+    /// The nodes that do not have the secret.
     nodes: Vec<NodeId>,
-    /// Some node has it, or did not answer and may have it.
+    /// Whether another node has the secret. True also if a node did not answer, because it may have the
+    /// secret.
     pub elsewhere: bool,
 }
 
@@ -60,7 +62,7 @@ impl Gateway {
         }
         let compiled = self.catalog.definitions.stored(source, &self.cluster.config());
         let declared = compiled.map(|compiled| compiled.secrets.clone()).unwrap_or_default();
-        // If this node has all of them, the others need not be asked.
+        // If this node has all declared secrets, the other nodes need not be asked.
         if declared.iter().all(|name| self.secrets.get(name).is_some()) {
             return Ok(());
         }
@@ -72,7 +74,7 @@ impl Gateway {
         Err(Refusal::new(codes::SECRET_MISSING, detail).status(409).hint(how_to_set(name)))
     }
 
-    /// The declared secrets that at least one node lacks.
+    /// Returns the declared secrets that at least one node does not have.
     pub async fn lacking(&self, declared: &[String]) -> Vec<MissingSecret> {
         if declared.is_empty() {
             return Vec::new();
@@ -92,7 +94,7 @@ impl Gateway {
         lacking.filter(|secret| !secret.nodes.is_empty()).collect()
     }
 
-    /// Which of these secrets a node has; none if it does not answer.
+    /// Finds out which of the `wanted` secrets a node has. The result is `None` if the node does not answer.
     async fn secrets_on(
         &self,
         node: NodeId,

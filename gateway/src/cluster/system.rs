@@ -24,12 +24,13 @@ use crate::{
 const TEXT: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// `GET /healthz`: the process is alive.
+/// `GET /healthz`: succeeds as long as the process is alive.
 pub async fn healthz(_: Arc<Gateway>, _: Call) -> Answered {
     Ok(Reply::bytes(TEXT, Bytes::from_static(b"ok\n")))
 }
 
-/// `GET /readyz`: the node knows a leader, has applied nearly all committed entries, and can write.
+/// `GET /readyz`: succeeds if the node knows a leader, has applied nearly all committed log entries, and can
+/// write to its disk.
 pub async fn readyz(gateway: Arc<Gateway>, _: Call) -> Answered {
     let refuse =
         |code, reason| Err(Refusal::new(code, reason).retry_after(std::time::Duration::from_secs(1)));
@@ -39,7 +40,7 @@ pub async fn readyz(gateway: Arc<Gateway>, _: Call) -> Answered {
     }
     let behind = health::apply_lag(&gateway.cluster.replica().progress().await);
     let mut reasons = unfit(&behind, &gateway.health());
-    // The health report may be outdated, so the disk is checked here, too.
+    // The health report may be outdated, so the free disk space is checked here, too.
     let tight = gateway.room().filter(|room| room.stage() != Stage::Plenty);
     reasons.extend(tight.map(|room| format!("{}: {room}: new work is refused", health::DISK_SPACE)));
     match reasons.is_empty() {
@@ -48,13 +49,13 @@ pub async fn readyz(gateway: Arc<Gateway>, _: Call) -> Answered {
     }
 }
 
-/// Why callers should use another node. A slow disk is no reason: the node still works, and if all disks are
-/// slow, no other node is better.
+/// The reasons why callers should use another node. A slow disk is not one of them: the node still works, and
+/// the disks of the other nodes may be just as slow.
 fn unfit(behind: &Check, report: &Report) -> Vec<String> {
     let cannot_write = |check: &&Check| {
         [health::DISK_SPACE, health::DISK_LATENCY].contains(&check.name.as_str()) && check.measured.is_none()
     };
-    // Without a measurement there is no lag to report: consensus has a check of its own, and
+    // A lag that could not be measured is ignored here. Consensus has a health check of its own, and
     // `Gateway::not_ready_reason` reports a missing leader.
     let lags = Some(behind).filter(|check| !check.is_ok && check.measured.is_some());
     let unfit = lags.into_iter().chain(report.unhealthy().filter(cannot_write));
@@ -145,7 +146,7 @@ fn show_health(report: &Report) -> HealthStatus {
 }
 
 impl Gateway {
-    /// Why callers should use another node; none if this one is ready.
+    /// The reason why callers should use another node. `None` if this node is ready.
     pub fn not_ready_reason(&self) -> Option<String> {
         match self.phase() {
             Phase::Starting => Some("this node is still starting".to_owned()),

@@ -63,7 +63,8 @@ pub fn failure(code: &str, message: &str) -> Failure {
     Failure { code: cut(code, 128), message: cut(message, 16 * 1024) }
 }
 
-/// `POST /tasks/{id}/heartbeat`: writes no log entry; the answer says whether the attempt should stop.
+/// `POST /tasks/{id}/heartbeat`: writes no log entry. The answer says whether the component should stop the
+/// attempt.
 pub async fn heartbeat(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.task_id()?;
     let body: AttemptHeartbeat = call.json()?;
@@ -86,8 +87,8 @@ fn pulse(task: &Task) -> AttemptPulse {
 }
 
 impl Gateway {
-    /// The command for a failed attempt. Output that the attempt left is included if it fits the limits and
-    /// the cluster's rules know such output.
+    /// The command that records a failed attempt. It includes the output of the attempt if the output is
+    /// within the limits and the cluster's rules support it.
     pub fn failed(
         &self,
         (task, token): (TaskId, Token),
@@ -107,7 +108,8 @@ impl Gateway {
         }
     }
 
-    /// The task's status after its result. A task whose row is gone has the status that was reported.
+    /// Answers with the status of a task after its result was applied. If the task has no row any more, the
+    /// answer contains the status that the component reported.
     async fn changed(&self, id: TaskId, accepted: Accepted, told: TaskStatus) -> Answered {
         self.cluster.wait_applied(accepted.rev).await?;
         let status = match self.cluster.find_task(id).await? {

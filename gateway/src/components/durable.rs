@@ -1,5 +1,5 @@
-//! Durable messages over plain HTTP: send, read, acknowledge, and the dead-letter list. Requests with replies
-//! are in `messages`.
+//! Durable messages over plain HTTP: send, read, acknowledge, and the dead-letter list. The module `messages`
+//! has the messages that expect a reply.
 
 use std::sync::Arc;
 
@@ -26,9 +26,9 @@ use crate::{
     },
 };
 
-/// Bytes of all messages of one durable broadcast, since they share one log entry.
+/// The maximum total size of the messages of one broadcast, in bytes. All of them are in one log entry.
 const BROADCAST_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Messages that one call may name.
+/// The maximum number of message ids in one call.
 const IDS_MAX: usize = 1_000;
 
 /// Sends a message to one component. Answers 202 once the message is in the log.
@@ -46,7 +46,8 @@ pub async fn send(
     Ok(reply.rev(accepted.rev).replayed(accepted.replayed))
 }
 
-/// Sends a message to every registered component, to all or to none.
+/// Sends a message to every registered component. All messages are in one log entry, so either every
+/// component receives the message or none does.
 pub async fn broadcast(gateway: &Gateway, call: &Call, (kind, payload): (Text, Json)) -> Answered {
     gateway.fresh(call).await?;
     let to = gateway.cluster.components();
@@ -119,7 +120,7 @@ pub async fn give_back(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
 }
 
-/// `GET /messages/dead`: newest first.
+/// `GET /messages/dead`: lists the dead letters, newest first.
 pub async fn list_dead(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: MessagesQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
@@ -178,7 +179,7 @@ fn selection(body: SelectDeadMessages) -> Result<DeadMessages, Refusal> {
 }
 
 impl Gateway {
-    /// Sends messages. A repeated call gets the message ids of the first one.
+    /// Sends messages and returns their ids. A repeated call returns the ids of the first call.
     async fn enqueue(
         &self,
         call: &Call,

@@ -22,7 +22,7 @@ pub fn queued(message: &QueuedMessage) -> DurableMessage {
     }
 }
 
-/// A message in the dead-letter list.
+/// Converts a message in the dead-letter list to its API form.
 pub fn dead(dead: &DeadMessage) -> DurableMessage {
     DurableMessage {
         status: MessageStatus::Dead,

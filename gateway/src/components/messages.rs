@@ -1,5 +1,5 @@
-//! Messages to components, and their replies. They are not in the log: if the component or the node fails,
-//! there is no reply. `durable` has the messages that survive this.
+//! Messages to components, and their replies. These messages are not in the log, so they are lost if the
+//! component or the node fails. The module `durable` has the messages that survive such a failure.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,7 +21,7 @@ use crate::{
 
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 
-/// `POST /components/{id}/messages`: 200 with the component's reply, even if that is an error.
+/// `POST /components/{id}/messages`: answers 200 with the component's reply, even if the reply is an error.
 pub async fn send(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     let (message, durable) = outgoing(&gateway, &call)?;
@@ -31,7 +31,8 @@ pub async fn send(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.reach(&call).await?;
     let coordinator = gateway.actors()?.coordinator.clone();
     let sent = match coordinator.send(&id, message.clone()).await {
-        // The message was not delivered, and this node may lag behind: it catches up and tries once more.
+        // The component was not found. The state of this node may be outdated, so the node catches up and
+        // tries to deliver the message once more.
         Err(MessageError::ComponentUnknown { .. } | MessageError::ComponentDisconnected { .. }) => {
             gateway.fresh(&call).await?;
             coordinator.send(&id, message).await
@@ -70,7 +71,7 @@ pub async fn reply(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::nothing())
 }
 
-/// The payload or error of a reply.
+/// Converts the payload or error that a component sent to a reply.
 pub fn component_reply(payload: Option<&str>, error: Option<ErrorBody>) -> ComponentReply {
     match error {
         Some(error) => Err(RemoteError { code: error.code.into(), message: error.message.into() }),

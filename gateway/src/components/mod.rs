@@ -27,9 +27,9 @@ use crate::{
     },
 };
 
-/// Actions that one component may offer.
+/// The maximum number of actions that one component may offer.
 const CAPABILITIES_MAX: usize = 1_000;
-/// Slots that one component may have.
+/// The maximum number of slots that one component may have.
 const SLOTS_MAX: u32 = 100_000;
 
 /// `PUT /components/{id}`

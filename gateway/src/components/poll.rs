@@ -23,12 +23,13 @@ use crate::{
 };
 
 const WAIT: Duration = Duration::from_secs(30);
-/// Time for this node to apply the runs whose tasks it has to deliver. It must end before the client gives
-/// up, which is 5 s after `wait`.
+/// How long a poll waits until this node has applied the runs of the assigned tasks. The client gives up 5 s
+/// after `wait`, so this time must be shorter.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(4);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 
-/// `POST /components/{id}/poll`: answers as soon as there is work or a message, at the latest after `wait`.
+/// `POST /components/{id}/poll`: answers as soon as there is a task or a message, and at the latest after
+/// `wait`.
 pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     let body: Poll = call.json_or_default()?;
@@ -46,8 +47,9 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
         () = draining => orc_actors::Polled::default(),
     };
     if polled.tasks.iter().any(|delivery| gateway.lacks_step_of(delivery.task.id)) {
-        // This node lags behind the one that assigned the task. It waits: the poll may have taken other items
-        // that would be lost, and an election must not cost an attempt.
+        // This node has not applied the run of an assigned task yet. It must wait for the run instead of
+        // refusing the poll: other items that the poll has taken would be lost, and an election must not cost
+        // the task an attempt.
         let catch_up = async {
             while gateway.cluster.read_barrier().await.is_err() {
                 sleep(CATCH_UP_PAUSE).await;
@@ -92,13 +94,13 @@ impl Gateway {
         }
     }
 
-    /// An attempt as its component receives it, with secrets filled in. None if the attempt has ended, or is
-    /// failed here because a secret is missing.
+    /// Converts an attempt to the message for its component, with secrets filled in. Returns `None` if the
+    /// attempt has ended. If this node lacks a secret or the run, it fails the attempt and returns `None`.
     pub fn task_order(&self, delivery: &Delivery) -> Option<TaskOrder> {
         let (id, place) = (delivery.task.id, self.step_of(delivery.task.id));
         if id.step().is_some() && place.is_none() {
-            // Without the step's definition, its secrets cannot be filled in. If the run has ended, the
-            // failure is rejected as stale.
+            // Without the definition of the step, its secrets cannot be filled in, so the attempt fails. If
+            // the run has ended in the meantime, the cluster rejects this failure as stale.
             let message = format!("{} does not know the task's run", self.cluster.node());
             self.give_back(id, delivery.token, Failure::new(codes::NOT_READY, message));
             return None;
@@ -121,7 +123,7 @@ impl Gateway {
         Some(order)
     }
 
-    /// Whether the task belongs to a step whose run this node does not have, yet or any more.
+    /// Whether the task belongs to a run that this node has not applied yet or has already deleted.
     fn lacks_step_of(&self, task: TaskId) -> bool {
         task.step().is_some() && self.step_of(task).is_none()
     }
@@ -158,7 +160,8 @@ pub fn message_order(message: &orc_actors::Message) -> MessageOrder {
     }
 }
 
-/// A durable message as its component receives it; none if it is not assigned to a session.
+/// Converts a durable message to the message for its component. Returns `None` if the message is not assigned
+/// to a session.
 pub fn durable_order(message: &QueuedMessage) -> Option<DurableOrder> {
     let delivery = message.delivery.as_ref()?;
     Some(DurableOrder {

@@ -1,5 +1,5 @@
-//! `GET /components/{id}/connect`: the WebSocket of a component's session. The coordinator owns the session;
-//! `session_results` proposes results directly. Every queue is bounded.
+//! `GET /components/{id}/connect`: the WebSocket of a component's session. The coordinator manages the
+//! session, but results bypass it: `session_results` proposes them directly. Every queue has a limit.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -40,21 +40,22 @@ use crate::{
     logs::store::LogIntake,
 };
 
-/// Bytes of a frame from a component.
+/// The maximum size of a frame from a component, in bytes.
 const FRAME_MAX: usize = 1024 * 1024;
-/// Time to receive the first message.
+/// How long a component may take to send its first message.
 const HELLO_WITHIN: Duration = Duration::from_secs(5);
 /// A component that accepts no data for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Messages in one frame, and the size in bytes at which no more are added.
+/// The maximum number of messages in one frame, and the size in bytes from which a frame gets no more
+/// messages.
 const COALESCE_MAX: usize = 64;
 const FRAME_BYTES: usize = 256 * 1024;
-/// Orders that may be queued, in addition to a task and a cancel for each slot.
+/// The number of orders that may be queued in addition to one task and one cancellation for each slot.
 const ORDERS_SPARE: usize = 256;
-/// Answers that may be queued for the writer.
+/// The maximum number of answers that are queued for the writer.
 const ANSWERS_MAX: usize = 256;
 
-/// Upgrades the connection to a session.
+/// Upgrades the connection to the WebSocket of a session.
 pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     gateway.actors()?;
@@ -65,7 +66,8 @@ pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::ready(response.into_response()))
 }
 
-/// The WebSocket upgrade of a call, or a refusal; `otherwise` names an alternative without WebSocket.
+/// Returns the WebSocket upgrade of a call. Refuses a call without one, with the hint `otherwise`, which
+/// names an alternative that needs no WebSocket.
 pub fn upgrade_of(upgrade: Option<Ws>, otherwise: &str) -> Result<Ws, Refusal> {
     let missing = || {
         let refusal = Refusal::bad_request("this is a WebSocket: ask for an upgrade").status(426);
@@ -76,7 +78,7 @@ pub fn upgrade_of(upgrade: Option<Ws>, otherwise: &str) -> Result<Ws, Refusal> {
 
 type Sink = SplitSink<WebSocket, Message>;
 
-/// Runs a session from `hello` to `bye`. The connection keeps its slot as long.
+/// Runs a session from `hello` to `bye`. The connection keeps its slot until the session ends.
 async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: Option<Arc<Slot>>) {
     let (sink, frames) = socket.split();
     let mut frames = frames.peekable();
@@ -91,8 +93,8 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
         Some(Ok(ComponentMessage::Hello(hello))) => hello,
         _ => return writer.bye(ByeReason::Protocol).await,
     };
-    // A component that has disconnected may have a session on another node already, which a new one here
-    // would end.
+    // If the component has disconnected, it may already have a session on another node. Opening a session
+    // here would end that one.
     let session = match unless_disconnected(&mut frames, open(&gateway, &id, hello)).await {
         Some(Ok(session)) => session,
         Some(Err(reason)) => return writer.bye(reason).await,
@@ -134,15 +136,15 @@ async fn next_text(
         if message.is_close() {
             return None;
         }
-        // warp answers pings itself; binary frames have no meaning here.
+        // warp answers pings itself. The protocol has no binary frames, so they are ignored.
         if message.is_text() {
             return Some(message.to_str().ok()?.to_owned());
         }
     }
 }
 
-/// The result of `work`; none if the connection ends first. Detection stops at the next message, which stays
-/// unread.
+/// Returns the result of `work`, or `None` if the connection ends first. Once the next message has arrived, a
+/// disconnect is no longer detected, because the message must stay unread.
 async fn unless_disconnected<T>(
     frames: &mut Peekable<impl Stream<Item = Result<Message, warp::Error>> + Unpin>,
     work: impl Future<Output = T>,
@@ -228,7 +230,7 @@ struct Reader {
 }
 
 impl Reader {
-    /// Handles one message; waits while too many results are pending.
+    /// Handles one message. Waits while too many results are pending.
     async fn take(&mut self, line: &str) -> Result<(), Broken> {
         self.link.heartbeat();
         match ComponentMessage::from_line(line).map_err(|_| Broken)? {
@@ -258,7 +260,8 @@ impl Reader {
     }
 }
 
-/// Requests a drain until the cluster has accepted or rejected it, or the session ends.
+/// Repeats the request to drain the component until the cluster has accepted or rejected it, or until the
+/// session ends.
 async fn drain(link: &SessionLink, answers: &mpsc::Sender<NodeMessage>) {
     while !answers.is_closed() {
         match link.drain().await {
@@ -273,11 +276,12 @@ struct Writer {
     sink: Sink,
 }
 
-/// The component disconnected, or accepts no data.
+/// The component has disconnected, or it accepts no data.
 struct Gone;
 
 impl Writer {
-    /// Sends orders and answers until the session ends. Those that are ready share a frame.
+    /// Sends orders and answers until the session ends. Messages that are ready at the same time share a
+    /// frame.
     async fn run(
         &mut self,
         gateway: &Gateway,
@@ -294,7 +298,8 @@ impl Writer {
                 Some(answer) = answers.recv() => Some(answer),
             };
             if busy {
-                // One log entry often causes many orders and answers. Yielding lets them join this frame.
+                // One log entry often causes many orders and answers. Yielding gives them time to join this
+                // frame.
                 tokio::task::yield_now().await;
             }
             let mut frame: Vec<NodeMessage> = first.into_iter().collect();
@@ -339,7 +344,7 @@ fn is_bye(message: &NodeMessage) -> bool {
     matches!(message, NodeMessage::Bye(_))
 }
 
-/// Approximate bytes of a frame.
+/// The approximate size of a frame in bytes.
 fn size(frame: &[NodeMessage]) -> usize {
     let payload = |message: &NodeMessage| {
         if let NodeMessage::Task(order) = message {
@@ -354,7 +359,7 @@ fn size(frame: &[NodeMessage]) -> usize {
     frame.iter().map(|message| 256 + payload(message)).sum()
 }
 
-/// An order in the form of the protocol; none for an attempt that has ended.
+/// Converts an order to a message of the protocol. Returns `None` for an attempt that has ended.
 fn told(gateway: &Gateway, order: Order) -> Option<NodeMessage> {
     Some(match order {
         Order::Task(delivery) => NodeMessage::Task(gateway.task_order(&delivery)?),

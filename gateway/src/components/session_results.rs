@@ -1,5 +1,6 @@
-//! Proposes the results that arrive through a session. Several are pending at once, and each is answered with
-//! accepted, refused or retry. Beyond the limit, the session stops reading.
+//! Proposes the results that arrive through a session. Several results can be pending at once. Each one is
+//! answered with accepted, refused or retry. While the maximum number is pending, the session reads no
+//! further messages.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +19,7 @@ use crate::{
     tasks::create::PAYLOAD_MAX,
 };
 
-/// Pending results of one session.
+/// The maximum number of pending results of one session.
 const UNDER_WAY_MAX: usize = 256;
 
 /// Proposes the results of one session.
@@ -28,7 +29,7 @@ pub struct Results {
     places: Arc<Semaphore>,
 }
 
-/// The attempt of a result, as the component names it.
+/// The attempt that a result belongs to, as the component identifies it.
 struct Named {
     task_id: String,
     token: u64,
@@ -39,7 +40,7 @@ impl Results {
         Results { gateway, answers, places: Arc::new(Semaphore::new(UNDER_WAY_MAX)) }
     }
 
-    /// Completes an attempt. Output that the state cannot store makes it fail.
+    /// Completes an attempt. If the state cannot store the output, the attempt fails instead.
     pub async fn complete(&self, complete: Complete) {
         let Complete { task_id, token, output } = complete;
         let output = output.get();
@@ -89,8 +90,8 @@ impl Results {
         self.settle(Settled { message_id, token, stale: false }, command).await;
     }
 
-    /// Proposes the command until it is accepted or rejected, or the session ends. The component need not
-    /// repeat it.
+    /// Proposes the command until the cluster accepts or rejects it, or until the session ends. So the
+    /// component need not repeat its message.
     async fn settle(&self, named: Settled, command: impl FnOnce(MessageId) -> MessageCommand) {
         let stale = Settled { stale: true, ..named.clone() };
         let Ok(message) = named.message_id.parse() else { return self.tell(stale.into()).await };
@@ -100,16 +101,18 @@ impl Results {
             let Ok(proposer) = gateway.actors().map(|actors| actors.proposer.clone()) else { return };
             let outcome = proposer.decide(Command::Message(command), || !answers.is_closed()).await;
             let Some(outcome) = outcome else { return };
-            // An unknown message counts as settled: it was acknowledged, perhaps by an earlier attempt here,
-            // or given up.
+            // An unknown message counts as settled. Either it was acknowledged, perhaps by an earlier
+            // proposal of this command, or its delivery was given up.
             let is_stale = matches!(outcome.result, Err(Rejection::StaleDelivery { .. }));
-            // If the session has ended, the message is delivered again unless it was acknowledged.
+            // If the session has ended, the answer is lost. The message is then delivered again, unless it
+            // was acknowledged.
             let _ = answers.send(if is_stale { stale } else { named }.into()).await;
             drop(place);
         });
     }
 
-    /// Proposes a result once fewer than the maximum are pending. The answer is sent later.
+    /// Waits until fewer than the maximum number of results are pending, then proposes this one in the
+    /// background. The component receives the answer later.
     async fn propose(&self, named: Named, command: impl FnOnce(TaskId) -> Command) {
         let task = match named.task_id.parse::<TaskId>() {
             Ok(task) => task,
@@ -119,14 +122,14 @@ impl Results {
         let (gateway, answers, command) = (self.gateway.clone(), self.answers.clone(), command(task));
         tokio::spawn(async move {
             let answer = gateway.result(named, command).await;
-            // If the session has ended, the component repeats the result in the next one.
+            // If the session has ended, the component repeats the result in its next session.
             let _ = answers.send(answer).await;
             drop(place);
         });
     }
 
     async fn tell(&self, answer: NodeMessage) {
-        // Fails only if the session has ended.
+        // Sending fails only if the session has ended.
         let _ = self.answers.send(answer).await;
     }
 }

@@ -1,5 +1,6 @@
-//! Streams of events: first the stored ones, then live ones, without gaps or duplicates, identical on every
-//! node. A reader that falls behind is disconnected; it resumes after the last id it received.
+//! Streams of events: first the stored events, then live ones, without gaps or duplicates. The stream is the
+//! same on every node. A stalled reader is disconnected, and can resume on any node after the last id that it
+//! received.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,21 +27,22 @@ use crate::{
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
-/// Events rendered at once.
+/// The maximum number of events that are rendered at once.
 const BATCH_MAX: usize = 128;
-/// A piece that waits for the reader holds one batch, or about this many bytes.
+/// The approximate size in bytes at which a piece of the stream gets no more events. A piece has at most one
+/// batch of events.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// The filters of an event stream. Each constrains only the events that have its field. An event without any
-/// of the given fields is sent only if its type was asked for.
+/// The filters of an event stream. If `run` or `key` is set, events with another run or key are rejected.
+/// Events that have neither a run nor a key are then accepted only if their type is listed in `types`.
 #[derive(Debug, Default)]
 pub struct Wanted {
-    /// Patterns of event types; none accepts all.
+    /// Patterns of event types. An empty list accepts all types.
     pub types: Vec<Pattern>,
     pub run: Option<RunId>,
     pub key: Option<Pattern>,
     pub component: Option<ComponentId>,
-    /// Only events of later log entries.
+    /// Only events of log entries after this index are sent.
     pub above_rev: u64,
 }
 
@@ -64,7 +66,7 @@ impl Gateway {
     /// Answers with a stream of the events after the number `after`.
     pub async fn feed(self: Arc<Self>, wanted: Wanted, after: u64) -> Answered {
         let wanted = Arc::new(wanted);
-        // Refuses the call now if there are too many subscriptions.
+        // If there are too many subscriptions, this refuses the call before the stream begins.
         drop(self.subscribe(&wanted).await?);
         let (pieces, mut body) = outlet::stream(self.streams.clone());
         let guard = self.metrics.sse_client();
@@ -93,20 +95,21 @@ impl Gateway {
 struct Feed {
     gateway: Arc<Gateway>,
     wanted: Arc<Wanted>,
-    /// Number of the last event that was sent or filtered out.
+    /// The number of the last event that was sent or filtered out.
     after: u64,
     names: EventNames,
     pieces: StreamWriter,
 }
 
-/// The reader disconnected or was disconnected, or the node stops.
+/// The stream has ended, because the reader is disconnected, the events cannot be read, or the node is
+/// stopping.
 struct Over;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reach {
-    /// The reader has all stored events.
+    /// All stored events were sent.
     Live,
-    /// The reader's buffer is full, or its subscription was cut.
+    /// The reader's buffer is full, so not all stored events were sent.
     Behind,
 }
 
@@ -119,8 +122,9 @@ impl Feed {
         }
     }
 
-    /// Each round sends the stored events at the reader's pace, then live events as long as the reader keeps
-    /// up. While it waits for the reader, it holds no subscription and no events.
+    /// Sends events until the stream ends. Each round first sends the stored events at the reader's pace, and
+    /// then live events as long as the reader keeps up. While the stream waits for a slow reader, it holds no
+    /// subscription and no events.
     async fn follow(&mut self) -> Over {
         if let Err(over) = self.tell(sse::RETRY.to_owned()).await {
             return over;
@@ -141,7 +145,8 @@ impl Feed {
         }
     }
 
-    /// Sends stored events. If not `patient`, it returns as soon as the reader's buffer is full.
+    /// Sends stored events. When the reader's buffer is full, waits for room if `patient` is set, and returns
+    /// otherwise.
     async fn catch_up(&mut self, patient: bool) -> Result<Reach, Over> {
         let few = if patient { PIECE_BYTES } else { PIECE_BYTES / 16 };
         let mut bytes = few;
@@ -158,7 +163,8 @@ impl Feed {
                 Ok(page) => {
                     let found = weight(&page.events);
                     if found > bytes {
-                        // A single large event: it is read again when there is room for it.
+                        // A single event is larger than the reserved room. It is read again when there is
+                        // enough room for it.
                         bytes = found;
                         continue;
                     }
@@ -182,7 +188,8 @@ impl Feed {
         }
     }
 
-    /// Sends live events; returns when the reader falls behind or the subscription was cut.
+    /// Sends live events. Returns when the reader falls behind or when the subscription was cut because it
+    /// missed events.
     async fn listen(&mut self, live: &mut Subscription) -> Result<(), Over> {
         let mut beat = Instant::now() + HEARTBEAT;
         loop {
@@ -197,9 +204,10 @@ impl Feed {
                         Some(Ok(event)) => event,
                         Some(Err(_cut)) => return Ok(()),
                         None => {
-                            // Events that the filter dropped count as sent.
+                            // Events that the filter rejected count as sent.
                             self.after = self.after.max(examined);
-                            // Without room for a heartbeat, the reader still has data to read and needs none.
+                            // If there is no room for a heartbeat, the reader still has data to read and
+                            // needs no heartbeat.
                             let text = sse::heartbeat(self.after);
                             if let Some(room) = self.pieces.try_reserve(text.len(), 1) {
                                 self.send_short(room, text)?;
@@ -260,8 +268,8 @@ impl Feed {
         self.pieces.send(room, text).map_err(|_| Over)
     }
 
-    /// Waits for room for a piece. A reader that has read everything and waits only because others use up the
-    /// shared budget gets heartbeats meanwhile.
+    /// Waits until the buffer has room for a piece. If the buffer is empty and only the budget that all
+    /// streams share is used up, the reader gets heartbeats in the meantime.
     async fn room(&self, bytes: usize, events: usize) -> Result<Room, Over> {
         loop {
             let room = self.pieces.room(bytes, events, Instant::now() + HEARTBEAT).await;
@@ -286,7 +294,7 @@ impl Feed {
     }
 }
 
-/// Estimated bytes of their rendered text.
+/// The estimated size of the rendered events, in bytes.
 fn weight(events: &[Arc<Recorded>]) -> usize {
     events.iter().map(|event| event.weight()).sum()
 }

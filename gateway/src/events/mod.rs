@@ -28,7 +28,7 @@ use crate::{
 };
 use orc_workflow::definition::own_event_type;
 
-/// Reads from the event log for one page.
+/// The maximum number of reads from the event log for one page.
 const LOOKS_MAX: usize = 32;
 
 /// `GET /events`
@@ -36,7 +36,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     page(&gateway, &call, call.query()?).await
 }
 
-/// `GET /runs/{id}/events`: without the events of child runs.
+/// `GET /runs/{id}/events`: the events of a run, without those of its child runs.
 pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = Some(call.run_id()?.to_string());
     page(&gateway, &call, EventsQuery { run, ..call.query()? }).await
@@ -59,7 +59,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&envelope(event, &names)))
 }
 
-/// `POST /events`: a custom event, which may start runs.
+/// `POST /events`: records a custom event, which may start runs.
 pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: PostEvent = call.json()?;
     let kind = own_event_type(&body.kind).map_err(|message| Refusal::invalid("/type", message))?;
@@ -97,7 +97,7 @@ async fn page(gateway: &Gateway, call: &Call, query: EventsQuery) -> Answered {
 }
 
 impl Gateway {
-    /// The first events after `since`, or the oldest stored ones.
+    /// The first events after the number `since`. Without `since`, the oldest stored events.
     async fn oldest_events(
         &self,
         since: Option<u64>,
@@ -119,7 +119,7 @@ impl Gateway {
                         break;
                     }
                 }
-                // The caller named no start, so compacted events are skipped.
+                // Without `since`, the page begins with the oldest event that is still stored.
                 Err(EventsError::Compacted { first_seq }) if since.is_none() => after = first_seq - 1,
                 Err(EventsError::Compacted { first_seq }) => return Err(compacted(first_seq)),
                 Err(EventsError::Read(error)) => return Err(error.into()),
@@ -128,7 +128,8 @@ impl Gateway {
         Ok(found)
     }
 
-    /// The latest events, newest first. Reads backwards from the end, in parts that grow fourfold.
+    /// The latest events, newest first. Reads the event log backwards in parts, each four times as long as
+    /// the previous one.
     async fn newest_events(
         &self,
         since: Option<u64>,
@@ -148,8 +149,8 @@ impl Gateway {
                 let filter = move |one: &Recorded| one.seq <= last && wanted.accepts(&one.event);
                 match self.cluster.events_within(after, (limit, paging::PAGE_BYTES), filter).await {
                     Ok(page) => {
-                        // A page may stop early at its limit. The rest of the part is read, too, as it has
-                        // the newer events.
+                        // A read may stop at its limit before the end of the part. The rest of the part must
+                        // be read, too, because it has the newer events.
                         after = if page.more { page.upto } else { upto };
                         of_part.extend(page.events);
                         let surplus = of_part.len().saturating_sub(limit);
@@ -177,8 +178,8 @@ pub async fn stream(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.feed(wanted, after).await
 }
 
-/// The event after which a stream continues. `Last-Event-ID` takes precedence over `since`, as it is newer
-/// when a client reconnects.
+/// The number of the event after which a stream continues. `Last-Event-ID` takes precedence over `since`:
+/// when a client reconnects, the header has the newer number.
 pub fn resume(call: &Call, since: Option<u64>) -> Result<Option<u64>, Refusal> {
     match call.text_header(headers::LAST_EVENT_ID)? {
         None | Some("") => Ok(since),

@@ -1,5 +1,5 @@
-//! Names of workflows and steps for events, which have only ids. They are looked up once per batch, so that
-//! rendering does no I/O.
+//! Looks up the names of workflows and steps for events, which contain only ids. The names for a whole batch
+//! of events are loaded at once, so that rendering does no I/O.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -7,7 +7,7 @@ use orc_domain::{BlockIx, Definition, Recorded, RunId, StepIx};
 
 use crate::{Gateway, events::view::Names};
 
-/// Runs whose definitions are cached.
+/// The maximum number of runs whose definitions are cached.
 const KNOWN_MAX: usize = 1_024;
 
 /// The definitions of runs that occur in events.

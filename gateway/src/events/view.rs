@@ -12,7 +12,7 @@ use crate::{
     settings::cluster_config_to_json,
 };
 
-/// The names that events leave out, as they have only ids.
+/// Names of steps and workflows for events, which contain only ids.
 pub trait Names {
     /// The id of a step in its definition, such as `train`.
     fn step(&self, run: RunId, step: StepIx) -> Option<String>;
@@ -251,7 +251,7 @@ pub fn of_component(component: &orc_domain::ComponentId) -> EventText {
     EventText(component.to_string(), Data::default().text("componentId", component))
 }
 
-/// For an event about several rows, the subject is the first one.
+/// An event about one or more deleted rows. Its subject is the id of the first row.
 fn deleted<I: ToString>(name: &'static str, ids: &[I]) -> EventText {
     let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
     EventText(ids.first().cloned().unwrap_or_default(), Data::default().with(name, ids))

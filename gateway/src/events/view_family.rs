@@ -1,4 +1,4 @@
-//! Events about child runs, items, handlers, caches and what steps wait for.
+//! Events about child runs, items, handlers and caches, and about what steps wait for.
 
 use orc_domain::{CacheEvent, Event, Parent, Role, RunStatus, StepOutcome};
 
@@ -7,8 +7,8 @@ use crate::{
     render::{data::Data, time},
 };
 
-/// The type of an event about a child run that executes an item or handler. `status` is absent when the run
-/// begins.
+/// The type of an event about the start or end of a child run that executes an item or a handler. `status` is
+/// `None` for the start.
 pub fn child_kind(parent: Option<&Parent>, status: Option<RunStatus>) -> Option<&'static str> {
     match parent?.role {
         Role::Step(_) => return None,
@@ -30,7 +30,7 @@ pub fn child_kind(parent: Option<&Parent>, status: Option<RunStatus>) -> Option<
     })
 }
 
-/// Adds the parent of a run and its role there.
+/// Adds the parent of a run and the role that the run has in its parent.
 pub fn with_parent(data: Data, parent: Option<&Parent>) -> Data {
     let Some(parent) = parent else { return data };
     let data = data.text("parentRunId", parent.run);
@@ -41,7 +41,7 @@ pub fn with_parent(data: Data, parent: Option<&Parent>) -> Data {
     }
 }
 
-/// Subject and data of an event of this file; none for others.
+/// The subject and data of the events that this module handles. `None` for all other events.
 pub fn tell(event: &Event, names: &dyn Names) -> Option<EventText> {
     Some(match event {
         Event::ForEachStarted { run, step, items } => {

@@ -122,7 +122,7 @@ pub fn tell_trouble(event: &TroubleEvent, names: &dyn Names) -> EventText {
     match event {
         TroubleEvent::Raised { code, message, concerned, count } => {
             of_concerned(concerned, names).and(|data| {
-                // The name of a run's id in the JavaScript orchestrator API.
+                // The JavaScript orchestrator API calls the id of a run `workflowId`.
                 let data = data.maybe("workflowId", concerned.run.map(|run| run.to_string()));
                 data.text("code", code).text("message", message).with("count", *count)
             })

@@ -1,5 +1,5 @@
-//! Interprets the measurements of health checks: the limit of each, the reason for it, and the message for
-//! people.
+//! Evaluates the measurements of health checks: compares each one with its limit, and writes a message for
+//! users.
 
 use std::time::Duration;
 
@@ -14,18 +14,20 @@ use crate::health::{
     room::Stage,
 };
 
-/// The maximum number of log entries that the state may be behind. An entry holds up to some hundred commands
-/// and takes a few milliseconds to apply, so this means reads that are several seconds old.
+/// The maximum number of committed log entries that are not applied yet. An entry holds up to some hundred
+/// commands and takes a few milliseconds to apply. So at this limit, reads return data that is several
+/// seconds old.
 pub const APPLY_LAG_MAX: u64 = 1_000;
 /// The maximum number of components listed in a message.
 const NAMED_MAX: usize = 5;
 
-/// Name of the check for free disk space, which also decides readiness.
+/// The name of the check for free disk space. Its result also decides whether the node is ready.
 pub const DISK_SPACE: &str = "diskSpace";
-/// Name of the check for disk latency, which also decides readiness.
+/// The name of the check for disk latency. Its result also decides whether the node is ready.
 pub const DISK_LATENCY: &str = "diskLatency";
 
-/// Fails only if no leader was known for the whole time limit: an election in progress is normal.
+/// Checks that the cluster has a leader. An election in progress is normal, so the check fails only if no
+/// leader was known for the time `within`.
 pub fn leader(known: Option<Leadership>, waited: Duration, within: Duration) -> Check {
     let subject = Subject::new("leader", millis(within), "ms");
     match known.and_then(|known| Some((known.leader?, known.term))) {
@@ -34,7 +36,7 @@ pub fn leader(known: Option<Leadership>, waited: Duration, within: Duration) -> 
     }
 }
 
-/// Runs on the leader: whether every node of the cluster responds.
+/// Checks whether every node of the cluster responds. Only the leader runs this check.
 pub fn nodes(silent: &[NodeId], within: Duration) -> Check {
     let names: Vec<String> = silent.iter().take(NAMED_MAX).map(ToString::to_string).collect();
     let message = match silent.len() {
@@ -44,7 +46,7 @@ pub fn nodes(silent: &[NodeId], within: Duration) -> Check {
     Subject::new("nodes", 0, "nodes").at_most(silent.len() as u64, message)
 }
 
-/// How far the applied state is behind the committed log.
+/// Checks how far the applied state is behind the committed log.
 pub fn apply_lag(progress: &Progress) -> Check {
     let subject = Subject::new("applyLag", APPLY_LAG_MAX, "entries");
     let applied = progress.applied;
@@ -55,8 +57,8 @@ pub fn apply_lag(progress: &Progress) -> Check {
     subject.at_most(lag, format!("applied up to entry {applied} of {committed} committed"))
 }
 
-/// Whether the disk syncs within the election timeout. If it is slower, a leader that waits for its disk may
-/// lose the leadership.
+/// Checks whether the disk syncs a write within the election timeout. If the disk is slower, a leader that
+/// waits for it may lose the leadership.
 pub fn disk_latency(probed: &DiskProbe, limit: Duration) -> Check {
     let subject = Subject::new(DISK_LATENCY, micros(limit), "us");
     match &probed.sync {
@@ -85,9 +87,9 @@ pub fn memory(found: &Memory) -> Check {
     Subject::new("memory", found.limit, "bytes").at_most(found.used, format!("{found}{meaning}"))
 }
 
-/// Whether components send heartbeats. A single silent component is not a problem of this node: its session
-/// expires and its tasks go to others. If more than half are silent, the cause is probably this node or its
-/// network.
+/// Checks whether components send heartbeats. The check fails only if more than half of the components are
+/// silent, because then the cause is probably this node or its network. A single silent component is not a
+/// problem of this node: its session expires, and its tasks are assigned to other components.
 pub fn heartbeats(found: &Heartbeats) -> Check {
     let subject = Subject::new("heartbeats", count(found.expected / 2), "components");
     let overdue = count(found.overdue.len());
@@ -103,8 +105,8 @@ pub fn heartbeats(found: &Heartbeats) -> Check {
     )
 }
 
-/// Whether the actors process their messages. If the actor system does not respond, there is a single failed
-/// check.
+/// Checks whether the actors process their messages. If the whole actor system does not respond, the result
+/// is a single failed check.
 pub fn actors(found: &Result<HealthReport, NoAnswer>) -> Vec<Check> {
     match found {
         Ok(report) => report.actors.iter().map(|actor| of_actor(actor, report.deadline)).collect(),
@@ -129,7 +131,7 @@ fn of_actor(actor: &ActorHealth, deadline: Duration) -> Check {
     }
 }
 
-/// `WorkflowManager` → `workflowManager`, the spelling of the public API.
+/// Converts a name such as `WorkflowManager` to the spelling of the public API, `workflowManager`.
 fn camel_case(name: &str) -> String {
     let mut letters = name.chars();
     letters.next().map(|first| first.to_ascii_lowercase()).into_iter().chain(letters).collect()
@@ -160,7 +162,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Compares the result and the measured value, and looks for `word` in the message.
+    /// Checks the result and the measured value, and that the message contains `word`.
     #[track_caller]
     fn check(found: &Check, is_ok: bool, measured: Option<u64>, word: &str) {
         assert_eq!((found.is_ok, found.measured), (is_ok, measured), "{found:?}");

@@ -12,23 +12,24 @@ use tokio::sync::Semaphore;
 
 use crate::health::room::{Room, RoomLimits};
 
-/// The file is overwritten by each probe, so it never uses more than this.
+/// The size of the file that a probe writes, in bytes. Each probe overwrites the file, so it does not grow.
 const PROBE_BYTES: usize = 4_096;
 const PROBE_FILE: &str = "health.probe";
-/// A disk that takes longer counts as failed.
+/// A probe that takes longer than this counts as failed.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub struct Disk {
     folder: PathBuf,
     limits: RoomLimits,
-    /// A probe that hangs keeps its permit, so there is never a second one.
+    /// Has a single permit, which each probe holds until it is done. So while a probe hangs, no second one
+    /// starts.
     place: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
 pub struct DiskProbe {
-    /// Time until a small write was synced.
+    /// How long it took to write a small file and sync it.
     pub sync: Result<Duration>,
     pub room: Result<Room>,
 }

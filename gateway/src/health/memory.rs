@@ -6,11 +6,12 @@ use orc_runtime::SIMULATED;
 use orc_runtime::proc_bytes;
 use tokio::{sync::watch, time::sleep};
 
-/// Interval between measurements. A state that grows by 100 MiB/s cannot fill a small machine in that time.
+/// Interval between measurements. A state that grows by 100 MiB/s cannot fill the memory of a small machine
+/// between two measurements.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Used where the system does not report its memory.
+/// The default limit on systems that do not report their memory. It is so high that it has no effect.
 const NO_LIMIT: u64 = 1 << 40;
-/// Enough for an idle node and some work.
+/// The lowest default limit in bytes. It is enough for an idle node and some work.
 const DEFAULT_MIN: u64 = 256 << 20;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -19,8 +20,8 @@ pub struct Memory {
     pub used: u64,
     /// The configured maximum in bytes.
     pub max: u64,
-    /// New work is rejected above this number of bytes. It is 5 % below `max` while memory is short, so that
-    /// the node does not switch back and forth.
+    /// The node rejects new work while it uses more than this number of bytes. While memory is short, the
+    /// limit is 5 % below `max`, so that the node does not switch back and forth.
     pub limit: u64,
 }
 
@@ -29,8 +30,8 @@ impl Memory {
         Memory { used: 0, max, limit: max }
     }
 
-    /// Measures the resident memory. It is 0 where the system does not report it, and in simulations, where
-    /// nodes share a process.
+    /// Measures the resident memory of the process. The result is 0 if the system does not report the memory,
+    /// and in simulations, where several nodes share a process.
     fn look(self) -> Memory {
         let status = if SIMULATED { None } else { read_to_string("/proc/self/status").ok() };
         self.with(status.and_then(|status| proc_bytes(&status, "VmRSS:")).unwrap_or(0))
@@ -41,7 +42,7 @@ impl Memory {
         Memory { limit: if now.is_over_limit() { self.max / 20 * 19 } else { self.max }, ..now }
     }
 
-    /// Whether new work is rejected.
+    /// Whether the node uses too much memory to accept new work.
     pub fn is_over_limit(&self) -> bool {
         self.used > self.limit
     }
@@ -53,8 +54,8 @@ impl fmt::Display for Memory {
     }
 }
 
-/// Three quarters of the memory that is available to this process: that of the machine, or of its control
-/// group (cgroup v2) if that is less.
+/// The default memory limit: three quarters of the machine's memory, or of the memory that the control group
+/// of the process may use (cgroup v2) if that is less.
 pub fn default_memory_max() -> u64 {
     let machine = if SIMULATED { None } else { read_to_string("/proc/meminfo").ok() };
     let Some(machine) = machine.and_then(|text| proc_bytes(&text, "MemTotal:")) else { return NO_LIMIT };
@@ -68,8 +69,8 @@ pub fn default_memory_max() -> u64 {
     (limits.fold(machine, u64::min) / 4 * 3).max(DEFAULT_MIN)
 }
 
-/// Measures repeatedly until all receivers are dropped. The first measurement is done before the function
-/// returns.
+/// Measures the memory use repeatedly until all receivers are dropped. The first measurement is done before
+/// the function returns.
 pub fn follow(max: u64) -> watch::Receiver<Memory> {
     let (told, memory) = watch::channel(Memory::of(max).look());
     tokio::spawn(async move {

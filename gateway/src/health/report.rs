@@ -1,11 +1,11 @@
-//! The results of health checks: for each a name, the measured value, its limit and a message.
+//! The results of health checks. Each has a name, the measured value, its limit and a message.
 
 use orc_domain::Timestamp;
 
 /// The results of one round of checks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
-    /// `None` before the first round.
+    /// When the checks were done. `None` before the first round.
     pub checked_at: Option<Timestamp>,
     pub checks: Vec<Check>,
 }
@@ -22,14 +22,15 @@ impl Report {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
-    /// Stable across reports.
+    /// The name of the check. It is the same in all reports.
     pub name: String,
     pub is_ok: bool,
-    /// `None` if the measurement failed.
+    /// The measured value. `None` if the measurement failed.
     pub measured: Option<u64>,
-    /// A maximum, or a minimum for values such as free disk space.
+    /// The highest value with which the check passes. For values such as free disk space, it is the lowest
+    /// one.
     pub limit: u64,
-    /// Unit of `measured` and `limit`.
+    /// The unit of `measured` and `limit`.
     pub unit: &'static str,
     pub message: String,
 }
@@ -47,19 +48,19 @@ impl Subject {
         Subject { name: name.into(), limit, unit }
     }
 
-    /// Passes if the value is at most the limit.
+    /// A check that passes if the measured value is at most the limit.
     pub fn at_most(self, measured: u64, message: impl Into<String>) -> Check {
         let is_ok = measured <= self.limit;
         self.found(is_ok, Some(measured), message)
     }
 
-    /// Passes if the value is at least the limit.
+    /// A check that passes if the measured value is at least the limit.
     pub fn at_least(self, measured: u64, message: impl Into<String>) -> Check {
         let is_ok = measured >= self.limit;
         self.found(is_ok, Some(measured), message)
     }
 
-    /// A measurement that fails counts as a failed check.
+    /// A failed check whose value could not be measured.
     pub fn failed(self, message: impl Into<String>) -> Check {
         self.found(false, None, message)
     }

@@ -1,5 +1,5 @@
-//! The free space on the disk of the data folder, in three stages. When it is low, the node rejects new work;
-//! when it runs out, the node stops before a write fails.
+//! The free space on the disk of the data folder, in three stages. When the space is low, the node rejects
+//! new work. When the space runs out, the node stops before a write fails.
 
 use std::{
     fmt,
@@ -10,24 +10,24 @@ use std::{
 
 use tokio::{sync::watch, time::sleep};
 
-/// Interval between measurements. A write rate of 300 MiB/s uses less in that time than most disks have left
-/// at the last stage.
+/// Interval between measurements. Even at 300 MiB/s, a node writes less between two measurements than most
+/// disks have left when the node stops.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// The limits of the stages.
+/// The limits that separate the stages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoomLimits {
-    /// Free space is low below this percentage of the disk, or
+    /// Free space is low below this percentage of the disk, or below `low_bytes` if that is more.
     pub low_percent: u64,
-    /// below this number of bytes, whichever is more.
+    /// Free space is always low below this number of bytes.
     pub low_bytes: u64,
-    /// Below this percentage of the disk, the node stops.
+    /// The node stops if less than this percentage of the disk is free.
     pub out_percent: u64,
 }
 
 impl Default for RoomLimits {
-    /// 512 MiB, because the write-ahead logs of the two databases may grow to 256 MiB each before they
-    /// shrink.
+    /// `low_bytes` is 512 MiB, because the write-ahead logs of the two databases may grow to 256 MiB each
+    /// before they shrink.
     fn default() -> Self {
         RoomLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 }
     }
@@ -37,15 +37,15 @@ impl Default for RoomLimits {
 pub enum Stage {
     #[default]
     Plenty,
-    /// Enough to finish the work in progress.
+    /// The free space is enough to finish the work in progress, but not for new work.
     Low,
-    /// Too little to continue.
+    /// The free space is not enough to continue, so the node stops.
     Out,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Room {
-    /// Bytes that this process may still write.
+    /// The number of bytes that this process may still write to the disk.
     pub free: u64,
     /// Size of the disk in bytes.
     pub total: u64,
@@ -62,7 +62,7 @@ impl Room {
         Room { free, total, low, out: percent(limits.out_percent) }
     }
 
-    /// Measures the disk of a folder. Blocks.
+    /// Measures the free space on the disk of a folder. The call blocks.
     pub fn look(folder: &Path, limits: RoomLimits) -> Result<Room> {
         let found = rustix::fs::statvfs(folder)?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
@@ -84,8 +84,8 @@ impl fmt::Display for Room {
     }
 }
 
-/// Measures repeatedly until all receivers are dropped. The first measurement is done before the function
-/// returns. A failed measurement keeps the last value.
+/// Measures the free space repeatedly until all receivers are dropped. The first measurement is done before
+/// the function returns. If a measurement fails, receivers keep the last value.
 pub async fn follow(folder: PathBuf, limits: RoomLimits) -> watch::Receiver<Room> {
     let (told, room) = watch::channel(Room::default());
     look(&told, &folder, limits).await;
@@ -100,7 +100,7 @@ pub async fn follow(folder: PathBuf, limits: RoomLimits) -> watch::Receiver<Room
 
 async fn look(told: &watch::Sender<Room>, folder: &Path, limits: RoomLimits) {
     let folder = folder.to_owned();
-    // If the disk hangs, only this task waits, and no further measurement starts.
+    // If the disk hangs, only this task waits for it, and no further measurement starts.
     let looking = orc_runtime::blocking(move || Room::look(existing(&folder), limits));
     let Ok(Ok(found)) = looking.await else { return };
     let (before, now) = (told.borrow().stage(), found.stage());

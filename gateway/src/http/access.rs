@@ -17,9 +17,10 @@ use crate::{
 #[derive(Debug)]
 pub struct Accepted {
     pub answer: Answer,
-    /// The index of its log entry.
+    /// The index of the log entry that contains the command.
     pub rev: u64,
-    /// An earlier call with the same idempotency key was accepted; this one changed nothing.
+    /// Whether the call repeats an accepted call with the same idempotency key. The repetition changed
+    /// nothing.
     pub replayed: bool,
 }
 
@@ -32,7 +33,7 @@ impl Gateway {
         Ok(())
     }
 
-    /// Makes reads on this node as recent as the call demands.
+    /// Waits until reads on this node are as recent as the call demands.
     pub async fn fresh(&self, call: &Call) -> Result<(), Refusal> {
         self.reach(call).await?;
         match call.consistency()? {
@@ -41,8 +42,8 @@ impl Gateway {
         }
     }
 
-    /// Whether an earlier call with the same idempotency key was accepted. Its repetition must then succeed,
-    /// even if the same command would be rejected now.
+    /// Whether an earlier call with the same idempotency key was accepted. If so, this call must succeed,
+    /// too, even if its command would be rejected now.
     pub async fn was_answered(&self, call: &Call) -> Result<bool, Refusal> {
         let Some(idempotency) = call.idempotency()? else { return Ok(false) };
         self.fresh(call).await?;
@@ -67,7 +68,8 @@ impl Gateway {
         Ok(outcome?)
     }
 
-    /// Turns the outcome of a proposal into an answer or a refusal. An answer marks the call as executed.
+    /// Turns the outcome of a proposal into an answer or a refusal. If the command was accepted, the call is
+    /// marked as executed.
     pub async fn accepted(&self, call: &Call, outcome: Outcome) -> Result<Accepted, Refusal> {
         let Outcome { rev, replayed, result } = outcome;
         match result {
@@ -79,7 +81,8 @@ impl Gateway {
         }
     }
 
-    /// A rejection for a run or task that is not live says how it ended, if the archive has it.
+    /// Turns a rejection into a refusal. If the command was for a run or task that has ended, the refusal
+    /// says how it ended, as long as the archive has it.
     async fn explain(&self, rejection: Rejection, rev: u64) -> Refusal {
         match rejection {
             Rejection::RunNotLive { run } => match self.ended_run(run, rev).await {
@@ -105,7 +108,7 @@ impl Gateway {
         Ok(self.cluster.find_run(run).await?)
     }
 
-    /// A task from memory or the archive, read after this node has applied `rev`.
+    /// Finds a live or archived task after this node has applied `rev`.
     pub async fn ended_task(&self, task: TaskId, rev: u64) -> Result<Option<Arc<Task>>, Refusal> {
         self.cluster.wait_applied(rev).await?;
         Ok(self.cluster.find_task(task).await?)

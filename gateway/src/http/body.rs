@@ -14,9 +14,9 @@ use crate::http::{
 };
 
 pub enum Body {
-    /// Still arriving.
+    /// A body that is still arriving.
     Stream(BodyStream),
-    /// Complete, as a message of a WebSocket.
+    /// A complete body that arrived as a WebSocket message.
     Whole(Bytes),
 }
 
@@ -24,11 +24,11 @@ pub type BodyStream = Pin<Box<dyn Stream<Item = Result<Bytes, warp::Error>> + Se
 
 #[derive(Debug, Clone, Copy)]
 pub struct BodyLimits {
-    /// In bytes.
+    /// The maximum size of a body in bytes.
     pub length_max: usize,
-    /// Time between two pieces.
+    /// The maximum time between two pieces of a body.
     pub idle_max: Duration,
-    /// Time for the whole body.
+    /// The maximum time until the whole body has arrived.
     pub total_max: Duration,
 }
 
@@ -40,8 +40,8 @@ impl Default for BodyLimits {
 }
 
 impl BodyLimits {
-    /// Reads a body, or refuses it with the limit that it exceeds. The returned share holds the body's bytes
-    /// in the budget.
+    /// Reads a body. If the body exceeds a limit, the refusal names the limit. The returned share reserves
+    /// the memory of the body in the budget.
     pub async fn read(
         &self,
         headers: &HeaderMap,
@@ -68,7 +68,7 @@ impl BodyLimits {
         // Only received bytes count against the budget, since a client may announce more than it sends.
         let mut share = budget.nothing();
         let deadline = Instant::now() + self.total_max;
-        // Reserving the announced length is cheap: pages without data take no physical memory.
+        // Reserving the announced length is cheap, because memory pages without data take no physical memory.
         let mut whole = BytesMut::with_capacity(announced);
         loop {
             let until = deadline.min(Instant::now() + self.idle_max);
@@ -93,8 +93,8 @@ impl BodyLimits {
         }
     }
 
-    /// Discards the rest of the body for a short time. Otherwise the client would see a reset connection
-    /// instead of the answer.
+    /// Reads and discards the rest of a refused body for a short time. Otherwise the client would see a reset
+    /// connection instead of the answer.
     async fn drain(&self, body: &mut BodyStream) {
         let mut left = 4 * self.length_max;
         let pieces = async {

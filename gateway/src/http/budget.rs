@@ -17,7 +17,7 @@ use crate::http::problem::Refusal;
 /// The `Retry-After` of calls refused for lack of memory.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Bytes that are not taken.
+/// A budget of memory. It stores how many bytes are not taken.
 #[derive(Debug)]
 pub struct Budget {
     free: AtomicI64,
@@ -28,8 +28,8 @@ impl Budget {
         Arc::new(Budget { free: AtomicI64::new(signed(bytes)) })
     }
 
-    /// Takes a share of so many bytes. No share gets more than half of the free bytes, so small requests
-    /// always find room.
+    /// Takes a share of this size. Returns `None` if the share would be more than half of the free bytes. So
+    /// large requests always leave room for small ones.
     pub fn take(self: &Arc<Self>, bytes: usize) -> Option<Share> {
         let mut share = self.nothing();
         share.grow(bytes).then_some(share)
@@ -49,7 +49,7 @@ impl Budget {
         Share { budget: self.clone(), bytes: 0 }
     }
 
-    /// Negative when more data arrived than was reserved.
+    /// The number of free bytes. It is negative if more data arrived than was reserved.
     fn free(&self) -> i64 {
         self.free.load(Ordering::Relaxed)
     }
@@ -71,8 +71,8 @@ impl Share {
         self.bytes
     }
 
-    /// Enlarges the share to so many bytes, if there is room. A share that is not empty may grow to a quarter
-    /// of the free bytes.
+    /// Enlarges the share to this size if the budget has room for it, and returns whether it had. A share
+    /// that is not empty may grow to a quarter of the free bytes.
     #[must_use]
     pub fn grow(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
@@ -87,7 +87,8 @@ impl Share {
         taken
     }
 
-    /// Sets the share to so many bytes even if the budget is exceeded, for memory that is already allocated.
+    /// Sets the share to this size even if that exceeds the budget. This is for memory that is already
+    /// allocated.
     pub fn force_size(&mut self, bytes: usize) {
         let more = bytes.saturating_sub(self.bytes);
         self.budget.free.fetch_sub(signed(more), Ordering::Relaxed);
@@ -95,14 +96,15 @@ impl Share {
         self.shrink(bytes);
     }
 
-    /// Returns the bytes above this size.
+    /// Reduces the share to at most this size, and returns the rest to the budget.
     pub fn shrink(&mut self, bytes: usize) {
         let back = self.bytes.saturating_sub(bytes);
         self.bytes -= back;
         self.budget.free.fetch_add(signed(back), Ordering::Relaxed);
     }
 
-    /// Bytes that keep the share until the last reference to them is dropped.
+    /// Attaches the share to `bytes`. The share returns to the budget when the last reference to `bytes` is
+    /// dropped.
     pub fn with(self, bytes: Bytes) -> Bytes {
         Bytes::from_owner(Held { bytes, _share: self })
     }

@@ -25,9 +25,9 @@ use orc_workflow::text;
 
 pub struct Call {
     pub method: Method,
-    /// Still percent-encoded.
+    /// The path, still percent-encoded.
     pub path: String,
-    /// Without the `?`.
+    /// The query, without the `?`.
     pub query: String,
     pub headers: HeaderMap,
     /// The values of the route's placeholders, still percent-encoded.
@@ -35,7 +35,8 @@ pub struct Call {
     pub body: Bytes,
     /// Present if the client asked to upgrade the connection to a WebSocket.
     pub upgrade: Option<warp::ws::Ws>,
-    /// The connection's slot. A WebSocket keeps it, so that the connection still counts.
+    /// The slot of the connection. A WebSocket keeps the slot, so that its connection still counts against
+    /// the limits.
     pub slot: Option<Arc<Slot>>,
     pub effect: Effect,
 }
@@ -51,7 +52,7 @@ impl Effect {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    /// Adapts a refusal: after an accepted command it says that the call may have been executed.
+    /// If a command was accepted, changes the refusal to say that the call may have been executed.
     pub fn told(&self, refusal: Refusal) -> Refusal {
         if self.0.load(Ordering::Relaxed) { refusal.maybe_executed() } else { refusal }
     }
@@ -60,9 +61,9 @@ impl Effect {
 /// How recent the data of an answer must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Consistency {
-    /// Includes every write acknowledged before the call.
+    /// The data includes every write acknowledged before the call.
     Linearizable,
-    /// What this node has applied.
+    /// The data is what this node has applied, which may be outdated.
     Stale,
 }
 
@@ -213,8 +214,8 @@ impl Call {
         Ok(Some(text))
     }
 
-    /// The caller's idempotency key, with a hash of the request to detect a key that is reused for another
-    /// one.
+    /// The caller's idempotency key with a hash of the request. The hash reveals a key that is reused for
+    /// another request.
     pub fn idempotency(&self) -> Result<Option<Idempotency>, Refusal> {
         let Some(text) = self.text_header(headers::IDEMPOTENCY_KEY)? else { return Ok(None) };
         if text.is_empty() || text.len() > 255 {

@@ -10,7 +10,7 @@ use crate::{
 };
 
 impl Gateway {
-    /// Refuses a call while disk or memory is nearly full, unless it repeats one that was accepted before.
+    /// Refuses a call while disk or memory is nearly full, unless the call repeats an accepted one.
     pub async fn refuse_if_full_for(&self, call: &Call) -> Result<(), Refusal> {
         match self.has_room() {
             Err(little) if !self.was_answered(call).await? => Err(little),

@@ -30,10 +30,10 @@ use crate::{
 
 /// A client that accepts no data for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Calls beyond the limit that may wait for their refusal to be written; with more of them, no further
-/// message is read.
+/// The maximum number of calls beyond the limit that wait until their refusal is written. When it is reached,
+/// no further messages are read.
 const REFUSALS_MAX: usize = 1_024;
-/// A channel without calls is closed after this long. Clients close theirs earlier.
+/// A channel without calls is closed after this time. Clients close their idle channels earlier.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 
 /// Upgrades the connection to a channel for calls.
@@ -85,14 +85,14 @@ async fn next(messages: &mut SplitStream<WebSocket>) -> Option<Bytes> {
         if message.is_close() {
             return None;
         }
-        // warp answers pings itself; text messages have no meaning here.
+        // warp answers pings itself. The protocol has no text messages, so they are ignored.
         if message.is_binary() {
             return Some(message.into_bytes());
         }
     }
 }
 
-/// Starts a call; its future yields the message with the answer.
+/// Starts a call. The returned future yields the message with the answer.
 fn begin(
     gateway: &Arc<Gateway>,
     message: &Bytes,
@@ -123,8 +123,8 @@ fn header_map(headers: &Headers<'_>) -> Result<HeaderMap, Gone> {
     Ok(map)
 }
 
-/// Writes an answer together with all others that are ready. It yields first, because one log entry often
-/// completes many calls.
+/// Writes an answer together with all other answers that are ready. One log entry often completes many calls,
+/// so this function first yields to let them finish.
 async fn tell<C: Future<Output = Bytes>>(
     sink: &mut SplitSink<WebSocket, Message>,
     first: Bytes,

@@ -33,17 +33,17 @@ use crate::{
 /// A request before its body is read.
 pub struct Arrived {
     pub method: Method,
-    /// Still percent-encoded.
+    /// The path, still percent-encoded.
     pub path: String,
-    /// Without the `?`.
+    /// The query, without the `?`.
     pub query: String,
     pub headers: HeaderMap,
     /// Present if the client asked to upgrade the connection to a WebSocket.
     pub upgrade: Option<warp::ws::Ws>,
-    /// The slot of its connection.
+    /// The slot of the connection that the request arrived on.
     pub slot: Option<Arc<Slot>>,
-    /// Whether the limit of concurrent calls leaves room; otherwise the request is refused without reading
-    /// its body.
+    /// Whether the limit of concurrent calls leaves room for this one. If not, the request is refused, and
+    /// its body is not read.
     pub admitted: bool,
     pub body: Body,
 }
@@ -66,7 +66,7 @@ impl Gateway {
         response
     }
 
-    /// Answers a call that arrived over a WebSocket, as the message to send back.
+    /// Executes a call that arrived over a WebSocket. Returns the message with the answer.
     pub async fn answer_call(self: Arc<Self>, id: u64, arrived: Arrived) -> Bytes {
         let (request_id, path) = (request_id(&arrived.headers), arrived.path.clone());
         let reply = self.clone().reply(arrived, &request_id).await;
@@ -80,7 +80,7 @@ impl Gateway {
         })
     }
 
-    /// The reply of the route's handler, or the refusal as a reply.
+    /// Executes a request and returns the reply. A refusal becomes a reply, too.
     async fn reply(self: Arc<Self>, arrived: Arrived, request_id: &str) -> Reply {
         let started = Instant::now();
         let (method, path) = (arrived.method.clone(), arrived.path.clone());
@@ -105,7 +105,7 @@ impl Gateway {
         if !arrived.admitted {
             return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
         }
-        // Returned to the budget when the call has been handled.
+        // The memory of the body stays reserved in the budget until the call has been handled.
         let (body, _held) = self.limits.read(&arrived.headers, arrived.body, &self.calls).await?;
         let budget = self.calls.clone();
         let reads = [Method::GET, Method::HEAD].contains(&arrived.method);
@@ -121,7 +121,8 @@ impl Gateway {
             slot: arrived.slot,
             effect: effect.clone(),
         };
-        // Checked after the body is read: a connection with an unread body could not be reused.
+        // This is checked after the body is read, because a connection with an unread body could not be
+        // reused.
         if prepared.endpoint.adds_data {
             self.refuse_if_full_for(&call).await?;
         }
@@ -137,12 +138,14 @@ impl Gateway {
         if !reads {
             orc_runtime::fail_point("call.answered");
         }
-        // The answer to a write is sent whatever its size, since the write has happened.
+        // The answer to a write is sent even if the budget has no room for it, because the write has already
+        // happened.
         let answered = if reads { answered.and_then(|reply| reply.held(&budget)) } else { answered };
         answered.map_err(|refusal| effect.told(refusal))
     }
 
-    /// Headers of every answer: the log index it stands for, this node, the term and the leader.
+    /// Adds the headers that every answer has: the log index that the answer reflects, this node, the term
+    /// and the leader.
     fn common_headers(&self, map: &mut HeaderMap, index: Option<u64>) {
         let leadership = self.cluster.leadership();
         let mut put = |name: &'static str, value: String| {

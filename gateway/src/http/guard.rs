@@ -1,6 +1,7 @@
-//! Protects a node from web pages that send requests through the browser of a user who can reach it. Browsers
-//! let any page send requests and only hide the answers. So writes and WebSockets are refused unless the page
-//! is served by the node or its origin is listed. Programs send none of the headers checked here.
+//! Protects a node from web pages that send requests through the browser of a user who can reach the node.
+//! Browsers let any page send requests, and only hide the answers from it. So the guard refuses writes and
+//! WebSockets unless the page is served by the node or its origin is listed. Programs other than browsers do
+//! not send the headers that the guard checks, so they are not affected.
 
 use std::{borrow::Cow, net::IpAddr};
 
@@ -12,7 +13,7 @@ use crate::{
     settings::{Browsers, canonical_origin},
 };
 
-/// The browser's statement of how the requesting page and the requested host are related.
+/// The header in which browsers say how the requesting page and the requested host are related.
 const FETCH_SITE: &str = "sec-fetch-site";
 /// The name by which containers reach the machine they run on.
 const DOCKER_HOST: &str = "host.docker.internal";
@@ -27,10 +28,11 @@ impl Guard {
         Guard(browsers)
     }
 
-    /// Refuses a request that its page may not make. The preflight request of a listed page is answered here.
+    /// Refuses a request that a web page may not make. If the request is the preflight request of a listed
+    /// page, returns the answer to it.
     pub fn check(&self, route: &str, method: &Method, headers: &HeaderMap) -> Result<Option<Reply>, Refusal> {
-        // Webhooks may arrive through a tunnel with its own host name; their signature proves more than the
-        // name does.
+        // The host name of a webhook is not checked, because webhooks may arrive through a tunnel with its
+        // own host name. Their signature is a better proof.
         if route != paths::HOOK {
             self.check_host(headers)?;
         }
@@ -63,13 +65,13 @@ impl Guard {
         }
     }
 
-    /// Rejects unknown host names, against DNS rebinding: the owner of a website can point a name to this
-    /// machine. The browser then treats the website and the node as the same origin.
+    /// Rejects unknown host names to prevent DNS rebinding. In such an attack, the owner of a website points
+    /// its host name to this machine. The browser then treats the website and the node as the same origin.
     fn check_host(&self, headers: &HeaderMap) -> Result<(), Refusal> {
         let Some(names) = &self.0.hosts else { return Ok(()) };
         let Some(host) = value(headers, header::HOST.as_str()) else { return Ok(()) };
         let name = without_port(&host).to_ascii_lowercase();
-        // Browsers resolve names below localhost themselves.
+        // Names below `localhost` are safe, because browsers do not ask a DNS server for them.
         let is_local = name == "localhost" || name.ends_with(".localhost") || name == DOCKER_HOST;
         if is_local || is_address(&name) || names.contains(&name) {
             return Ok(());
@@ -83,7 +85,7 @@ impl Guard {
     }
 }
 
-/// The answer to the preflight request of a listed page; none if the request is not a preflight.
+/// The answer to the preflight request of a listed page. `None` if the request is not a preflight request.
 fn preflight(method: &Method, headers: &HeaderMap) -> Option<Reply> {
     let wanted = value(headers, header::ACCESS_CONTROL_REQUEST_METHOD.as_str())?;
     if *method != Method::OPTIONS {
@@ -128,8 +130,8 @@ fn foreign_page(headers: &HeaderMap) -> Refusal {
     ))
 }
 
-/// The value of a header. Repeated headers are joined with commas, which no valid value matches; an empty one
-/// counts as missing.
+/// The value of a header. An empty header counts as missing. Repeated headers are joined with commas, so the
+/// result differs from every valid value.
 fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<Cow<'h, str>> {
     let mut values = headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
     let first = values.next()?;
@@ -137,7 +139,7 @@ fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<Cow<'h, str>> {
     (!all.is_empty()).then_some(all)
 }
 
-/// The host of `host:port`, without the trailing dot of a name.
+/// The host of `host:port`. The trailing dot of a host name is removed.
 fn without_port(authority: &str) -> &str {
     let host = match authority.rsplit_once(':') {
         Some((host, _)) if !authority.ends_with(']') => host,
@@ -157,12 +159,12 @@ mod tests {
 
     const LISTED: &str = "https://ci.example.com";
 
-    /// A guard of a node that only this machine reaches.
+    /// The guard of a node that can be reached only from this machine.
     fn local() -> Guard {
         Guard::new(Browsers { origins: vec![LISTED.to_owned()], hosts: Some(vec!["orc.test".to_owned()]) })
     }
 
-    /// A guard of a node that others reach under any name.
+    /// The guard of a node that can be reached from other machines under any name.
     fn open() -> Guard {
         Guard::new(Browsers::default())
     }
@@ -197,9 +199,9 @@ mod tests {
             ("DELETE", "", "passes"),
             ("GET", "host: 127.0.0.1:7420 | upgrade: websocket", "passes"),
             ("OPTIONS", "host: 127.0.0.1:7420", "passes"),
-            // Node.js
+            // A request from Node.js
             ("POST", "host: 127.0.0.1:7420 | sec-fetch-mode: cors", "passes"),
-            // WebSocket libraries that derive an origin from the address
+            // A request from a WebSocket library that derives the origin from the address
             ("GET", "host: 127.0.0.1:7420 | upgrade: websocket | origin: http://127.0.0.1:7420", "passes"),
             ("POST", "host: 127.0.0.1:7420 | origin:", "passes"),
         ];
@@ -260,7 +262,7 @@ mod tests {
             ("GET", "host: [::1]:7420 | upgrade: websocket | origin: http://[::1]:7420", "passes"),
             ("POST", "host: Orc.Example.com | origin: http://orc.example.com", "passes"),
             ("POST", "host: orc.example.com:80 | origin: http://orc.example.com", "passes"),
-            // Behind a proxy that ends TLS
+            // A request to a node behind a proxy that ends TLS
             ("POST", "host: orc.example.com | origin: https://orc.example.com", "passes"),
             ("POST", "host: orc.example.com:443 | origin: https://orc.example.com", "passes"),
             ("POST", "host: orc.example.com:80 | origin: https://orc.example.com", "has a foreign page"),

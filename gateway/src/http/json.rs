@@ -34,7 +34,7 @@ pub fn no_text(error: &NotText) -> Refusal {
     Refusal::bad_request(format!("the body cannot be read: {error}")).errors(vec![wrong])
 }
 
-/// Reads a body that is optional.
+/// Parses an optional body. If the body is empty, returns the default.
 pub fn read_or_default<T: DeserializeOwned + Default>(body: &[u8]) -> Result<T, Refusal> {
     if body.iter().all(u8::is_ascii_whitespace) { Ok(T::default()) } else { read(body) }
 }
@@ -55,8 +55,8 @@ pub fn with_suggestion(message: &str) -> String {
     }
 }
 
-/// Explains a parse error. The body is parsed a second time to find the JSON pointer, which is too slow for
-/// valid bodies.
+/// Explains a parse error. The body is parsed a second time to find the JSON pointer of the error. This
+/// slower parser is not used for valid bodies.
 fn explain<T: DeserializeOwned>(body: &[u8], error: &serde_json::Error) -> Refusal {
     let message = error.to_string();
     let detail = with_suggestion(&message);
@@ -100,8 +100,8 @@ fn pointer_of<T: DeserializeOwned>(body: &[u8]) -> String {
     pointer
 }
 
-/// The position at which a body exceeds the nesting limit. Scans the whole text, because embedded raw JSON is
-/// not parsed later.
+/// The position at which a body exceeds the nesting limit. `None` if it does not. The whole text is searched,
+/// because the parser does not look into embedded raw JSON.
 fn too_deep(body: &[u8]) -> Option<(usize, usize)> {
     let (mut depth, mut in_text, mut escaped) = (0usize, false, false);
     for (place, byte) in body.iter().enumerate() {

@@ -27,16 +27,18 @@ use crate::{
     http::{filter::everything, write_timeout::WriteTimeout},
 };
 
-/// Unsent bytes that the kernel buffers per connection; its default is up to 4 MiB.
+/// The maximum number of unsent bytes that the kernel buffers for a connection. The kernel's default is up to
+/// 4 MiB.
 const UNSENT_MAX: u32 = 256 << 10;
 
 #[derive(Debug, Clone, Copy)]
 pub struct ConnectionLimits {
-    /// Open connections.
+    /// The maximum number of open connections.
     pub total_max: usize,
-    /// Open connections from one address; no limit of its own if absent.
+    /// The maximum number of open connections from one address. If it is `None`, only `total_max` applies.
     pub per_peer_max: Option<usize>,
-    /// Time to receive a request's headers, also between two requests.
+    /// The maximum time until the headers of a request have arrived. It includes the pause after the previous
+    /// request on the connection.
     pub header_timeout: Duration,
     /// How long a client may accept no data while an answer is written.
     pub write_timeout: Duration,
@@ -98,8 +100,8 @@ impl Slots {
     }
 }
 
-/// Accepts connections until the gateway closes, then waits for the open ones to end. The caller limits that
-/// time.
+/// Accepts connections until the gateway closes, then waits until the open connections have ended. The caller
+/// must limit how long this takes.
 pub async fn serve(socket: TcpListener, gateway: Arc<Gateway>, limits: ConnectionLimits) {
     let slots = Slots::new(limits);
     let service = warp::service(everything(gateway.clone()));
@@ -156,7 +158,7 @@ pub async fn serve(socket: TcpListener, gateway: Arc<Gateway>, limits: Connectio
     slots.all_back().await;
 }
 
-/// An absolute URL as the request target overrides the `Host` header (RFC 9112, section 3.2.2).
+/// If the request target is an absolute URL, its host replaces the `Host` header (RFC 9112, section 3.2.2).
 fn follow_target<B>(request: &mut Request<B>) {
     let named = request.uri().authority().and_then(|host| HeaderValue::from_str(host.as_str()).ok());
     if let Some(host) = named {

@@ -6,10 +6,10 @@ use orc_api::Page;
 
 use crate::http::problem::Refusal;
 
-/// Bytes of the values in one page.
+/// The maximum total size of the values in one page, in bytes.
 pub const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
-/// Rows in one page: 50, or the requested 1 to 500.
+/// The maximum number of rows in one page. The default is 50, and callers may ask for 1 to 500.
 pub fn limit(asked: Option<u32>) -> Result<usize, Refusal> {
     match asked {
         None => Ok(50),

@@ -29,7 +29,7 @@ impl Refusal {
         Refusal(Box::new(Parts { problem, headers: Vec::new() }))
     }
 
-    /// The request as a whole is malformed.
+    /// The refusal of a request that is malformed as a whole.
     pub fn bad_request(detail: impl Into<String>) -> Self {
         Refusal::new(codes::BAD_REQUEST, detail)
     }
@@ -38,14 +38,14 @@ impl Refusal {
         Refusal::new(codes::NOT_FOUND, detail)
     }
 
-    /// The request is well-formed, but the value at this JSON pointer is invalid.
+    /// The refusal of a well-formed request with an invalid value at this JSON pointer.
     pub fn invalid(pointer: impl Into<String>, detail: impl Into<String>) -> Self {
         let (pointer, detail) = (pointer.into(), detail.into());
         let refusal = Refusal::new(codes::VALIDATION_FAILED, detail.clone());
         refusal.errors(vec![ProblemError { pointer, line: None, column: None, detail }])
     }
 
-    /// An invalid workflow definition, with all its errors.
+    /// The refusal of an invalid workflow definition, with all errors of the definition.
     pub fn definition(errors: DefinitionErrors) -> Self {
         let detail = match errors.0.len() {
             1 => "the workflow has a mistake".to_owned(),
@@ -59,26 +59,26 @@ impl Refusal {
         }
     }
 
-    /// What the caller can do about it.
+    /// Adds a hint that says what the caller can do about the problem.
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.0.problem.hint = Some(hint.into());
         self
     }
 
-    /// Appends to the detail, after a comma.
+    /// Appends a comma and this text to the detail.
     pub fn and(mut self, more: &str) -> Self {
         self.0.problem.detail.push_str(", ");
         self.0.problem.detail.push_str(more);
         self
     }
 
-    /// The invalid places of the request.
+    /// Adds the list of invalid places in the request.
     pub fn errors(mut self, errors: Vec<ProblemError>) -> Self {
         self.0.problem.errors = errors;
         self
     }
 
-    /// The same call may succeed after this pause.
+    /// Tells the caller that the same call may succeed after this pause.
     pub fn retry_after(self, pause: Duration) -> Self {
         let seconds = pause.as_millis().div_ceil(1000).max(1);
         let mut refusal = self.header(HeaderName::from_static(headers::RETRY_AFTER), &seconds.to_string());
@@ -86,7 +86,7 @@ impl Refusal {
         refusal
     }
 
-    /// The same call may succeed at another node.
+    /// Tells the caller that the same call may succeed at another node.
     pub fn elsewhere(mut self) -> Self {
         self.0.problem.retryable = true;
         self
@@ -98,7 +98,7 @@ impl Refusal {
         self
     }
 
-    /// Adds a header; an invalid value is left out.
+    /// Adds a header. A header with an invalid value is left out.
     pub fn header(mut self, name: HeaderName, value: &str) -> Self {
         if let Ok(value) = HeaderValue::from_str(value) {
             self.0.headers.push((name, value));
@@ -106,7 +106,7 @@ impl Refusal {
         self
     }
 
-    /// The call may have had an effect.
+    /// Tells the caller that the call may have had an effect.
     pub fn maybe_executed(mut self) -> Self {
         self.0.problem.executed = None;
         self

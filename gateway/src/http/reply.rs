@@ -19,7 +19,7 @@ use crate::http::{
     problem::Refusal,
 };
 
-/// Bodies up to this size do not count against the memory budget.
+/// Bodies up to this number of bytes do not count against the memory budget.
 const SHORT: usize = 16 << 10;
 
 pub type Answered = Result<Reply, Refusal>;
@@ -40,13 +40,13 @@ enum Body {
 }
 
 impl Reply {
-    /// 200 with a JSON body.
+    /// A reply with status 200 and a JSON body.
     pub fn json<T: Serialize>(value: &T) -> Reply {
         let bytes = serde_json::to_vec(value).expect("bodies have string keys, so they serialize");
         Reply::bytes(headers::JSON, bytes.into())
     }
 
-    /// 200 with bytes of this media type.
+    /// A reply with status 200 and a body of this media type.
     pub fn bytes(media_type: &'static str, bytes: Bytes) -> Reply {
         Reply {
             status: StatusCode::OK,
@@ -56,12 +56,12 @@ impl Reply {
         }
     }
 
-    /// 204 without a body.
+    /// A reply with status 204 and no body.
     pub fn nothing() -> Reply {
         Reply { status: StatusCode::NO_CONTENT, body: Body::Nothing, headers: Vec::new(), rev: None }
     }
 
-    /// A finished response, such as a stream or a WebSocket upgrade.
+    /// A reply that is already a complete response, such as a stream or a WebSocket upgrade.
     pub fn ready(response: Response) -> Reply {
         Reply { status: response.status(), body: Body::Ready(response), headers: Vec::new(), rev: None }
     }
@@ -71,12 +71,12 @@ impl Reply {
         self
     }
 
-    /// 201 with the location of the new resource.
+    /// Changes the status to 201, and adds the location of the new resource.
     pub fn created(self, location: &str) -> Reply {
         self.status(StatusCode::CREATED).header(header::LOCATION, location)
     }
 
-    /// Adds a header; an invalid value is left out.
+    /// Adds a header. A header with an invalid value is left out.
     pub fn header(mut self, name: HeaderName, value: &str) -> Reply {
         if let Ok(value) = HeaderValue::from_str(value) {
             self.headers.push((name, value));
@@ -89,13 +89,14 @@ impl Reply {
         self
     }
 
-    /// The log index that the answer stands for. The default is the last index applied on this node.
+    /// Sets the log index that the answer reflects. The default is the last index applied on this node.
     pub fn rev(mut self, rev: u64) -> Reply {
         self.rev = Some(rev);
         self
     }
 
-    /// Counts a large body against the budget until it is written; refuses if there is no room.
+    /// Counts a large body against the memory budget until the body is written. Refuses the call if the
+    /// budget has no room.
     pub fn held(mut self, budget: &Arc<Budget>) -> Answered {
         if let Body::Bytes { bytes, .. } = &mut self.body
             && bytes.len() > SHORT
@@ -106,7 +107,8 @@ impl Reply {
         Ok(self)
     }
 
-    /// Marks the answer as one that an earlier call with the same idempotency key got.
+    /// If `replayed` is set, marks the answer as a repetition: an earlier call with the same idempotency key
+    /// got the same answer.
     pub fn replayed(self, replayed: bool) -> Reply {
         match replayed {
             true => self.header(HeaderName::from_static(headers::IDEMPOTENT_REPLAYED), "true"),
@@ -122,7 +124,7 @@ impl Reply {
         self.status.as_u16()
     }
 
-    /// The answer as a message of a call channel; none for streams and upgrades.
+    /// Converts the answer to a message of a call channel. Returns `None` for streams and upgrades.
     pub fn to_message(&self, id: u64, index: u64) -> Option<Bytes> {
         let mut own: Headers<'_> = vec![(headers::ORC_INDEX.into(), index.to_string().into())];
         let bytes: &[u8] = match &self.body {

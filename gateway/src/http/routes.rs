@@ -1,5 +1,5 @@
-//! The route table of the HTTP API: each path with its methods and handlers. Answers 404 and 405 follow from
-//! it.
+//! The route table of the HTTP API: each path with its methods and handlers. The answers 404 and 405 are
+//! derived from this table.
 
 use std::{future::Future, pin::Pin, sync::Arc};
 
@@ -26,7 +26,7 @@ pub type Handler = fn(Arc<Gateway>, Call) -> Pin<Box<dyn Future<Output = Answere
 pub struct Endpoint {
     method: Method,
     pub handler: Handler,
-    /// The call adds data, so a node that is nearly full refuses it.
+    /// Whether the call adds data. A node whose disk or memory is nearly full refuses such calls.
     pub adds_data: bool,
 }
 
@@ -185,7 +185,7 @@ pub enum Found {
         /// Placeholders with their values, still percent-encoded.
         params: Vec<(String, String)>,
     },
-    /// The path exists, but not for this method.
+    /// The path exists, but it does not support this method.
     WrongMethod {
         route: &'static Route,
         /// The allowed methods, as in the `Allow` header.
@@ -196,7 +196,7 @@ pub enum Found {
 }
 
 impl Found {
-    /// The template of the route that matches the path, whatever the method.
+    /// The template of the route that matches the path, regardless of the method.
     pub fn template(&self) -> Option<&'static str> {
         match self {
             Found::Handler { route, .. } | Found::WrongMethod { route, .. } => Some(route.template),
@@ -208,8 +208,8 @@ impl Found {
 /// Finds routes by path.
 pub struct Router {
     all: matchit::Router<&'static Route>,
-    /// Only the routes with placeholders. They are tried second, because a name can equal a word of another
-    /// route, such as a workflow named `validate`.
+    /// Only the routes with placeholders. They are tried if the first match does not support the method,
+    /// because a name can equal a word of another route: a workflow may be named `validate`.
     named: matchit::Router<&'static Route>,
 }
 

@@ -14,9 +14,9 @@ use warp::http::header;
 use crate::http::{call::Call, paging, problem::Refusal, reply::Reply, searchable::Searched};
 use orc_workflow::definition::{duration::parse_duration, suggest::did_you_mean};
 
-/// Values in one filter.
+/// The maximum number of values in one filter.
 const WORDS_MAX: usize = 50;
-/// Groups of labels, all of which must match.
+/// The maximum number of groups in the label filter. A row must match every group.
 const LABELS_MAX: usize = 5;
 /// The sort orders, with the letter that represents each in a cursor.
 const SORTS: [(&str, char, Order); 4] = [
@@ -26,11 +26,11 @@ const SORTS: [(&str, char, Order); 4] = [
     ("endedAt", 'f', Order::EndedFirst),
 ];
 
-/// The query parameters, unparsed.
+/// The query parameters before they are parsed.
 #[derive(Debug, Default, Clone)]
 pub struct Parameters<'a> {
     status: Option<&'a str>,
-    /// Names of workflows for runs, of actions for tasks.
+    /// Filters runs by the name of their workflow, and tasks by the name of their action.
     counted: Option<&'a str>,
     label: Option<&'a str>,
     since: Option<&'a str>,
@@ -144,7 +144,8 @@ impl Parameters<'_> {
         })
     }
 
-    /// The beginning of a cursor, which ties it to the order and filters of its list.
+    /// The beginning of a cursor. It identifies the order and the filters of the list that the cursor belongs
+    /// to.
     fn cursor_head(&self) -> Result<String, Refusal> {
         let mut hash = Sha256::new();
         for text in [self.status, self.counted, self.label, self.since, self.until, self.q, self.run] {
@@ -195,7 +196,7 @@ impl Parameters<'_> {
         })
     }
 
-    /// Validates `fields` before any data is read.
+    /// Validates the parameter `fields`, so that errors are found before any data is read.
     pub fn check<V: Searched>(&self) -> Result<(), Refusal> {
         self.fields.map_or(Ok(()), |fields| fields_of::<V>(fields).map(|_| ()))
     }

@@ -1,5 +1,6 @@
-//! Answers requests before the node has a state: it is alive, but not ready. Joining a cluster or reading a
-//! long log takes a while, and clients must not hang meanwhile.
+//! Answers requests while the node starts and has no state yet. The answers say that the node is alive but
+//! not ready. Joining a cluster or reading a long log takes a while, and clients must not hang in the
+//! meantime.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -11,10 +12,10 @@ use orc_runtime::net::TcpListener;
 use tokio::task::JoinSet;
 use warp::http::{HeaderValue, StatusCode, header};
 
-/// Open connections.
+/// The maximum number of open connections.
 const CONNECTIONS_MAX: usize = 64;
 
-/// Answers until the future is dropped. Every answer closes its connection.
+/// Answers requests until the future is dropped. Every answer closes its connection.
 pub async fn answer(socket: &TcpListener, header_timeout: Duration) -> Infallible {
     let mut connections = JoinSet::new();
     loop {
@@ -35,7 +36,7 @@ pub async fn answer(socket: &TcpListener, header_timeout: Duration) -> Infallibl
             .header_read_timeout(header_timeout)
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service_fn(respond));
-        // Errors of a connection concern only its client.
+        // An error of a connection is ignored, because it concerns only the client of this connection.
         connections.spawn(async move { connection.await.is_ok() });
     }
 }

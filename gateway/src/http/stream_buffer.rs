@@ -16,14 +16,14 @@ use tokio::{
 
 use crate::http::budget::{Budget, Share};
 
-/// Events in the buffer of one reader.
+/// The maximum number of events in the buffer of one reader.
 pub const EVENTS_MAX: usize = orc_runtime::bound(1_000, 32);
-/// Bytes in the buffer of one reader.
+/// The maximum number of bytes in the buffer of one reader.
 pub const BYTES_MAX: usize = 4 << 20;
 /// A reader that accepts no data for this long is disconnected.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Bytes passed to the connection at a time. Small slices show the progress of a slow reader, so that it is
-/// not taken for a stalled one.
+/// The maximum number of bytes passed to the connection at a time. Because the slices are small, a slow
+/// reader shows progress and is not mistaken for a stalled one.
 const SLICE: usize = 64 << 10;
 /// Pause between checks whether other streams have released shared memory.
 const LOOK: Duration = Duration::from_millis(200);
@@ -40,7 +40,7 @@ pub enum Over {
 struct Waiting {
     events: usize,
     bytes: usize,
-    /// When the reader last accepted data, or when the buffer stopped being empty.
+    /// When the reader last accepted data. If the buffer was empty, the time at which new data arrived.
     moved: Instant,
 }
 
@@ -55,7 +55,8 @@ impl Shared {
     }
 }
 
-/// Reserved room for a piece. Released when dropped, or when the piece has been sent.
+/// Room in the buffer that is reserved for a piece. It is released when this value is dropped or when the
+/// piece has been sent.
 pub struct Room {
     share: Share,
     events: usize,
@@ -124,7 +125,8 @@ fn patient_stream(budget: Arc<Budget>, patience: Duration) -> (StreamWriter, Str
 }
 
 impl StreamWriter {
-    /// Reserves room if it is free now. A piece larger than the whole buffer fits if the buffer is empty.
+    /// Reserves room for a piece, or returns `None` if there is not enough room now. An empty buffer accepts
+    /// even a piece that is larger than the buffer.
     pub fn try_reserve(&self, bytes: usize, events: usize) -> Option<Room> {
         let mut waiting = self.shared.waiting.lock();
         let fits = waiting.bytes + bytes <= BYTES_MAX && waiting.events + events <= EVENTS_MAX;
@@ -146,7 +148,8 @@ impl StreamWriter {
         if is_empty { self.try_reserve(bytes, 1) } else { None }
     }
 
-    /// Waits for room, as in [`StreamWriter::try_reserve`]. Returns `None` at the time `until`.
+    /// Waits until [`StreamWriter::try_reserve`] succeeds. Returns `None` if there is still no room at the
+    /// time `until`.
     pub async fn room(&self, bytes: usize, events: usize, until: Instant) -> Result<Option<Room>, Over> {
         loop {
             if self.pieces.is_closed() {
@@ -189,7 +192,7 @@ impl StreamWriter {
         self.pieces.closed().await;
     }
 
-    /// Like [`StreamWriter::closed`], without borrowing the outlet.
+    /// Like [`StreamWriter::closed`], but the returned future does not borrow the writer.
     pub fn gone(&self) -> impl Future<Output = ()> + Send + 'static {
         let pieces = self.pieces.clone();
         async move { pieces.closed().await }
@@ -215,7 +218,7 @@ mod tests {
 
     use super::*;
 
-    /// Sends a piece; `None` if there is no room.
+    /// Sends a piece. Returns `None` if there is no room for it.
     fn sent(outlet: &StreamWriter, bytes: usize, events: usize) -> Option<Result<(), Over>> {
         outlet.try_reserve(bytes, events).map(|room| outlet.send(room, "x".repeat(bytes)))
     }

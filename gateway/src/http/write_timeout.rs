@@ -17,7 +17,7 @@ use tokio::{
 pub struct WriteTimeout<S> {
     stream: S,
     patience: Duration,
-    /// Runs since the peer last accepted data, while a write is pending.
+    /// The timer of a pending write. It starts when the peer stops accepting data.
     waits: Option<Pin<Box<Sleep>>>,
 }
 
