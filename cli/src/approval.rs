@@ -1,5 +1,5 @@
-//! `orc approval`: lists pending approvals and decides them. `orc runs approve|reject` finds the approval by
-//! its run.
+//! `orc approval`: lists, approves and rejects pending approvals. `orc runs approve|reject` does the same,
+//! but takes the id of a run.
 
 use clap::{Args, Subcommand};
 use orc_client::{
@@ -19,7 +19,7 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub enum ApprovalCommand {
-    /// Lists pending approvals, those of the oldest runs first
+    /// Lists pending approvals, oldest run first
     #[command(visible_alias = "ls", after_help = "Example:\n  orc approval list -o wide")]
     List(ListArgs),
     /// Approves a request
@@ -27,7 +27,6 @@ pub enum ApprovalCommand {
     Approve {
         /// The approval's id
         id: String,
-        /// The details of the decision.
         #[command(flatten)]
         words: Words,
     },
@@ -36,7 +35,6 @@ pub enum ApprovalCommand {
     Reject {
         /// The approval's id
         id: String,
-        /// The details of the decision.
         #[command(flatten)]
         words: Words,
     },
@@ -71,14 +69,13 @@ pub struct Words {
 pub struct OfRun {
     /// Run id, a unique prefix of one, or @last
     pub(super) run: String,
-    /// Step that waits for the decision; needed only if several steps do
+    /// Step that waits for the decision; required only if several steps are waiting
     step: Option<String>,
-    /// The details of the decision.
     #[command(flatten)]
     words: Words,
 }
 
-/// Length of a request in a table, in characters.
+/// The maximum number of characters in the REQUEST column.
 const REQUEST_MAX: usize = 60;
 
 const COLUMNS: [Column<ApprovalView>; 7] = [
@@ -93,7 +90,7 @@ const COLUMNS: [Column<ApprovalView>; 7] = [
     wide("RUN", |one, _| one.run_id.clone()),
 ];
 
-/// The prompt of the request, or its JSON if it has none.
+/// The prompt of the request. A request without a prompt is shown as JSON.
 fn request(one: &ApprovalView) -> String {
     let request: Value = serde_json::from_str(one.request.get()).unwrap_or_default();
     match request["prompt"].as_str() {
@@ -121,7 +118,7 @@ pub(super) async fn run(global: &Global, out: &Out, command: ApprovalCommand) ->
     }
 }
 
-/// Decides the approval that a run waits for.
+/// Approves or rejects the pending approval of a run.
 pub(super) async fn of_run(
     out: &Out,
     client: &Client,

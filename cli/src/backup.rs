@@ -1,5 +1,5 @@
-//! `orc cluster backup` writes the state of a node to a file, `orc cluster restore` creates the data folder
-//! of a new cluster from it. Restoring works offline.
+//! `orc cluster backup` writes the state of a node to a file. `orc cluster restore` creates the data folder
+//! of a new cluster from such a file, and works offline.
 
 use std::{
     fs::File as StdFile,
@@ -22,7 +22,7 @@ use super::{
 pub struct BackupArgs {
     /// File to write
     file: PathBuf,
-    /// Backs up the state of the node as it is, even if it lags behind or the cluster has no leader
+    /// Backs up the node's local state, even if the node lags behind or the cluster has no leader
     #[arg(long)]
     stale: bool,
 }
@@ -31,7 +31,7 @@ pub struct BackupArgs {
 pub struct RestoreArgs {
     /// File written by `orc cluster backup`
     pub file: PathBuf,
-    /// Data folder to create; it must not exist or be empty
+    /// Data folder to create; an existing folder must be empty
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
     /// Number of the node that will use the data folder
@@ -39,7 +39,7 @@ pub struct RestoreArgs {
     pub node_id: u64,
 }
 
-/// A completed backup, as JSON.
+/// The JSON output of `orc cluster backup`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Written<'a> {
@@ -49,7 +49,7 @@ struct Written<'a> {
     told: BackupSummary,
 }
 
-/// A restored data folder, as JSON.
+/// The JSON output of `orc cluster restore`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Made<'a> {
@@ -94,8 +94,8 @@ pub(super) async fn backup(
     out.item(&Written { file, bytes, told }, &rev, || text)
 }
 
-/// Writes to a temporary file first, which replaces the target only if it is complete and its checksums
-/// match.
+/// Downloads the backup to a temporary file. The target file is replaced only after the download is complete
+/// and its checksums are verified.
 async fn write(
     global: &Global,
     out: &Out,
@@ -125,7 +125,7 @@ async fn write(
     Ok(backup)
 }
 
-/// The progress bar; hidden if stderr is not a terminal.
+/// Creates the progress bar, which is hidden if stderr is not a terminal.
 fn bar(global: &Global, backup: &Download) -> ProgressBar {
     if global.quiet || !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();

@@ -1,5 +1,5 @@
-//! `orc batch` and `--all-matching`: one action on all runs that match a filter. The node that accepts a
-//! batch carries it out.
+//! `orc batch` and `--all-matching`. A batch applies one action to all runs that match a filter. It is
+//! executed by the node that received the request.
 
 use std::time::Duration;
 
@@ -24,10 +24,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Subcommand)]
 pub enum BatchCommand {
-    /// Lists the batches of the node that responds, newest first
+    /// Lists the batches of the contacted node, newest first
     #[command(visible_alias = "ls", after_help = "Example:\n  orc batch list")]
     List {
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -36,11 +35,10 @@ pub enum BatchCommand {
     Get {
         /// The batch's id
         id: String,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
-    /// Stops a batch; runs that it has already changed stay changed
+    /// Stops a batch without undoing its changes
     #[command(after_help = "Example:\n  orc batch cancel bat_0193…-1")]
     Cancel {
         /// The batch's id
@@ -118,15 +116,16 @@ pub(super) async fn bulk(
         }
     };
     Failure::ignoring_closed_stdout(print_details(out, &ended))?;
-    // A retried run keeps its status, so it would match the same filters again.
+    // A retry starts a new run and leaves the original unchanged. Repeating the command would therefore retry
+    // the same runs again.
     let retries = batch.action == BatchAction::Retry;
     if started.more {
         let rest = if retries { "name the rest by --since" } else { "do it again for the rest" };
         note(&format!("more runs match than one batch takes: {rest}"));
     }
     let is_done = ended.status == BatchStatus::Completed && ended.failed == 0 && !started.more;
-    // Runs that refuse to be cancelled have usually ended already. A refused retry, however, means that a run
-    // was not retried.
+    // A rejected cancellation is harmless, because it usually means that the run has already ended. A
+    // rejected retry counts as a failure.
     let is_refused = ended.refused > 0 && (retries || ended.changed == 0);
     if is_done && !is_refused { Ok(()) } else { Err(Failure::NotCompleted) }
 }

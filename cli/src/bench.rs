@@ -1,5 +1,4 @@
-//! `orc bench`: parses and validates the flags of a benchmark, and prints its results. `crate::benchmark` runs
-//! it.
+//! The command line of `orc bench`: validates the flags and prints the results.
 
 use std::time::{Duration, Instant};
 
@@ -25,7 +24,7 @@ pub struct BenchArgs {
     /// Workload to measure
     #[arg(value_enum)]
     work: WorkName,
-    /// Concurrent callers; each starts its next operation when the previous one ends
+    /// Number of concurrent callers; each caller waits for a response before it sends the next request
     #[arg(long, default_value_t = 64, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000))]
     in_flight: u16,
     /// Duration of the measurement in seconds
@@ -34,26 +33,27 @@ pub struct BenchArgs {
     /// Duration of the load before the measurement starts
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "1s")]
     warm_up: Duration,
-    /// Starts N operations per second, however fast the responses are, instead of using --in-flight. Latency
-    /// is measured from the scheduled start
+    /// Starts N operations per second without waiting for responses; replaces --in-flight. Latency is
+    /// measured from each operation's scheduled start
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     rate: Option<u32>,
     /// Number of measurements; the result shows the medians
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     repeat: u16,
-    /// Nodes of the temporary cluster [default: 3]
+    /// Number of nodes in the temporary cluster [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: Option<u16>,
     /// Setting for the nodes of the temporary cluster
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// w1, w2: worker processes to start, 0 to use those that are connected [default: 2]
+    /// w1, w2: number of worker processes to start; 0 uses the workers that are already connected [default:
+    /// 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..=64))]
     workers: Option<u16>,
     /// w1, w2: concurrent tasks per worker [default: 256]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     slots: Option<u32>,
-    /// w1: steps of each run [default: 3]
+    /// w1: number of steps per run [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     steps: Option<u16>,
     /// w2: enqueues N tasks, instead of running for --seconds
@@ -70,12 +70,12 @@ pub struct BenchArgs {
 /// The workloads by their command-line names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum WorkName {
-    /// Runs of sequential steps, from the request to the result
+    /// Runs of sequential steps, timed from the request to the result
     W1,
-    /// Tasks, from the first enqueue to the last end; latency is that of the enqueue, or with --rate until
-    /// the start
+    /// Standalone tasks. Latency is the time to enqueue a task or, with --rate, the time until the task
+    /// starts
     W2,
-    /// State keys: writes, reads, or events of writes
+    /// Writes, reads or watches of state keys
     W3,
     /// Messages to a component at another node, and their replies
     W4,
@@ -105,7 +105,7 @@ pub(super) async fn run(global: &Global, out: &Out, args: BenchArgs) -> Result<(
     out.item(&report, &rate, || people(&report, out))
 }
 
-/// Combines the flags, or explains which of them contradict each other.
+/// Builds the options from the flags. If flags contradict each other, the error names them.
 fn options(args: BenchArgs, addresses: Vec<String>, progress: bool) -> Result<Options, String> {
     let work = work(&args)?;
     let is_own = addresses.is_empty();
@@ -136,7 +136,7 @@ fn options(args: BenchArgs, addresses: Vec<String>, progress: bool) -> Result<Op
     })
 }
 
-/// The workload with its own flags. Flags of other workloads are rejected.
+/// Builds the selected workload from its flags. Flags that belong to other workloads are rejected.
 fn work(args: &BenchArgs) -> Result<Work, String> {
     use WorkName::{W1, W2, W3, W5};
     let flags: [(&str, bool, &[WorkName]); 6] = [
@@ -217,7 +217,7 @@ mod tests {
     use super::*;
     use crate::{Cli, Command};
 
-    /// The options of a command line, or the error.
+    /// Parses a command line into benchmark options.
     fn parse(line: &str, addresses: &[&str]) -> Result<Options, String> {
         let words = ["orc", "bench"].into_iter().chain(line.split_whitespace());
         let cli = Cli::try_parse_from(words).map_err(|error| error.to_string())?;

@@ -32,12 +32,12 @@ pub enum ClusterCommand {
         #[arg(short, long)]
         watch: bool,
     },
-    /// Prints the command that starts another node, which then joins by itself
+    /// Prints the command that starts a new node and joins it to the cluster
     #[command(
         after_help = "Examples:\n  orc cluster add\n  orc cluster add node-4 --peer 10.0.0.4:7520 --http 10.0.0.4:7420"
     )]
     Add(AddArgs),
-    /// Makes a learner a voter
+    /// Promotes a learner to a voter
     #[command(after_help = "Example:\n  orc cluster promote node-4")]
     Promote {
         /// The node, such as node-4
@@ -49,7 +49,7 @@ pub enum ClusterCommand {
         /// The node, such as node-4
         id: String,
     },
-    /// Transfers the leadership to another node and waits until it leads
+    /// Transfers the leadership to another node and waits for the transfer to complete
     #[command(
         after_help = "Examples:\n  orc cluster transfer-leader\n  orc cluster transfer-leader --to node-2"
     )]
@@ -58,7 +58,8 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "NODE")]
         to: Option<String>,
     },
-    /// Completes an upgrade after every node runs the new version; older versions can then no longer join
+    /// Completes an upgrade once every node runs the new version. Afterwards, nodes with older versions
+    /// cannot join
     #[command(after_help = "Example:\n  orc cluster upgrade")]
     Upgrade,
     /// Creates a snapshot of a node's state
@@ -79,7 +80,7 @@ pub enum ClusterCommand {
         after_help = "Examples:\n  orc cluster config\n  orc cluster config --set maxConcurrentTasks=200 --set state.maxVersions=20\n  echo '{\"maxConcurrentTasks\": 200}' | orc cluster config -"
     )]
     Config {
-        /// Settings to change, a JSON object in a file; - is stdin
+        /// JSON file with the settings to change; - is stdin
         file: Option<PathBuf>,
         /// Setting to change, by its dotted name; overrides the file
         #[arg(long = "set", value_name = "NAME=VALUE", value_parser = values::pair)]
@@ -91,10 +92,10 @@ pub enum ClusterCommand {
 pub struct AddArgs {
     /// The node, such as node-4 [default: the next number]
     id: Option<String>,
-    /// Address at which other nodes will reach it
+    /// Address at which other nodes will reach the new node
     #[arg(long, value_name = "HOST:PORT")]
     peer: Option<String>,
-    /// Address at which clients will reach it
+    /// Address at which clients will reach the new node
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
 }
@@ -120,7 +121,8 @@ pub(super) async fn run(
     command: ClusterCommand,
 ) -> Result<(), Failure> {
     if let ClusterCommand::Restore(args) = &command {
-        // Runs offline and without a time limit, because half a data folder is useless.
+        // A restore needs no cluster. It ignores `--timeout`, because a partly restored folder would be
+        // useless.
         return backup::restore(out, node, args).await;
     }
     let client = client(global)?;
@@ -178,8 +180,8 @@ async fn once(
     }
 }
 
-/// Prints the command that starts a joining node. The node itself must ask to be admitted, because its
-/// request contains the identity of its data.
+/// Prints the command that starts a new node. Only the new node can request to join, because the request must
+/// contain the identity stored in its data folder.
 async fn add(out: &Out, cluster: &Cluster, args: AddArgs) -> Result<(), Failure> {
     let status = cluster.status().await?;
     let id = match &args.id {
@@ -260,7 +262,7 @@ fn text(out: &Out, status: &ClusterStatus) -> String {
     format!("{}\n{table}\n{last}\n{}", headline(status), rules(status))
 }
 
-/// The active version of the rules, and what an upgrade still needs.
+/// Describes the active version of the rules. If a newer version is available, the text says how to upgrade.
 fn rules(status: &ClusterStatus) -> String {
     let decides = format!("Rules of version {} decide", status.rules);
     if status.rules_known <= status.rules {
@@ -299,7 +301,7 @@ fn told(out: &Out, membership: &Membership) -> Result<(), Failure> {
     })
 }
 
-/// Asks for confirmation on a terminal. Without one, `--yes` is required.
+/// Asks the user for confirmation. Without a terminal, `--yes` is required.
 pub(super) fn confirm(global: &Global, question: &str) -> Result<(), Failure> {
     if global.yes {
         return Ok(());

@@ -30,7 +30,6 @@ pub enum ComponentCommand {
         /// Only components that offer this action
         #[arg(long, value_name = "ACTION")]
         capability: Option<String>,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -39,7 +38,6 @@ pub enum ComponentCommand {
     Get {
         /// The component's id
         id: String,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -61,7 +59,6 @@ pub enum ComponentCommand {
     Tail {
         /// The component's id
         id: String,
-        /// The events to show.
         #[command(flatten)]
         args: TailArgs,
     },
@@ -76,7 +73,7 @@ pub enum ComponentCommand {
     Drain {
         /// The component's id
         id: String,
-        /// Takes back the tasks that are still running after this time
+        /// Revokes the tasks that are still running after this time
         #[arg(long, value_name = "DURATION", value_parser = values::duration)]
         deadline: Option<Duration>,
     },

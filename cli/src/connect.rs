@@ -6,7 +6,7 @@ use orc_client::{Client, ClientBuilder, Error};
 
 use super::{Failure, Global};
 
-/// Time limit of a call including all retries. It is longer than the election of a new leader takes.
+/// The time limit of a call, including all retries. It is long enough to outlast a leader election.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client for interactive commands. It fails immediately if all nodes refuse the connection.
@@ -20,8 +20,8 @@ pub(super) fn patient_client(global: &Global) -> Result<Client, Failure> {
 }
 
 fn builder(global: &Global) -> ClientBuilder {
-    // A little less than `--timeout`, so that an unreachable cluster is reported as such and not as a
-    // timeout.
+    // Calls give up slightly before `--timeout` expires. The user then learns that the cluster is
+    // unreachable, instead of seeing a generic timeout.
     let timeout = global.timeout.map_or(CALL_TIMEOUT, |timeout| timeout.mul_f64(0.9).min(CALL_TIMEOUT));
     Client::builder().nodes(global.addr.iter().cloned()).timeout(timeout)
 }
@@ -33,7 +33,7 @@ fn build(global: &Global, builder: ClientBuilder) -> Result<Client, Failure> {
     })
 }
 
-/// Applies `--timeout`.
+/// Awaits `work`, and fails if `--timeout` expires first.
 pub(super) async fn in_time<T>(
     global: &Global,
     work: impl Future<Output = Result<T, Failure>>,
@@ -51,7 +51,7 @@ pub async fn interrupted() {
         (Ok(mut interrupt), Ok(mut terminate)) => {
             tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
         }
-        // Without signal handlers, the signal ends the process.
+        // If the handlers cannot be installed, a signal terminates the process directly.
         (Err(_), _) | (_, Err(_)) => std::future::pending().await,
     }
 }

@@ -1,4 +1,4 @@
-//! `orc dev`: the flags of a local cluster. `crate::dev_cluster` runs it.
+//! The command line of `orc dev`: converts its flags to the options of a local cluster.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ pub struct DevArgs {
     /// Number of nodes
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// HTTP port of the first node; peers use ports 100 above
+    /// HTTP port of the first node; each node's peer port is its HTTP port plus 100
     #[arg(long, default_value_t = 7420, value_parser = clap::value_parser!(u16).range(1..=65_000))]
     port: u16,
     /// Deletes all data when the cluster stops
@@ -26,17 +26,17 @@ pub struct DevArgs {
     /// Folder for the nodes' data [default: ~/.local/share/orc/dev]
     #[arg(long, value_name = "DIR", env = "ORC_DEV_DATA_DIR")]
     data_dir: Option<PathBuf>,
-    /// Concurrent tasks of the built-in worker
+    /// Maximum number of concurrent tasks of the built-in worker
     #[arg(long, default_value_t = 4, value_name = "N")]
     worker_slots: u32,
-    /// Working directory of scripts and agents, instead of a new folder for each; . is the current one
+    /// Working directory of scripts and agents, such as . [default: a new folder for each]
     #[arg(long, value_name = "FOLDER")]
     workdir: Option<PathBuf>,
-    /// Starts no built-in worker
+    /// Does not start the built-in worker
     #[arg(long)]
     no_worker: bool,
-    /// Delay before a node that died is restarted. If it is shorter than an election, the old leader returns
-    /// before another one is elected, and no failover happens
+    /// Delay before a crashed node is restarted. To see a failover, choose a delay that is longer than an
+    /// election
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "2s")]
     restart_delay: std::time::Duration,
     /// Preset of settings: development, production or testing
@@ -45,10 +45,10 @@ pub struct DevArgs {
     /// Host names that requests may use, besides the nodes' addresses and localhost
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Origins of further web pages that may call the nodes, such as http://localhost:5173
+    /// Additional web origins that may call the nodes, such as http://localhost:5173
     #[arg(long, value_name = "ORIGIN", value_delimiter = ',')]
     browser_origins: Vec<String>,
-    /// Any setting of a node's configuration file, by its name
+    /// Sets any setting of the configuration file
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
 }

@@ -24,8 +24,8 @@ pub enum EventCommand {
         after_help = "Examples:\n  orc event tail --type 'workflow.*,task.*'\n  orc event tail --since 1h -o jsonl\n  orc event tail --since 4711"
     )]
     Tail(TailArgs),
-    /// Lists events, newest first. With --since and an output format for programs, the oldest come first, for
-    /// reading page by page
+    /// Lists events, newest first. With --since and a machine-readable format, lists the oldest first, so
+    /// that scripts can page through them
     #[command(
         visible_alias = "ls",
         after_help = "Examples:\n  orc event list --type 'error.*' --limit 20\n  orc event list --oldest\n  orc event list --since 4711 -o json"
@@ -53,7 +53,7 @@ pub struct TailArgs {
     /// Only events of these types; patterns such as workflow.* are allowed
     #[arg(long = "type", value_name = "GLOB", value_delimiter = ',')]
     types: Vec<String>,
-    /// Starts after this event number, or this long ago (10m)
+    /// Where to start: after an event number, or at a time in the past (10m)
     #[arg(long, value_name = "SEQ|DURATION")]
     since: Option<String>,
 }
@@ -115,7 +115,7 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
         return out.document(&page);
     }
     if out.shows_changes() {
-        // Later events are printed below, so the order is by age.
+        // New events are appended to the output, so the oldest must come first.
         page.items.sort_by_key(|event| event.seq);
     }
     page.items.iter().try_for_each(|event| out.item_line(event, &event.seq.to_string(), || line(event)))
@@ -155,7 +155,7 @@ async fn follow(out: &Out, client: &Client, mut events: Events, args: TailArgs) 
     }
 }
 
-/// The number of the event after which to start.
+/// Converts `--since` to an event number. The output starts after that event.
 async fn beginning(client: &Client, since: Option<&str>) -> Result<Option<u64>, Failure> {
     let Some(since) = since else { return Ok(None) };
     if let Ok(seq) = since.parse() {
@@ -165,7 +165,7 @@ async fn beginning(client: &Client, since: Option<&str>) -> Result<Option<u64>, 
         Failure::Usage(format!("--since {since}: write an event's number, or a time such as 10m"))
     })?;
     let from = values::now_ms().saturating_sub(u64::try_from(ago.as_millis()).unwrap_or(u64::MAX));
-    // Events are ordered by time, so a binary search finds the first one.
+    // Events are ordered by time, so a binary search finds the first event at or after `from`.
     let (first, last) = client.events().kept().await?;
     let (mut low, mut high) = (first.max(1), last + 1);
     while low < high {

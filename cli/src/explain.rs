@@ -1,10 +1,11 @@
-//! Formats explanations of why something waits or how it ended, and lists of attempts.
+//! Formats the output of `explain`, which says why a run or task is waiting or how it ended. Also formats
+//! lists of attempts.
 
 use orc_client::wire::{AttemptView, ErrorBody, Explanation};
 
 use super::{Out, hints::translated, style, values};
 
-/// An explanation, followed by its causes with more indentation.
+/// Formats an explanation, with its causes indented below it.
 pub(super) fn text(out: &Out, told: &Explanation) -> String {
     let mut lines = Vec::new();
     write(out, told, 0, &mut lines);
@@ -24,7 +25,7 @@ fn write(out: &Out, told: &Explanation, depth: usize, lines: &mut Vec<String>) {
     lines.extend(
         attempts(out, &told.history, told.error.as_ref()).into_iter().map(|line| format!("{indent}  {line}")),
     );
-    // Advice that a cause repeats is printed only with the cause.
+    // If a cause has the same advice, print the advice only under the cause.
     let own = |what: &&String| !told.because.iter().any(|part| part.unblock.contains(what));
     lines.extend(told.unblock.iter().filter(own).map(|what| format!("{indent}  → {}", translated(what))));
     for part in &told.because {
@@ -32,7 +33,7 @@ fn write(out: &Out, told: &Explanation, depth: usize, lines: &mut Vec<String>) {
     }
 }
 
-/// The summary. An error that comes from one of the causes is printed only there.
+/// Returns the summary of an explanation. The error is left out if one of the causes already shows it.
 fn summary(told: &Explanation) -> &str {
     let Some(error) = &told.error else { return &told.summary };
     let is_told = |part: &Explanation| part.error.as_ref().is_some_and(|of_part| is_from(error, of_part));
@@ -47,7 +48,8 @@ fn is_from(error: &ErrorBody, of_part: &ErrorBody) -> bool {
     !of_part.message.is_empty() && error.message.ends_with(&of_part.message)
 }
 
-/// One line per finished attempt. The error in `told` has been printed already, so only its code is repeated.
+/// Formats one line per finished attempt. If an attempt's error equals the already `printed` error, only its
+/// code is shown.
 pub(super) fn attempts(out: &Out, history: &[AttemptView], told: Option<&ErrorBody>) -> Vec<String> {
     let line = |attempt: &AttemptView| {
         let took = attempt.ended_at.0.saturating_sub(attempt.started_at.0);

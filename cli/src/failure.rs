@@ -39,7 +39,7 @@ pub enum Failure {
     /// `--timeout` expired.
     #[error("no result within {0:?}")]
     Timeout(Duration),
-    /// Ctrl-C. A message about what continues has been printed already.
+    /// The user pressed Ctrl-C. The command has already reported any work that continues in the cluster.
     #[error("interrupted")]
     Interrupted,
     #[error("{0}")]
@@ -53,7 +53,7 @@ pub enum Failure {
     /// An error with additional advice.
     #[error("{0}")]
     Advised(Box<Failure>, String),
-    /// An error of a node that has been logged already.
+    /// A node error that has already been logged.
     #[error("{0}")]
     Logged(Box<Failure>),
     /// The reader of stdout closed the pipe.
@@ -63,7 +63,7 @@ pub enum Failure {
     Unexpected(String),
 }
 
-/// The exit codes of commands. The node defines those of `orc server`.
+/// The exit codes of all commands. The codes of `orc server` are defined in the `node` package.
 pub(super) const EXIT_CODES: [(&str, &str); 16] = [
     ("0", "success"),
     ("1", "an unexpected error, or `orc healthcheck` found a node that is not ready"),
@@ -92,7 +92,7 @@ impl Failure {
         Failure::Advised(Box::new(self), advice)
     }
 
-    /// Logs the error instead of printing it. With JSON logs, stderr must contain nothing else.
+    /// Logs the error instead of printing it. If the log format is JSON, every line on stderr must be JSON.
     pub fn log(self) -> Failure {
         match &self {
             Failure::Config(errors) => errors.iter().for_each(|error| tracing::error!("{error}")),
@@ -101,18 +101,17 @@ impl Failure {
         Failure::Logged(Box::new(self))
     }
 
-    /// A value that cannot be converted to JSON.
+    /// Creates the error for a value that cannot be converted to JSON.
     pub(super) fn unreadable(error: serde_json::Error) -> Failure {
         Failure::Unexpected(format!("an answer has no JSON form: {error}"))
     }
 
-    /// A file that cannot be read or written.
+    /// Creates the error for a file that cannot be read or written.
     pub(super) fn file(path: &std::path::Path, error: &std::io::Error) -> Failure {
         Failure::Usage(format!("{}: {error}", path.display()))
     }
 
-    /// Ignores that the reader closed stdout, so that the exit code still depends on the result of the
-    /// command.
+    /// Treats a closed stdout as success, so that the exit code still reflects the result of the command.
     pub(super) fn ignoring_closed_stdout(printed: Result<(), Failure>) -> Result<(), Failure> {
         match printed {
             Err(Failure::ReaderGone) => Ok(()),
@@ -198,8 +197,8 @@ fn code_of_problem(problem: &Problem) -> u8 {
 const REQUEST_FIELDS: [&str; 6] =
     ["/reason", "/comment", "/dedupe", "/concurrencyKey", "/startedBy", "/labels"];
 
-/// Whether a node rejected a workflow or its inputs. Other validation errors are about arguments, such as a
-/// setting or an event type, and have another exit code.
+/// Whether a node rejected a workflow or its inputs. Other validation errors, such as an invalid setting or
+/// event type, have a different exit code.
 fn is_about_a_definition(problem: &Problem) -> bool {
     let of_the_call = problem.errors.iter().any(|error| REQUEST_FIELDS.contains(&error.pointer.as_str()));
     !of_the_call && [paths::WORKFLOWS, paths::RUNS].iter().any(|path| problem.instance.starts_with(path))
@@ -214,7 +213,7 @@ fn print_call_error(error: &Error, format: Format) {
         return;
     };
     if matches!(format, Format::Json | Format::Jsonl) {
-        // An empty text cannot occur, because every problem has a JSON form.
+        // Serializing a problem cannot fail.
         note(&serde_json::to_string(problem).unwrap_or_default());
         return;
     }
@@ -224,7 +223,8 @@ fn print_call_error(error: &Error, format: Format) {
     }
 }
 
-/// The error response of a node, without repeated sentences, and with its advice translated into commands.
+/// Formats a node's error response. Duplicate messages are left out, and API routes in the hint are replaced
+/// by commands.
 fn problem_lines(problem: &Problem) -> Vec<String> {
     let detail = if problem.detail.is_empty() { &problem.title } else { &problem.detail };
     let place = |wrong: &ProblemError| match (wrong.line, wrong.column) {
@@ -266,7 +266,7 @@ fn hint_text(text: &str) -> String {
     format!("{} {text}", paint(Color::Blue, "hint:"))
 }
 
-/// The message of an error, followed by those of its causes.
+/// Joins the messages of an error and its causes.
 fn with_sources(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

@@ -1,5 +1,5 @@
-//! Follows a run until it ends: events trigger a read of the run, which is also read at intervals. Continues
-//! if any node fails.
+//! Follows a run until it ends, even if a node fails. The run is read again after each of its events, and
+//! also at regular intervals.
 
 use std::{
     future::Future,
@@ -20,10 +20,11 @@ const READ_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const READ_INTERVAL_MAX: Duration = Duration::from_secs(3);
 /// Interval at which the output is redrawn, so that elapsed times advance.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
-/// Following fails after this time without any response.
+/// The command gives up if the cluster has not responded for this long.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Calls `draw` with each state of the run, and the time since it was read, until the run ends.
+/// Calls `draw` repeatedly until the run ends. `draw` receives the latest state of the run and the age of
+/// that state.
 pub(super) async fn follow(
     client: &Client,
     id: &str,
@@ -78,7 +79,8 @@ fn look_again(client: &Client, id: &str) -> impl Future<Output = Result<RunView,
 
 type Stream = BoxStream<'static, Result<Event, Error>>;
 
-/// Subscribes to the events of runs and steps. `None` if that fails; the run is then read at intervals only.
+/// Subscribes to the events of runs, steps and tasks. Returns `None` on failure, and the caller falls back to
+/// polling.
 async fn subscribe(client: &Client) -> Option<Stream> {
     client
         .events()

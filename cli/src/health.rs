@@ -1,5 +1,5 @@
-//! `orc healthcheck`: requests `/readyz` from one node. It implements the little HTTP that it needs, to stay
-//! fast as a container health check.
+//! `orc healthcheck`: requests `/readyz` from one node. The request is written directly to a socket, which
+//! keeps the command fast enough for container health checks.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Translates the advice of nodes for the command line: routes and headers of the API become commands and
-//! flags.
+//! Rewrites the hints in a node's responses for command-line users. API routes become commands, and headers
+//! become flags.
 
 use orc_client::wire::paths;
 
@@ -25,7 +25,7 @@ const COMMANDS: [(&str, &str, &str); 64] = [
     ("GET", paths::BATCHES, "orc batch list"),
     ("GET", paths::BATCH, "orc batch get {}"),
     ("POST", paths::BATCH_CANCEL, "orc batch cancel {}"),
-    // JSON, because the table truncates the requests.
+    // Suggest JSON output, because the table truncates the approval requests.
     ("GET", paths::APPROVALS, "orc approval list -o json"),
     ("GET", paths::WORKFLOWS, "orc workflow list"),
     ("POST", paths::WORKFLOWS, "orc workflow apply FILE"),
@@ -88,7 +88,7 @@ const WORDS: [(&str, &str); 9] = [
     ),
 ];
 
-/// Translates a message of a node.
+/// Replaces the API routes and headers in a node's message with commands and flags.
 pub(super) fn translated(text: &str) -> String {
     let mut text = WORDS.iter().fold(text.to_owned(), |text, (of_api, ours)| text.replace(of_api, ours));
     text = with_settings(&text);
@@ -216,7 +216,7 @@ mod tests {
         }
     }
 
-    /// Collects all texts in the gateway's sources that contain a route.
+    /// Collects the string literals in the gateway's source code that mention a route.
     fn advice(folder: &Path, found: &mut Vec<String>) {
         for entry in fs::read_dir(folder).expect("the sources are there") {
             let path = entry.expect("an entry").path();

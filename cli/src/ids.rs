@@ -1,5 +1,5 @@
-//! Resolves ids on the command line: full ids, unique prefixes, and `@last`, the newest run started by this
-//! user on this machine. A small file stores the latter.
+//! Resolves the ids given on the command line: full ids, unique prefixes, and `@last`. `@last` is the newest
+//! run that this user started from this machine. Its id is stored in a small file.
 
 use std::path::{Path, PathBuf};
 
@@ -13,20 +13,20 @@ use serde::{Deserialize, Serialize};
 use super::{Failure, Global, cluster::confirm, output::note, style, values};
 
 const LAST: &str = "@last";
-/// Length of an id without its prefix.
+/// The length of an id without `run_` or `task_`.
 const LETTERS: usize = 26;
 /// Maximum number of runs that are searched for a prefix.
 const SEARCHED_IDS_MAX: u32 = 500;
 /// The last timestamp whose year has four digits, in milliseconds.
 const TIME_MAX: u64 = 253_402_300_799_999;
-/// Maximum number of stored runs, one per cluster.
+/// The maximum number of clusters whose last run is remembered.
 const REMEMBERED_RUNS_MAX: usize = 20;
 
-/// The purpose for which a run is resolved. A guess is good enough for displaying it.
+/// Whether the command reads or changes the run. A command that only reads may guess which run `@last` means.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Use<'a> {
     Look,
-    /// Before a change, the user must confirm a run that was possibly started by someone else.
+    /// The user must confirm a guessed run, because another user may have started it.
     Change(&'a Global),
 }
 
@@ -55,7 +55,7 @@ fn one_of(word: &str, kind: &str, ids: impl Iterator<Item = String>) -> Result<S
     let mut found: Vec<String> = ids.filter(|id| id.starts_with(&wanted)).collect();
     match found.len() {
         1 => Ok(found.remove(0)),
-        // Keep the text, so that the server reports the error.
+        // Pass the unknown id on, so that the server reports the error.
         0 => Ok(word.to_owned()),
         many => {
             let what = if kind == "run_" { "runs" } else { "tasks" };
@@ -69,8 +69,8 @@ fn letters(word: &str, kind: &str) -> String {
     word.strip_prefix(&kind.to_ascii_uppercase()).unwrap_or(&word).to_owned()
 }
 
-/// The period in which all ids with this prefix were created, since ids start with a timestamp. `None` for a
-/// complete id.
+/// Returns the time range in which ids with this prefix were created. This works because ids start with a
+/// timestamp. Returns `None` for a complete id.
 fn times(word: &str, kind: &str) -> Option<(Option<String>, Option<String>)> {
     let letters = letters(word, kind);
     if letters.len() >= LETTERS {
@@ -80,13 +80,14 @@ fn times(word: &str, kind: &str) -> Option<(Option<String>, Option<String>)> {
         let id: RunId = format!("run_{letters}{}", rest.repeat(LETTERS - letters.len())).parse().ok()?;
         u64::try_from(id.0.as_u128() >> 80).ok().filter(|at| *at < TIME_MAX)
     };
-    // If the prefix is not part of any valid id, the period is open and the search finds nothing.
+    // An invalid prefix gives an unbounded range. The search then finds no matching id.
     let since = time("0").map(|at| Timestamp(at).to_string());
     let until = time("Z").map(|at| Timestamp(at + 1).to_string());
     Some((since, until))
 }
 
-/// The newest run started from this machine. If there is none, the newest run of the cluster, with a note.
+/// Resolves `@last` to the newest run started from this machine. If there is no such run, it falls back to
+/// the newest run in the cluster and informs the user.
 async fn last(client: &Client, wanted_for: Use<'_>) -> Result<String, Failure> {
     let own = LastRuns::read().run_at(client.nodes());
     if let Some(id) = &own {
@@ -128,7 +129,7 @@ pub(super) fn remember(client: &Client, run: &str) {
     }
 }
 
-/// The newest run per cluster, newest first.
+/// The last run that was started on each cluster, newest first.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct LastRuns {
     runs: Vec<Started>,
@@ -158,7 +159,7 @@ impl LastRuns {
         std::fs::rename(&part, file).inspect_err(|_| drop(std::fs::remove_file(&part)))
     }
 
-    /// A cluster matches if any of its addresses does.
+    /// Returns the last run of the cluster that shares at least one address with `nodes`.
     fn run_at(&self, nodes: &[String]) -> Option<String> {
         self.runs.iter().find(|started| started.is_at(nodes)).map(|started| started.run.clone())
     }
@@ -182,7 +183,7 @@ fn address(node: &str) -> String {
     node.trim_start_matches("http://").to_ascii_lowercase().replace("localhost", "127.0.0.1")
 }
 
-/// `~/.local/state/orc/last-runs.json`, or `orc/last-runs.json` below `XDG_STATE_HOME`.
+/// Returns `$XDG_STATE_HOME/orc/last-runs.json`, which defaults to `~/.local/state/orc/last-runs.json`.
 fn file() -> Option<PathBuf> {
     let folder = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let states = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")))?;

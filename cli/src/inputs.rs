@@ -1,5 +1,5 @@
-//! Inputs on the command line: from a file, as a JSON object, or one by one with `-i`. A value given with
-//! `-i` is converted to the type that the workflow declares.
+//! Reads the inputs of a run from a file, a JSON object, or individual `-i` flags. A value given with `-i` is
+//! converted to the type that the workflow declares.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,8 @@ pub(super) type Inputs = Map<String, Value>;
 
 #[derive(Debug, Args)]
 pub struct InputArgs {
-    /// Input value, converted to its declared type. Without a declared type, it is JSON or text
+    /// Input value, converted to its declared type. An untyped input is parsed as JSON if possible, otherwise
+    /// as text
     #[arg(short = 'i', value_name = "KEY=VALUE", value_parser = values::pair)]
     input_value: Vec<(String, String)>,
     /// All inputs as a JSON object
@@ -44,7 +45,7 @@ impl InputArgs {
         Ok(inputs)
     }
 
-    /// Loads the input types of a stored workflow, unless there are no `-i` values.
+    /// Loads the input types of a stored workflow. The request is skipped if there are no `-i` values.
     pub(super) async fn types_of_stored(&self, client: &Client, workflow: &str) -> Result<Types, Failure> {
         Types::of_stored(client, workflow, &self.input_value).await
     }
@@ -55,7 +56,7 @@ impl InputArgs {
 pub(super) enum Types {
     #[default]
     Unknown,
-    /// Declared by the workflow.
+    /// The types that the workflow declares.
     Declared(InputSchema),
     /// The inputs of an earlier run. A new value is converted to the type of the value that it replaces.
     Earlier(Inputs),
@@ -79,7 +80,8 @@ impl Types {
         Ok(compiled.map_or(Types::Unknown, |compiled| Types::Declared(compiled.inputs)))
     }
 
-    /// The types for repeating a run: declared by its workflow, or else taken from its inputs.
+    /// Returns the input types for a rerun. If the workflow's declaration is not available, the types are
+    /// inferred from the inputs of the original run.
     pub(super) async fn of_run(
         client: &Client,
         run: &RunView,
@@ -115,11 +117,11 @@ impl Types {
     }
 }
 
-/// Converts a text to a type. A text that does not fit stays a text, which the validation of the inputs then
-/// rejects.
+/// Converts a command-line value to the given type. If the value does not fit the type, input validation
+/// rejects it later.
 fn read(kind: &str, text: &str) -> Value {
     match kind {
-        // Quotes that are still there were escaped from the shell, so they mark a JSON string.
+        // The shell removes ordinary quotes. Any remaining quotes are deliberate and mark a JSON string.
         "string" => match serde_json::from_str(text) {
             Ok(Value::String(inner)) => Value::from(inner),
             Ok(_) | Err(_) => Value::from(text),

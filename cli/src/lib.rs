@@ -78,15 +78,14 @@ const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";
     after_help = "Examples:\n  orc dev --nodes 3\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc runs ls --status failed\n  orc cluster status -w"
 )]
 pub struct Cli {
-    /// Flags that all commands share.
     #[command(flatten)]
     pub global: Global,
-    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// Within a workflow step, `ORC_OUTPUT` is the path of the file for the step's output, not an output format.
+/// Ignores `ORC_OUTPUT` if it contains a path. Inside a workflow step, this variable names the step's output
+/// file instead of an output format.
 fn with_variables(command: clap::Command, output: Option<&str>) -> clap::Command {
     match output {
         Some(path) if path.contains('/') => command.mut_arg("output", |output| output.env(Resettable::Reset)),
@@ -152,7 +151,7 @@ pub enum Command {
     /// Shows and stops batches, which apply one action to many runs
     #[command(subcommand, alias = "batches")]
     Batch(batch::BatchCommand),
-    /// Lists pending approvals and decides them
+    /// Lists, approves and rejects pending approvals
     #[command(subcommand, alias = "approvals")]
     Approval(approval::ApprovalCommand),
     /// Schedules and lists tasks

@@ -5,19 +5,19 @@ use tracing_subscriber::EnvFilter;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum LogFormat {
-    /// Lines for people.
+    /// Human-readable lines.
     #[default]
     Text,
     /// One JSON object per line.
     Json,
 }
 
-/// `default` is the level without environment variables and `-v`.
+/// Initializes logging. The level `default` applies unless `-v` or an environment variable overrides it.
 pub fn start(default: &str, verbose: u8, format: LogFormat) {
     let wanted = ["ORC_LOG", "RUST_LOG"]
         .iter()
         .find_map(|name| std::env::var(name).ok().filter(|text| !text.is_empty()));
-    // `openraft` logs an unreachable peer on every heartbeat; the node logs it once by itself.
+    // `openraft` would log an unreachable peer on every heartbeat. The node already logs this once.
     let quiet = |level: &str| format!("{level},openraft=error,openraft::replication=off,openraft::core=off");
     let directives = match verbose {
         0 => quiet(default),
@@ -27,7 +27,7 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
     };
     let filter = EnvFilter::new(wanted.unwrap_or(directives));
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    // A second call keeps the first configuration, because tests run several commands in one process.
+    // Tests run several commands in one process, so repeated initialization is ignored.
     match format {
         LogFormat::Text => builder.with_ansi(false).try_init().ok(),
         LogFormat::Json => {

@@ -35,7 +35,7 @@ pub struct LinesArgs {
 pub struct RunLogsArgs {
     /// Run id, a unique prefix of one, or @last
     id: String,
-    /// Only lines of this step, or of one of its items: 'evaluate[7]'
+    /// Only lines of this step, or of one foreach item such as 'evaluate[7]'
     #[arg(long)]
     step: Option<String>,
     /// Only lines of failed steps
@@ -110,7 +110,7 @@ async fn show(out: &Out, whose: &Whose, mut query: LogsQuery, args: LinesArgs) -
     let mut page = whose.page(&query).await?;
     note_missing_nodes(&page, &[]);
     if out.wants_one_document() {
-        // A single document contains all pages.
+        // The output must be a single document, so merge all pages.
         while page.more {
             query.from = Some(page.next);
             let next = whose.page(&query).await?;
@@ -142,7 +142,7 @@ async fn follow(out: &Out, mut pages: LogFollower) -> Result<(), Failure> {
     }
 }
 
-/// Prints a note for each node whose lines are missing, unless it is in `told`.
+/// Warns about each node whose log lines are missing, except for the nodes that were already `reported`.
 fn note_missing_nodes(page: &LogPage, told: &[String]) {
     for node in page.missing.iter().filter(|node| !told.contains(node)) {
         note(&format!("{node} does not answer: lines that it keeps are missing"));

@@ -1,5 +1,5 @@
-//! What the command line leaves to the node: running it, and reading backups without a cluster. The binary
-//! passes its implementation in, so this crate compiles without consensus and storage.
+//! The operations that the command line delegates to the `node` package: running a node and reading backups
+//! offline. The binary supplies the implementation, so this crate does not depend on consensus or storage.
 
 use std::{error::Error, path::Path};
 
@@ -12,17 +12,17 @@ use super::{Failure, backup::RestoreArgs, server::ServerArgs};
 pub trait NodeProcess: Sync {
     /// Runs a node until it is stopped.
     fn serve<'a>(&'a self, verbose: u8, args: &'a ServerArgs) -> BoxFuture<'a, Result<(), Failure>>;
-    /// Checks a backup whole. Blocks.
+    /// Verifies a whole backup file. This call blocks.
     fn verify_backup(&self, file: &Path) -> Result<BackupSummary, Failure>;
-    /// Creates the data folder of a new cluster. Blocks.
+    /// Creates the data folder of a new cluster from a backup. This call blocks.
     fn restore_backup(&self, args: &RestoreArgs) -> Result<RestoredFolder, Failure>;
 }
 
-/// An error of the node, with the exit code that belongs to it.
+/// A node error and its exit code.
 #[derive(Debug, thiserror::Error)]
 #[error("{error}")]
 pub struct NodeError {
-    /// The word in `error[…]`.
+    /// The label that is printed inside `error[…]`.
     pub subject: &'static str,
     pub exit_code: u8,
     #[source]

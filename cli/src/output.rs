@@ -17,7 +17,7 @@ use super::{Failure, Global, table};
 /// The output formats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Table for people
+    /// Human-readable table
     Table,
     /// Table with more columns
     Wide,
@@ -37,7 +37,7 @@ pub struct Out {
     format: Format,
     quiet: bool,
     headers: bool,
-    /// Print full timestamps.
+    /// Whether to print full timestamps instead of relative times.
     pub(super) utc: bool,
     /// The width that tables must fit. `None` if stdout is not a terminal.
     width: Option<usize>,
@@ -47,13 +47,14 @@ pub struct Out {
 #[derive(Debug, Clone)]
 enum To {
     Stdout,
-    /// Buffered lines that replace the previous output on the terminal.
+    /// Lines are collected in a buffer, so that `--watch` can redraw the terminal.
     Picture(Arc<Mutex<Vec<String>>>),
-    /// Stdout, but only items that differ from their last value.
+    /// Items go to stdout, but only if they have changed since they were last printed.
     Changes(Arc<Mutex<HashMap<String, Value>>>),
 }
 
-/// Fields that change with time alone, so they do not count as changes.
+/// Fields that hold elapsed times. They change constantly, so `--watch` ignores them when it looks for
+/// changes.
 const CLOCKS: [&str; 4] = ["durationMs", "uptimeMs", "uptime", "oldestAgeMs"];
 
 impl Out {
@@ -79,7 +80,7 @@ impl Out {
         Out { format: Format::Table, quiet: false, headers: true, utc: false, width: None, to: To::Stdout }
     }
 
-    /// A copy that buffers its lines, see [`Out::take_buffered_lines`].
+    /// Returns a copy that buffers its lines instead of printing them. See [`Out::take_buffered_lines`].
     pub(super) fn picture(&self) -> Out {
         Out { to: To::Picture(Arc::default()), ..self.clone() }
     }
@@ -92,7 +93,7 @@ impl Out {
         }
     }
 
-    /// A copy that prints only changes.
+    /// Returns a copy that prints only the items that have changed.
     pub(super) fn changes(&self) -> Out {
         Out { to: To::Changes(Arc::default()), ..self.clone() }
     }
@@ -102,8 +103,8 @@ impl Out {
         matches!(self.to, To::Changes(_))
     }
 
-    /// Whether an item must be printed. In a copy that prints only changes, an item with an unchanged value
-    /// is skipped.
+    /// Whether an item must be printed. Returns false only if the output is limited to changes and the item
+    /// is unchanged.
     fn is_news<T: Serialize>(&self, name: &str, item: &T) -> Result<bool, Failure> {
         let To::Changes(seen) = &self.to else { return Ok(true) };
         let mut value = serde_json::to_value(item).map_err(Failure::unreadable)?;
@@ -112,7 +113,7 @@ impl Out {
         Ok(before != Some(value))
     }
 
-    /// Whether the format is meant for programs.
+    /// Whether the format is machine-readable.
     pub(super) fn is_structured(&self) -> bool {
         matches!(self.format, Format::Json | Format::Jsonl | Format::Yaml)
     }
@@ -122,7 +123,7 @@ impl Out {
         matches!(self.format, Format::Json | Format::Yaml)
     }
 
-    /// Whether the format is meant for people.
+    /// Whether the format is human-readable.
     pub(super) fn is_for_people(&self) -> bool {
         matches!(self.format, Format::Table | Format::Wide)
     }
@@ -149,7 +150,7 @@ impl Out {
             Format::Name => page.items.iter().try_for_each(|item| self.line(&name(item))),
             Format::Table | Format::Wide => self.table(&page.items, columns),
         }?;
-        // Programs that read lines or ids need the cursor as well; a single document contains it.
+        // JSON and YAML documents contain the cursor. All other formats need it as a separate note.
         if let Some(cursor) = page.next_cursor.as_ref().filter(|_| !self.wants_one_document()) {
             let total = page.total.map(|total| format!(" of {total}")).unwrap_or_default();
             self.beside(&format!("{}{total} · next: --cursor {cursor}", page.items.len()));
@@ -209,7 +210,7 @@ impl Out {
         table::lines(items, &shown, self, self.headers, self.width)
     }
 
-    /// Prints one item as a document, its id, or text for people.
+    /// Prints one item. Depending on the format, the output is a document, an id, or human-readable text.
     pub(super) fn item<T: Serialize>(
         &self,
         item: &T,
@@ -226,7 +227,7 @@ impl Out {
         }
     }
 
-    /// Prints a document, also in the formats for people.
+    /// Prints a value as a document. The human-readable formats use indented JSON.
     pub(super) fn document<T: Serialize>(&self, value: &T) -> Result<(), Failure> {
         match self.format {
             Format::Yaml => {
@@ -244,7 +245,7 @@ impl Out {
         }
     }
 
-    /// Prints one of several items as a JSON line, its id, or a line for people.
+    /// Prints one item of a list on a single line: as JSON, as an id, or as human-readable text.
     pub(super) fn item_line<T: Serialize>(
         &self,
         item: &T,
@@ -258,7 +259,7 @@ impl Out {
         }
     }
 
-    /// Prints one item of a stream as a JSON line or a line for people.
+    /// Prints one item of a stream on a single line, as JSON or as human-readable text.
     pub(super) fn streamed<T: Serialize>(
         &self,
         item: &T,
@@ -284,7 +285,7 @@ impl Out {
         written(writeln!(anstream::stdout().lock(), "{text}"))
     }
 
-    /// Prints lines; prints nothing if the text is empty.
+    /// Prints the text unless it is empty.
     pub(super) fn text(&self, text: &str) -> Result<(), Failure> {
         if text.is_empty() { Ok(()) } else { self.whole_line(text) }
     }
@@ -294,7 +295,7 @@ impl Out {
         written(std::io::stdout().lock().write_all(bytes))
     }
 
-    /// Prints a note about the output: on stderr, or below buffered lines.
+    /// Prints a note on stderr. If the output is buffered, the note is appended to the buffer instead.
     fn beside(&self, text: &str) {
         match &self.to {
             To::Picture(lines) => lines.lock().push(text.to_owned()),
@@ -302,7 +303,7 @@ impl Out {
         }
     }
 
-    /// Prints a note on stderr, unless `--quiet` or a format for programs is set.
+    /// Prints a note on stderr, unless `--quiet` is set or the format is machine-readable.
     pub(super) fn hint(&self, text: &str) {
         if !self.quiet && !self.is_structured() {
             note(text);

@@ -1,5 +1,5 @@
-//! Draws the progress of a run on stderr: lines that are updated in place on a terminal, and one line per
-//! change elsewhere.
+//! Shows the progress of a run on stderr. On a terminal, the lines are updated in place. Otherwise, each
+//! change prints a new line.
 
 use std::{
     collections::HashMap,
@@ -42,7 +42,7 @@ struct Screen {
 }
 
 impl Progress {
-    /// `quiet` draws nothing.
+    /// If `quiet` is set, nothing is drawn.
     pub(super) fn new(quiet: bool) -> Progress {
         // `indicatif` does not use `anstream`, so decide here whether colors are allowed.
         let plain = anstream::AutoStream::choice(&std::io::stderr()) == anstream::ColorChoice::Never;
@@ -58,7 +58,7 @@ impl Progress {
         }
     }
 
-    /// Draws the state that the run had `age` ago.
+    /// Draws the run. `age` is the time since its state was read.
     pub(super) fn draw(&mut self, run: &RunView, age: Duration) {
         if self.quiet {
             return;
@@ -140,7 +140,7 @@ impl Screen {
             (true, true) => ("━╸ ", "{bar:46}"),
             (false, _) => ("#>-", "[{bar:46}]"),
         };
-        // The template is constant. If it were invalid, the default style would be used.
+        // If the template were invalid, the bar would keep its default style.
         if let Ok(style) = ProgressStyle::with_template(&format!("{bar}  {{pos}}/{{len}}   {{msg}}")) {
             total.set_style(style.progress_chars(chars));
         }
@@ -184,7 +184,7 @@ fn is_under_way(status: &StepStatus) -> bool {
 
 /// The text after the name of a step: its result, its worker, or its error.
 fn detail(step: &StepView) -> String {
-    // While an attempt runs, the error belongs to the previous one.
+    // If the step is running, its error comes from the previous attempt and is not shown.
     if let Some(error) = step.error.as_ref().filter(|_| step.status != StepStatus::Running) {
         return paint(Color::Red, &cut(&format!("{}: {}", error.code, error.message)));
     }
@@ -205,7 +205,7 @@ fn detail(step: &StepView) -> String {
     cut(&parts.join(" · "))
 }
 
-/// The scalar values of an output: `accuracy=0.91 rows=10`.
+/// Summarizes a step's output by its scalar values, such as `accuracy=0.91 rows=10`.
 fn result(step: &StepView) -> String {
     let output = step.output.as_deref().and_then(|raw| serde_json::from_str::<Value>(raw.get()).ok());
     match output {

@@ -1,5 +1,5 @@
-//! Parses the command line. Empty environment variables are ignored, `--help` shows only the options of the
-//! command itself, and mistakes are answered with a suggestion.
+//! Parses the command line. Empty environment variables are ignored, and `--help` omits the global options.
+//! For some mistakes, the error suggests the intended command.
 
 use std::ffi::OsString;
 
@@ -47,7 +47,7 @@ fn read(words: &[OsString]) -> Result<Cli, clap::Error> {
     Ok(cli)
 }
 
-/// The commands, with shared options hidden from the help.
+/// Builds the command tree and hides the global options from the help.
 fn command() -> Command {
     let output = std::env::var("ORC_OUTPUT").ok();
     let command =
@@ -63,7 +63,7 @@ fn with_shared_help(command: Command) -> Command {
         Some(examples) => format!("{examples}\n\n{MORE}"),
         None => MORE.to_owned(),
     };
-    // Compose files and CI systems set variables to an empty text when they have no value.
+    // Compose files and CI systems pass an empty string for a variable that has no value.
     let is_empty = |name: &std::ffi::OsStr| std::env::var_os(name).is_some_and(|value| value.is_empty());
     command
         .after_help(help)
@@ -83,7 +83,7 @@ pub(super) fn options(out: &Out) -> Result<(), Failure> {
     out.text(&format!("{}\n\nExit codes:\n{}", options.ansi().to_string().trim_end(), codes.join("\n")))
 }
 
-/// Suggests `orc runs list …` for `orc run list …`.
+/// Suggests `orc runs list …` if the user typed `orc run list …`, and likewise for the other subcommands.
 pub(super) fn meant(words: &[OsString]) -> Option<String> {
     let words: Vec<&str> = words.iter().skip(1).map(|word| word.to_str()).collect::<Option<_>>()?;
     let rest = &words[words.iter().position(|word| *word == "run")? + 1..];

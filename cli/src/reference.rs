@@ -1,5 +1,5 @@
-//! Compares `docs/reference/commands.md` with the commands. `ORC_WRITE_DOCS=1 cargo test -p orc-cli` writes
-//! the page anew.
+//! Tests that `docs/reference/commands.md` matches the commands. `ORC_WRITE_DOCS=1 cargo test -p orc-cli`
+//! regenerates the page.
 
 use std::fmt::Write;
 
@@ -50,7 +50,7 @@ fn describe(page: &mut String, command: &Command, path: &str) {
     }
 }
 
-/// A help text on one line of a table.
+/// Formats a help text as a cell of a Markdown table.
 fn words(text: Option<&clap::builder::StyledStr>) -> String {
     let text = text.map(ToString::to_string).unwrap_or_default();
     text.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|").replace('<', "&lt;")

@@ -1,4 +1,4 @@
-//! `orc runs retry` and `rerun`: new runs that reuse results of an earlier run.
+//! `orc runs retry` and `orc runs rerun`. Both start a new run that can reuse the results of an earlier run.
 
 use clap::Args;
 use orc_client::{
@@ -25,13 +25,13 @@ pub struct RetryArgs {
 pub struct RerunArgs {
     /// Run id, a unique prefix of one, or @last
     pub(super) id: String,
-    /// Step to start from, or one of its items: `evaluate[7]`
+    /// Step to start from, or one foreach item such as `evaluate[7]`
     #[arg(long, value_name = "STEP")]
     from_step: Option<String>,
-    /// Input that replaces an earlier one, converted to its declared type
+    /// Overrides an input of the original run; the value is converted to its declared type
     #[arg(short = 'i', value_name = "KEY=VALUE", value_parser = values::pair)]
     input_value: Vec<(String, String)>,
-    /// Replaces the config of the first step, which must be a task
+    /// Replaces the config of the step given by --from-step, which must be a task
     #[arg(long, value_name = "JSON", requires = "from_step")]
     step_input: Option<String>,
 }

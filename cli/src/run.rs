@@ -1,5 +1,5 @@
-//! `orc run`: starts a run of a workflow file, which is checked first, or of a stored workflow. Optionally
-//! watches the run until it ends.
+//! `orc run`: starts a run from a workflow file or a stored workflow, and optionally watches it until it
+//! ends. A file is validated before it is sent.
 
 use std::{
     path::{Path, PathBuf},
@@ -30,7 +30,7 @@ use super::{
 };
 use orc_workflow::definition::{Compiled, duration::format_duration};
 
-/// Time for a node to report which secrets exist.
+/// How long to wait for a node to report which secrets exist.
 const SECRETS_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts a run of a workflow, from a file or by the name of a stored workflow.
@@ -43,7 +43,7 @@ pub struct RunArgs {
     workflow: String,
     #[command(flatten)]
     inputs: InputArgs,
-    /// JSON file that the run receives as trigger.body, to test a workflow that a webhook starts; - is stdin
+    /// JSON file to pass as trigger.body, for testing a webhook workflow; - is stdin
     #[arg(long, value_name = "FILE")]
     trigger_file: Option<PathBuf>,
     /// Watches the run until it ends
@@ -58,13 +58,13 @@ pub struct RunArgs {
     /// Priority: LOW, NORMAL, HIGH, CRITICAL, URGENT or 1 to 5
     #[arg(long, value_parser = values::priority)]
     priority: Option<Priority>,
-    /// Commands with the same key start only one run
+    /// Repeating the command with the same key does not start a second run
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
-    /// If the workflow has an active run with this word, returns that run and starts nothing
+    /// If an active run of the workflow has the same dedupe value, returns that run instead of starting one
     #[arg(long, value_name = "WORD")]
     dedupe: Option<String>,
-    /// Name of the run's concurrency group, instead of the one in the workflow
+    /// Overrides the concurrency group that the workflow defines
     #[arg(long, value_name = "NAME")]
     concurrency_key: Option<String>,
     /// Checks the file and the inputs and shows the plan, but starts nothing
@@ -145,8 +145,7 @@ pub(super) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     Ok(())
 }
 
-/// If there is no workflow of this name, suggests the command on runs that may have been meant:
-/// `orc run list`.
+/// Adds a suggestion if the name of an unknown workflow is a subcommand of `orc runs`, as in `orc run list`.
 fn suggest_runs_command(failure: Failure, word: &str) -> Failure {
     let is_unknown = matches!(&failure, Failure::Call(error) if error.code() == codes::NOT_FOUND);
     match meant(&["orc", "run", word].map(Into::into)).filter(|_| is_unknown) {

@@ -1,4 +1,4 @@
-//! Formats a run for people: its state, its relations to other runs, and its steps.
+//! Formats the details of a run as text: its status, its related runs, and its steps.
 
 use orc_client::wire::{ItemView, RunView, StepView};
 
@@ -36,7 +36,7 @@ const ITEM_COLUMNS: [Column<(String, ItemView)>; 5] = [
     }),
 ];
 
-/// The items of a run's `foreach` steps that are shown, and the number of all items.
+/// The `foreach` items to display, and the total number of items in the run.
 #[derive(Debug, Default)]
 pub(super) struct Items {
     pub(super) shown: Vec<(String, ItemView)>,
@@ -80,7 +80,7 @@ fn items_text(out: &Out, items: &Items) -> String {
     }
 }
 
-/// The relations of a run to others, one per line.
+/// Formats how a run relates to other runs, one relation per line.
 fn ties(view: &RunView) -> String {
     let parent = view.parent.as_ref().map(|parent| {
         let role = &parent.role;

@@ -34,9 +34,8 @@ pub enum RunsCommand {
     /// Shows a run with its steps
     #[command(after_help = "Examples:\n  orc runs get @last\n  orc runs get run_01JD2 -o yaml")]
     Get {
-        /// Run id, a unique prefix of one, or @last, the newest run that you started on this machine
+        /// Run id, a unique prefix of one, or @last (the newest run that you started on this machine)
         id: String,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -65,7 +64,7 @@ pub enum RunsCommand {
         after_help = "Examples:\n  orc runs cancel @last --reason 'wrong inputs'\n  orc runs cancel --workflow nightly --all-matching --dry-run"
     )]
     Cancel(RunActionArgs),
-    /// Pauses runs, so that they start nothing new
+    /// Pauses runs, so that they start no new steps
     #[command(
         after_help = "Examples:\n  orc runs pause @last\n  orc runs pause --label team:ml --all-matching --yes"
     )]
@@ -100,7 +99,7 @@ pub enum RunsCommand {
     /// Rejects the request that a run waits for
     #[command(after_help = "Example:\n  orc runs reject @last release --comment 'not on a Friday'")]
     Reject(OfRun),
-    /// Starts a new run that continues from the failed steps, for one run or all that match filters
+    /// Retries a run, or all matching runs. Each retry is a new run that continues from the failed steps
     #[command(
         after_help = "Examples:\n  orc runs retry @last\n  orc runs retry run_01JD2 --all\n  orc runs retry --status failed --since 1h --all-matching"
     )]
@@ -180,8 +179,8 @@ pub struct RunActionArgs {
 impl RunActionArgs {
     /// The id of a single run, or `None` if the filters select the runs.
     pub(super) fn one(&self) -> Result<Option<&str>, Failure> {
-        // Clap does not enforce `requires` if the given argument conflicts with the required one, so this is
-        // checked here.
+        // Clap cannot check this rule. It ignores `requires` when the required argument conflicts with
+        // another argument that is present.
         if self.id.is_some() && (self.dry_run || self.filter != FilterArgs::default()) {
             let text = "filters and --dry-run go with --all-matching, or name one run: not both";
             return Err(Failure::Usage(text.to_owned()));
@@ -274,7 +273,8 @@ async fn get(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
     out.item(&view, &view.id, || run_text(out, &view, &items))
 }
 
-/// The items of a run's `foreach` steps. If there are many, running and unsuccessful ones come first.
+/// Fetches the items of a run's `foreach` steps. If there are too many to show, running and unsuccessful
+/// items take priority.
 async fn items_of(client: &Client, view: &RunView) -> Result<Items, Failure> {
     const SHOWN: usize = 20;
     let (run, mut items) = (client.runs().handle(&view.id), Items::default());
@@ -359,7 +359,8 @@ fn told(out: &Out, id: String, status: RunStatus) -> Result<(), Failure> {
     })
 }
 
-/// The status, or a more specific word: a condition was false, or no worker offers the action.
+/// Returns the status to display. It is `gated` if a false condition ended the run, and `no worker` if no
+/// worker offers a required action.
 fn shown_status(run: &RunSummary) -> &str {
     match run.conclusion.as_deref() {
         Some("gated") => "gated",

@@ -33,7 +33,6 @@ pub enum ScheduleCommand {
         /// Continues from the cursor that the previous page printed
         #[arg(long)]
         cursor: Option<String>,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -42,7 +41,6 @@ pub enum ScheduleCommand {
     Get {
         /// The schedule's name
         id: String,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -57,13 +55,13 @@ pub enum ScheduleCommand {
         /// The schedule's name
         id: String,
     },
-    /// Resumes a paused schedule; times missed during the pause are left out
+    /// Resumes a paused schedule; starts that were missed during the pause are skipped
     #[command(after_help = "Example:\n  orc schedule resume nightly")]
     Resume {
         /// The schedule's name
         id: String,
     },
-    /// Starts a run now, regardless of other runs
+    /// Starts a run now, even if an earlier run is still active
     #[command(after_help = "Example:\n  orc schedule trigger nightly")]
     Trigger {
         /// The schedule's name
@@ -102,13 +100,14 @@ pub struct CreateArgs {
     /// What happens if an earlier run is still active: skip, queue, allow or cancelRunning
     #[arg(long, default_value = "skip")]
     overlap: String,
-    /// How late a missed start is still made up for [default: 10m]
+    /// Maximum delay after which a missed run is still started [default: 10m]
     #[arg(long, value_parser = values::duration, value_name = "DURATION")]
     catch_up: Option<Duration>,
     /// Delays each start by up to this duration
     #[arg(long, value_parser = values::duration, value_name = "DURATION")]
     jitter: Option<Duration>,
-    /// Input value, converted to its declared type. Without a declared type, it is JSON or text
+    /// Input value, converted to its declared type. An untyped input is parsed as JSON if possible, otherwise
+    /// as text
     #[arg(short = 'i', value_name = "KEY=VALUE", value_parser = values::pair)]
     input_value: Vec<(String, String)>,
     /// Changes the schedule if it exists

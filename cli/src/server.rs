@@ -1,4 +1,4 @@
-//! The flags of `orc server`. The node itself runs the command.
+//! The flags of `orc server`. The `node` package implements the command.
 
 use std::path::PathBuf;
 
@@ -21,26 +21,26 @@ pub struct ServerArgs {
     /// Address for HTTP requests [default: 127.0.0.1:7420]
     #[arg(long, value_name = "ADDRESS")]
     pub listen: Option<String>,
-    /// Address for requests of other nodes [default: 127.0.0.1:7520]
+    /// Address for requests from other nodes [default: 127.0.0.1:7520]
     #[arg(long, value_name = "ADDRESS")]
     pub peer_listen: Option<String>,
-    /// Host name at which others reach this node [default: the listen address]
+    /// Host name at which clients and other nodes reach this node [default: the listen address]
     #[arg(long, value_name = "HOST")]
     pub advertise: Option<String>,
-    /// Host names that requests may use, besides the node's addresses and localhost [default: any, if it
-    /// listens beyond loopback]
+    /// Host names that requests may use, besides the node's addresses and localhost [default: any name,
+    /// unless the node listens on loopback]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub hosts: Vec<String>,
-    /// Origins of further web pages that may call the node, such as http://localhost:5173
+    /// Additional web origins that may call the node, such as http://localhost:5173
     #[arg(long, value_name = "ORIGIN", value_delimiter = ',')]
     pub browser_origins: Vec<String>,
-    /// Creates a new cluster, unless the data folder belongs to one
+    /// Creates a new cluster; ignored if the data folder already belongs to a cluster
     #[arg(long)]
     pub bootstrap: bool,
-    /// Joins a cluster through the peer address of any member, unless the data folder belongs to a member
+    /// Joins a cluster through the peer address of any member; ignored if this node is already a member
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', conflicts_with = "bootstrap")]
     pub join: Vec<String>,
-    /// Configuration file, TOML
+    /// Configuration file in TOML format
     #[arg(long, env = "ORC_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Preset of settings: development, production or testing
@@ -49,10 +49,10 @@ pub struct ServerArgs {
     /// Log format: text or json
     #[arg(long, value_name = "FORMAT")]
     pub log_format: Option<String>,
-    /// File with secrets, NAME=value lines; variables that begin with ORC_SECRET_ override it
+    /// File with secrets as NAME=value lines; ORC_SECRET_* variables override the file
     #[arg(long, value_name = "FILE")]
     pub secrets_file: Option<String>,
-    /// Any setting of the configuration file, by its name
+    /// Sets any setting of the configuration file
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
     /// Stops when stdin is closed, so that the node ends with its parent process

@@ -26,7 +26,6 @@ pub enum StateCommand {
     Get {
         /// The dotted name of the key
         key: String,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -46,7 +45,6 @@ pub enum StateCommand {
         /// Continues from the cursor that the previous page printed
         #[arg(long)]
         cursor: Option<String>,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -83,7 +81,7 @@ pub enum StateCommand {
         /// The newer version
         to: u64,
     },
-    /// Writes all keys with their values as JSON lines, from one consistent state
+    /// Exports a consistent view of all keys and values as JSON lines
     #[command(
         after_help = "Examples:\n  orc state export > keys.jsonl\n  orc state export app. --snapshot before-update"
     )]
@@ -94,7 +92,7 @@ pub enum StateCommand {
         #[arg(long)]
         snapshot: Option<String>,
     },
-    /// Sets the keys of an export
+    /// Imports keys from a file that `orc state export` wrote
     #[command(
         after_help = "Examples:\n  orc state import keys.jsonl\n  orc state export --addr OTHER | orc state import -"
     )]
@@ -122,7 +120,7 @@ pub enum StateCommand {
 pub struct SetArgs {
     /// The dotted name of the key
     key: String,
-    /// Value: JSON, or plain text if it is not valid JSON or would change, such as 3.10
+    /// Value as JSON or plain text. A number that JSON would reformat, such as 3.10, is stored as text
     value: String,
     /// Only if the key has this version
     #[arg(long, conflicts_with = "if_absent")]
@@ -133,7 +131,7 @@ pub struct SetArgs {
     /// Deletes the key after this time
     #[arg(long, value_name = "DURATION", value_parser = values::duration)]
     ttl: Option<Duration>,
-    /// Commands with the same idempotency key write the value only once
+    /// Repeating the command with the same idempotency key does not write the value again
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
 }

@@ -34,8 +34,7 @@ pub(super) async fn export(client: &Client, query: ExportQuery) -> Result<(), Fa
     Ok(())
 }
 
-/// Imports keys in several transactions, one after another. Each transaction is atomic, the whole import is
-/// not.
+/// Imports keys in a series of transactions. Each transaction is atomic, but the import as a whole is not.
 pub(super) async fn import(out: &Out, client: &Client, file: &Path) -> Result<(), Failure> {
     let reader: Box<dyn BufRead> = match file.to_str() {
         Some("-") => Box::new(std::io::stdin().lock()),

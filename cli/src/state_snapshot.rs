@@ -32,7 +32,6 @@ pub enum SnapshotCommand {
     /// Lists snapshots
     #[command(visible_alias = "ls", after_help = "Example:\n  orc state snapshot list")]
     List {
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -41,11 +40,10 @@ pub enum SnapshotCommand {
     Get {
         /// Id or name of the snapshot
         snapshot: String,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
-    /// Shows the differences between a snapshot and a later one, or the current state
+    /// Compares a snapshot with a later snapshot or with the current state
     #[command(after_help = "Example:\n  orc state snapshot diff before-update --prefix app.")]
     Diff {
         /// Id or name of the snapshot

@@ -70,7 +70,8 @@ enum Condition {
     Error,
 }
 
-/// The check that reports nodes which do not respond. The other nodes continue without them.
+/// The name of the health check that reports unresponsive nodes. The cluster can keep working when this check
+/// fails.
 const NODES: &str = "nodes";
 
 fn condition(status: &SystemStatus) -> Condition {

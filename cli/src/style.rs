@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 /// When to use colors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ColorChoice {
-    /// If the output is a terminal and `NO_COLOR`, `CLICOLOR` and `CLICOLOR_FORCE` allow it
+    /// Uses colors on a terminal, and respects `NO_COLOR`, `CLICOLOR` and `CLICOLOR_FORCE`
     Auto,
     /// Always
     Always,
@@ -42,7 +42,7 @@ pub(super) struct Look {
     color: Color,
 }
 
-/// The look of a status of a run, step, task, component or node.
+/// Returns the symbol and color for the status of a run, step, task, component or node.
 pub(super) fn look(status: &str) -> Look {
     let (glyph, color) = match status {
         "completed" | "connected" | "leader" | "follower" | "ok" => (("✓", "+"), Color::Green),

@@ -1,4 +1,4 @@
-//! Formats tables for people: aligned columns, and lines that fit the width of the terminal.
+//! Formats tables with aligned columns that fit the width of the terminal.
 
 use console::{measure_text_width, pad_str, truncate_str};
 
@@ -8,25 +8,25 @@ use super::{Out, style::is_utf8};
 const GAP: usize = 2;
 /// Minimum width of a truncated text.
 const TEXT_MIN: usize = 12;
-/// Minimum length of a shortened id without its prefix. These characters contain the creation time in
-/// milliseconds.
+/// The minimum length of a shortened id, not counting `run_` or `task_`. The first ten characters encode the
+/// creation time in milliseconds.
 const ID_MIN: usize = 10;
 
 /// A column of a table: its title, its cells, and what happens to it on a narrow terminal.
 pub(super) struct Column<T> {
     pub(super) title: &'static str,
-    /// Shown only with `-o wide`.
+    /// Whether the column is shown only with `-o wide`.
     pub(super) wide: bool,
     pub(super) cell: fn(&T, &Out) -> String,
     fit: Fit,
-    /// Omitted if all cells are empty.
+    /// Whether the column is omitted if all its cells are empty.
     optional: bool,
 }
 
 /// What happens to a column if the terminal is too narrow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fit {
-    /// It is not changed.
+    /// The column keeps its full width.
     Whole,
     /// Ids are shortened to unique prefixes.
     Id,
@@ -51,12 +51,12 @@ pub(super) const fn ids_column<T>(title: &'static str, cell: fn(&T, &Out) -> Str
     Column { title, wide: false, cell, fit: Fit::Id, optional: false }
 }
 
-/// A column of texts, which may be truncated.
+/// A text column whose cells may be truncated.
 pub(super) const fn text_column<T>(title: &'static str, cell: fn(&T, &Out) -> String) -> Column<T> {
     Column { title, wide: false, cell, fit: Fit::Text, optional: false }
 }
 
-/// A column of texts that is omitted if all are empty.
+/// A text column that is omitted if all its cells are empty.
 pub(super) const fn optional_column<T>(title: &'static str, cell: fn(&T, &Out) -> String) -> Column<T> {
     Column { title, wide: false, cell, fit: Fit::Text, optional: true }
 }
@@ -66,7 +66,7 @@ pub(super) const fn spare_column<T>(title: &'static str, cell: fn(&T, &Out) -> S
     Column { title, wide: false, cell, fit: Fit::Spare, optional: false }
 }
 
-/// Formats a table. No line is longer than `width`, if it is given and the columns can be reduced that far.
+/// Formats a table. If `width` is given, the lines are shortened to fit it.
 pub(super) fn lines<T>(
     items: &[T],
     columns: &[&Column<T>],
@@ -114,8 +114,8 @@ impl Part {
     }
 }
 
-/// Reduces a table to a width with as little loss as possible: shortens ids first, then texts, and then
-/// removes columns.
+/// Shrinks a table to the given width. To lose as little as possible, it first shortens ids, then truncates
+/// texts, and finally removes columns.
 fn fit(parts: &mut Vec<Part>, width: usize) {
     let too_much = |parts: &[Part]| {
         let all = parts.iter().map(Part::width).sum::<usize>() + GAP * parts.len().saturating_sub(1);
@@ -134,7 +134,8 @@ fn fit(parts: &mut Vec<Part>, width: usize) {
                 .cells
                 .iter_mut()
                 .for_each(|cell| *cell = truncate_str(cell, keep, ellipsis()).into_owned());
-            // The title is longer than the remaining width. Exclude this column, or the loop would not end.
+            // The title keeps this column from shrinking further. Skip the column from now on to avoid an
+            // endless loop.
             if longest.width() > keep {
                 longest.fit = Fit::Whole;
             }
@@ -154,8 +155,8 @@ fn shorten(ids: &mut [String]) {
     let differs_at = sorted.windows(2).map(alike).max().map_or(0, |alike| alike + 1);
     for id in ids {
         let word = id.find('_').map_or(0, |at| at + 1);
-        // The id of a step's task ends with the number of the step. Without it, the id would name another
-        // task.
+        // If a task belongs to a step, its id ends with the step number. Such an id cannot be shortened,
+        // because it would no longer identify the task.
         if !id.contains('-') && id.is_ascii() {
             id.truncate(differs_at.max(word + ID_MIN));
         }

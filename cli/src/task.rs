@@ -37,7 +37,6 @@ pub enum TaskCommand {
     Get {
         /// Task id, or a unique prefix of one
         id: String,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -79,7 +78,6 @@ pub enum TaskCommand {
     /// Shows the waiting and running tasks per action; pauses and resumes actions
     #[command(after_help = "Examples:\n  orc task backlog\n  orc task backlog pause train_model")]
     Backlog {
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
         /// Pauses or resumes an action
@@ -95,7 +93,7 @@ pub enum TaskCommand {
 pub struct ScheduleArgs {
     /// Display name
     name: String,
-    /// Action that a worker must offer; without it, the task is an echo
+    /// Action that a worker must offer [default: echo]
     #[arg(long, short)]
     action: Option<String>,
     /// Payload for the worker: JSON, or plain text if it is not valid JSON
@@ -128,7 +126,7 @@ pub struct ScheduleArgs {
     /// Maximum time between heartbeats of an attempt
     #[arg(long, value_name = "DURATION", value_parser = values::duration)]
     heartbeat_timeout: Option<std::time::Duration>,
-    /// Commands with the same key schedule only one task
+    /// Repeating the command with the same key does not schedule a second task
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
     /// Waits for the result

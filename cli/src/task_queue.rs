@@ -22,7 +22,7 @@ pub enum BacklogCommand {
         /// The action
         action: String,
     },
-    /// Assigns tasks of an action again
+    /// Resumes assigning tasks of an action
     #[command(after_help = "Example:\n  orc task backlog resume train_model")]
     Resume {
         /// The action
@@ -104,7 +104,7 @@ pub(super) async fn backlog(out: &Out, client: &Client) -> Result<(), Failure> {
     out.page(&client.tasks().backlog().await?, &BACKLOG, |one| one.action.clone())
 }
 
-/// `orc task backlog pause` and `resume`
+/// Runs `orc task backlog pause` or `orc task backlog resume`.
 pub(super) async fn change_backlog(
     out: &Out,
     client: &Client,
@@ -141,7 +141,8 @@ pub(super) async fn drop_dead(
     })
 }
 
-/// A single request handles a limited number of tasks, so this repeats it until none is left.
+/// Requeues the selected tasks. One request handles only a limited number of tasks, so the request is
+/// repeated until no task is left.
 pub(super) async fn requeue(out: &Out, client: &Client, args: SelectArgs) -> Result<(), Failure> {
     let which = args.selection();
     let mut all: Vec<TaskRequeued> = Vec::new();

@@ -16,25 +16,26 @@ use orc_workflow::{
     text,
 };
 
-/// Filters that the lists of runs and of tasks share.
+/// Filters shared by `orc runs list` and `orc task list`.
 #[derive(Debug, Default, PartialEq, Eq, Args)]
 pub struct SearchArgs {
-    /// Only those with one of these labels, separated by commas; repeat the option to require further labels
+    /// Only results with any of these comma-separated labels; if the option is repeated, each occurrence must
+    /// match
     #[arg(short, long, value_name = "NAME=VALUE")]
     label: Vec<String>,
-    /// Only those created since: a duration before now, or a time
+    /// Only results created since this time; a duration such as 24h counts back from now
     #[arg(long, value_name = "WHEN")]
     pub since: Option<String>,
-    /// Only those created before: a duration before now, or a time
+    /// Only results created before this time; a duration such as 24h counts back from now
     #[arg(long, value_name = "WHEN")]
     pub until: Option<String>,
-    /// Only those with this text in their id, title, workflow, name or action
+    /// Only results with this text in their id, title, workflow, name or action
     #[arg(long, value_name = "TEXT")]
     pub search: Option<String>,
 }
 
 impl SearchArgs {
-    /// The labels as the query parameter contains them.
+    /// Formats the labels as the value of the `label` query parameter.
     pub fn labels(&self) -> Option<String> {
         let one_of = |list: &String| list.split(',').map(label_query).collect::<Vec<_>>().join(",");
         let all = self.label.iter().map(one_of).collect::<Vec<_>>();
@@ -42,7 +43,7 @@ impl SearchArgs {
     }
 }
 
-/// Converts `name=value` to the form of the query, `name:value`. The first `=` or `:` is the separator.
+/// Converts `name=value` to the query syntax `name:value`. The first `=` or `:` is the separator.
 fn label_query(label: &str) -> String {
     match label.split_once(['=', ':']) {
         Some((name, value)) => format!("{name}:{value}"),
@@ -77,8 +78,8 @@ pub(super) fn label(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Parses a value without a declared type: JSON if it keeps every character, else text. `3.10` may be a
-/// version and `1234e56` a commit.
+/// Parses an untyped value as JSON, and falls back to plain text. A number also stays text if JSON would
+/// reformat it. For example, `3.10` may be a version, and `1234e56` may be a commit id.
 pub(super) fn json_or_text(text: &str) -> Value {
     let is_whole = |value: &Value| match value {
         Value::Number(number) => number.to_string() == text.trim(),

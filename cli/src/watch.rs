@@ -1,5 +1,5 @@
-//! `--watch`: repeats the output of a command. On a terminal it is updated in place; elsewhere, one line is
-//! printed per change.
+//! `--watch`: keeps the output of a command up to date. On a terminal, the output is redrawn in place.
+//! Otherwise, each change prints a new line.
 
 use std::{future::Future, io::IsTerminal, io::Write, time::Duration};
 
@@ -16,17 +16,17 @@ pub struct WatchArg {
     watch: bool,
 }
 
-/// One state of a watched object.
+/// The state of a watched object at one moment, in each output format.
 pub(super) struct Frame {
     /// The complete text, for a terminal.
     pub(super) full: String,
     /// A summary in one line.
     pub(super) line: String,
-    /// The same state for programs.
+    /// The state as JSON, for machine-readable output.
     pub(super) json: serde_json::Value,
 }
 
-/// Calls `show` once, or repeatedly until Ctrl-C with `--watch`. Applies `--timeout`.
+/// Calls `show` once. With `--watch`, calls it repeatedly until Ctrl-C. `--timeout` applies in both cases.
 pub(super) async fn shown(
     global: &Global,
     out: &Out,
@@ -74,8 +74,8 @@ where
     .await
 }
 
-/// Calls `look` repeatedly and draws the result if there is a screen. An error ends the loop only before the
-/// first result or if it is permanent, because the cluster may recover from others.
+/// Calls `poll` repeatedly and draws each result if there is a screen. After the first result, transient
+/// errors do not end the loop, because the cluster may recover.
 async fn again(
     mut screen: Option<Screen>,
     mut look: impl AsyncFnMut() -> Result<String, Failure>,
@@ -112,14 +112,14 @@ fn passes(failure: &Failure) -> bool {
     matches!(failure, Failure::Call(error) if error.is_retryable())
 }
 
-/// The lines at the end of the terminal that are redrawn each time.
+/// The area at the bottom of the terminal that is redrawn on each update.
 struct Screen {
-    /// Number of lines drawn last.
+    /// The number of lines in the previous update.
     lines: usize,
 }
 
 impl Screen {
-    /// `None` if stdout is not a terminal or the format is meant for programs.
+    /// Returns `None` if stdout is not a terminal or the format is machine-readable.
     fn new(out: &Out) -> Option<Screen> {
         (std::io::stdout().is_terminal() && !out.is_structured()).then_some(Screen { lines: 0 })
     }
@@ -127,7 +127,7 @@ impl Screen {
     fn draw(&mut self, picture: &str) -> Result<(), Failure> {
         let height = console::Term::stdout().size_checked().map(|(rows, _)| usize::from(rows));
         let picture = within(picture, height);
-        // `anstream` would remove cursor movements together with colors.
+        // Write directly to stdout, because `anstream` strips cursor movements when colors are off.
         let mut stdout = std::io::stdout().lock();
         if self.lines > 0 {
             write!(stdout, "\u{1b}[{}A\u{1b}[J", self.lines).map_err(|_| Failure::ReaderGone)?;

@@ -11,8 +11,8 @@ use super::{
     values,
 };
 
-/// Runs a worker until SIGTERM or Ctrl-C. It then accepts no new tasks, and stops when the last one has
-/// ended.
+/// Runs a worker. On SIGTERM or Ctrl-C, the worker stops accepting tasks and exits when its running tasks
+/// have ended.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  orc worker --allow echo,sleep,run,http --slots 16 --name w-1\n  orc worker --exec 'train_model=python3 train.py' --label gpu=true --addr http://a:7420,http://b:7421\n  orc worker --allow agent,run --agent 'codex=codex exec -'"
@@ -27,15 +27,16 @@ pub struct WorkerArgs {
         env = "ORC_WORKER_ALLOW"
     )]
     allow: Vec<String>,
-    /// Action that a program executes: config as JSON on stdin, output as JSON in the last line of stdout,
-    /// logs on stderr
+    /// Offers an action that a program executes. The program reads its JSON config from stdin, prints its
+    /// JSON output as the last line of stdout, and logs to stderr
     #[arg(long, value_name = "ACTION=COMMAND", value_parser = values::pair)]
     exec: Vec<(String, String)>,
-    /// Provider for the action agent: prompt on stdin, request in ORC_AGENT_*, answer on stdout
+    /// Adds a provider for the `agent` action. The command reads the prompt from stdin and the request from
+    /// ORC_AGENT_* variables, and prints its answer
     #[arg(long, value_name = "NAME=COMMAND", value_parser = values::pair)]
     agent: Vec<(String, String)>,
-    /// Working directory of scripts and agents, instead of a new folder for each; {run} stands for the run's
-    /// id
+    /// Working directory of scripts and agents; {run} stands for the run's id [default: a new folder for
+    /// each]
     #[arg(long, env = "ORC_WORKER_WORKDIR", value_name = "FOLDER")]
     workdir: Option<String>,
     /// How long the folder of a run is kept after its last use, if --workdir contains {run}
@@ -44,20 +45,20 @@ pub struct WorkerArgs {
     /// Maximum number of concurrent tasks [default: the number of processors]
     #[arg(long, env = "ORC_WORKER_SLOTS", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     slots: Option<u32>,
-    /// Id of the worker, for keeping it after a restart [default: a new id, removed an hour after the worker
-    /// has gone]
+    /// Fixed id that the worker keeps across restarts [default: a new id, which is removed an hour after the
+    /// worker disconnects]
     #[arg(long, alias = "id", env = "ORC_WORKER_NAME")]
     name: Option<String>,
     /// Label that tasks can require
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::label)]
     label: Vec<(String, String)>,
-    /// Time for running tasks to end after SIGTERM
+    /// How long running tasks may take to finish after SIGTERM
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "30s")]
     drain_timeout: std::time::Duration,
 }
 
 pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure> {
-    // The worker may be started before its nodes.
+    // The client keeps retrying, because the worker may start before the cluster does.
     let mut worker =
         Worker::new(patient_client(global)?).labels(args.label).drain_timeout(args.drain_timeout);
     if let Some(slots) = args.slots {
@@ -99,8 +100,8 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     if !global.quiet {
         note(&format!("Worker {id} offers {} · ends on Ctrl-C", actions.join(", ")));
     }
-    // Runs on a thread of the runtime, like its tasks: waking the main thread would cost a system call per
-    // task.
+    // Spawn the worker on the runtime's threads, where its tasks also run. Running it on the main thread
+    // would cost one system call per task to wake that thread.
     match tokio::spawn(worker.run(interrupted())).await {
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),

@@ -1,5 +1,4 @@
-//! `orc workflow`: its commands, and those that work without a cluster: checking workflow files and showing
-//! their plan.
+//! `orc workflow`: defines the subcommands and implements validation and plans, which need no cluster.
 
 use std::path::PathBuf;
 
@@ -62,7 +61,7 @@ pub enum WorkflowCommand {
         /// Workflow files, YAML or JSON, or folders of them; - is stdin
         #[arg(required = true)]
         files: Vec<PathBuf>,
-        /// Only if the workflow has this version; 0: only if it does not exist
+        /// Only if the stored workflow has this version; 0 means that it must not exist yet
         #[arg(long)]
         if_version: Option<u64>,
         /// Only shows the differences from the stored workflows
@@ -78,7 +77,6 @@ pub enum WorkflowCommand {
         /// Continues from the cursor that the previous page printed
         #[arg(long)]
         cursor: Option<String>,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -89,7 +87,6 @@ pub enum WorkflowCommand {
     Get {
         /// The workflow's name, or NAME@VERSION
         name: String,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -104,7 +101,6 @@ pub enum WorkflowCommand {
         /// Continues from the cursor that the previous page printed
         #[arg(long)]
         cursor: Option<String>,
-        /// Prints the result once, or keeps updating it.
         #[command(flatten)]
         watch: WatchArg,
     },
@@ -129,7 +125,7 @@ pub enum WorkflowCommand {
         #[arg(long, value_enum, default_value_t = GraphFormat::Text)]
         format: GraphFormat,
     },
-    /// Pauses a workflow, so that it starts no new runs by name, schedule or webhook
+    /// Pauses a workflow, so that it cannot be started by name, schedule or webhook
     #[command(after_help = "Example:\n  orc workflow pause nightly-eval")]
     Pause {
         /// The workflow's name
@@ -229,7 +225,7 @@ struct Row {
     needs: String,
 }
 
-/// Adds steps, each followed by the steps inside it.
+/// Adds a row for each step, followed by rows for its nested steps.
 fn add_rows(rows: &mut Vec<Row>, steps: &[StepOutline<'_>], depth: usize) {
     let indent = "  ".repeat(depth);
     for outline in steps {
@@ -245,7 +241,7 @@ fn add_rows(rows: &mut Vec<Row>, steps: &[StepOutline<'_>], depth: usize) {
     }
 }
 
-/// Such as `4 steps, sequence, finally`.
+/// Summarizes a workflow in a few words, such as `4 steps, sequence, finally`.
 fn summary(compiled: &Compiled) -> String {
     let definition = &compiled.definition;
     let words = [compiled.mode.name()].into_iter().chain(outline::handlers(definition).into_keys());

@@ -1,4 +1,4 @@
-//! Finds the workflow files that the arguments name: single files, and all workflow files of a folder.
+//! Finds and reads the workflow files given as arguments. A folder stands for all workflow files in it.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ pub(super) struct WorkflowFile {
     pub(super) text: Vec<u8>,
 }
 
-/// Reads all files. Those of a folder are sorted by name.
+/// Reads all given files and folders. The files of a folder are sorted by name.
 pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<WorkflowFile>, Failure> {
     let mut files = Vec::new();
     for path in paths {
@@ -49,8 +49,8 @@ fn of_folder(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(paths)
 }
 
-/// Recognizes other YAML and JSON files in the same folder, such as inputs and settings. Invalid files count
-/// as workflows, so that the compiler reports their errors.
+/// Whether a YAML or JSON file holds something other than a workflow, such as inputs or settings. A file that
+/// cannot be parsed counts as a workflow, so that the compiler reports its errors.
 fn is_other_document(bytes: &[u8]) -> bool {
     let Ok(text) = text::decode(bytes) else { return false };
     match serde_saphyr::from_str::<Value>(&text) {

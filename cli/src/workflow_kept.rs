@@ -125,7 +125,7 @@ async fn on_cluster(out: &Out, client: &Client, command: WorkflowCommand) -> Res
     }
 }
 
-/// Compiles all files, so that nothing is sent if one of them is invalid.
+/// Compiles all files up front, so that nothing is sent if any file is invalid.
 fn compile(files: &[PathBuf]) -> Result<Vec<Compiled>, Failure> {
     let files = workflow_files::read(files)?;
     // Collect first, so that the errors of all files are printed.
@@ -166,7 +166,7 @@ struct Comparison {
     name: String,
     /// The version that the workflow would have afterwards.
     version: u64,
-    /// Whether that version would be new.
+    /// Whether a new version would be created.
     created: bool,
     /// The differences in the format of `diff -u`.
     diff: String,

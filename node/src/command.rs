@@ -1,4 +1,4 @@
-//! `orc server`, and the offline part of backups: what the command line leaves to the node.
+//! Implements the commands that need the node's code: `orc server`, and verifying and restoring backups.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ use crate::{
     server,
 };
 
-/// This program as a node.
+/// The implementation of [`NodeProcess`] that the `orc` binary passes to the command line.
 pub struct Process;
 
 impl NodeProcess for Process {
@@ -83,7 +83,7 @@ async fn run_with(layers: &Layers, args: &ServerArgs) -> Result<(), Failure> {
     let secrets = Secrets::load(config.secrets_file.as_deref(), std::env::vars()).map_err(invalid)?;
     let ended = server::run(config, secrets, shutdown(args.exit_with_stdin)).await;
     if let Some(folder) = temporary {
-        // Files that cannot be removed are left to the system's cleanup of temporary folders.
+        // If the removal fails, the operating system will eventually clean up the temporary folder.
         tokio::fs::remove_dir_all(folder).await.ok();
     }
     ended.map_err(|error| {
@@ -92,7 +92,7 @@ async fn run_with(layers: &Layers, args: &ServerArgs) -> Result<(), Failure> {
     })
 }
 
-/// Reads the settings of file, environment and flags.
+/// Reads the settings from the configuration file, the environment and the flags.
 fn layers(args: &ServerArgs) -> Result<Layers, ConfigErrors> {
     let mut layers = Vec::new();
     if let Some(path) = &args.config {
@@ -133,7 +133,8 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
     if let Some(format) = &args.log_format {
         layer.set("log.format", Value::from(format.as_str()), "--log-format");
     }
-    // `--bootstrap` and `--join` each override both of these settings from the file or the environment.
+    // `--bootstrap` and `--join` are mutually exclusive. Each flag therefore clears the other setting, which
+    // may come from the file or the environment.
     if args.bootstrap {
         layer.set("bootstrap", Value::Bool(true), "--bootstrap");
         layer.set("join", Value::Array(Vec::new()), "--bootstrap");
@@ -153,12 +154,12 @@ async fn shutdown(with_stdin: bool) {
     }
 }
 
-/// Returns when stdin is closed. Reads on its own thread, because a blocking task would delay the shutdown of
-/// the runtime.
+/// Returns when stdin is closed. A dedicated thread reads stdin, because a blocking task would delay the
+/// shutdown of the runtime.
 async fn stdin_closed() {
     let (closed, told) = tokio::sync::oneshot::channel();
     let spawned = std::thread::Builder::new().name("stdin".to_owned()).spawn(move || {
-        // Input and errors are ignored; only the end of reading matters.
+        // Discard all input. A read error is treated like the end of the input.
         std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink()).ok();
         closed.send(()).ok();
     });

@@ -1,4 +1,4 @@
-//! Entry points for fuzz targets that have no public function of their own.
+//! Entry points through which the fuzz targets reach the parsers.
 
 use orc_domain::ClusterConfig;
 

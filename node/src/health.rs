@@ -20,7 +20,7 @@ use orc_gateway::{
     replica::Cluster,
 };
 
-/// The longest time until a changed check interval takes effect.
+/// How often the monitor wakes up to see whether the configured check interval has changed.
 const LOOK: Duration = Duration::from_secs(1);
 
 pub struct Monitor {
@@ -34,14 +34,16 @@ pub struct Monitor {
 
 /// Limits that are derived from the Raft timers.
 struct Limits {
-    /// A sync that takes as long as the longest election timeout can cost the leadership.
+    /// The limit for a disk sync is the maximum election timeout. A leader with slower syncs can lose its
+    /// leadership.
     sync: Duration,
-    /// Three election timeouts: to detect the failure, to vote, and to repeat a split vote.
+    /// How long the cluster may be without a leader. The limit allows one election timeout each for detecting
+    /// the failure, voting, and repeating a split vote.
     leader: Duration,
 }
 
 impl Monitor {
-    /// Starts with an empty report.
+    /// Creates a monitor whose report is still empty.
     pub fn new(
         config: &ServerConfig,
         cluster: Cluster,
@@ -59,13 +61,13 @@ impl Monitor {
         })
     }
 
-    /// The latest report. The receiver is notified of new ones.
+    /// Returns a receiver that always holds the latest report.
     pub fn reports(&self) -> watch::Receiver<Arc<Report>> {
         self.reports.subscribe()
     }
 
-    /// Runs the checks until the node stops, and publishes the results to the cluster. The interval and the
-    /// switch for monitoring come from the cluster configuration and can change at any time.
+    /// Runs the checks until the node stops, and publishes the results to the cluster. The cluster
+    /// configuration can change the interval or disable monitoring at any time.
     pub async fn run(self: Arc<Self>, proposer: ProposerHandle) {
         let mut checked = Instant::now();
         loop {
@@ -134,7 +136,7 @@ impl Monitor {
         checks::leader(known, asked_at.elapsed(), within)
     }
 
-    /// Stores a report. Logs failed checks, and the recovery after a failure.
+    /// Stores a report. Logs each failed check, and also logs when the node becomes healthy again.
     fn tell(&self, report: Report) {
         let (was, is) = (self.reports.borrow().is_healthy(), report.is_healthy());
         for check in report.unhealthy() {

@@ -11,7 +11,7 @@ use std::{process::ExitCode, time::Duration};
 
 use orc_cli as cli;
 
-/// Time for blocking work that is still running when a command is done.
+/// How long to wait for blocking tasks after the command has finished.
 const BLOCKING_WORK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs the command line of this process on its own Tokio runtime and returns the exit code.

@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-/// Threads free many small allocations of other threads, which is slow with the system allocator.
+/// Many small allocations are made on one thread and freed on another. The system allocator handles this
+/// pattern slowly.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

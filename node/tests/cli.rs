@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// An address where nothing listens: port 1 of the loopback interface.
+/// A loopback address on which nothing listens.
 const NOBODY: &str = "http://127.0.0.1:1";
 
 fn orc(arguments: &[&str]) -> Output {

@@ -20,9 +20,9 @@ use super::{
     timeline::{Timeline, lost},
 };
 
-/// Time that a client waits for one node before it tries another.
+/// How long a client waits for a node before it tries the next node.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
-/// Concurrent reads when the writes are checked.
+/// The number of concurrent reads that verify the writes.
 const READ_AT_ONCE: usize = 32;
 
 struct Acknowledged {

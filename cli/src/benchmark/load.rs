@@ -1,5 +1,5 @@
-//! Generates load in two ways: a closed loop of callers that wait for each response, and operations that
-//! start at a fixed rate.
+//! Generates load in one of two ways. In a closed loop, each caller waits for a response before it sends the
+//! next request. In an open loop, operations start at a fixed rate.
 
 use std::{
     future::Future,
@@ -13,18 +13,19 @@ use tokio::{sync::mpsc, task::JoinSet};
 
 use super::{Options, recorder::Recorder};
 
-/// Pause of a caller after a failed operation, so that immediate errors do not cause a busy loop.
+/// How long a caller pauses after a failed operation. Without the pause, immediate errors would cause a busy
+/// loop.
 pub(super) const PAUSE: Duration = Duration::from_millis(10);
-/// Limit for concurrent operations at a fixed rate. Further operations start late, and their latency still
-/// counts from the scheduled start.
+/// The maximum number of concurrent operations in an open loop. Beyond this limit, operations start late, and
+/// the delay counts towards their latency.
 const UNDER_WAY_MAX: usize = 50_000;
-/// Longer than any load.
+/// A duration that no benchmark exceeds.
 pub(super) const FOREVER: Duration = Duration::from_secs(86_400);
-/// Scheduled starts that the clock thread may queue.
+/// The maximum number of start times that the timer thread may queue.
 const AHEAD_MAX: usize = 1_000;
 
-/// Runs the load that the options describe until the recorder's window and all operations have ended.
-/// `operation` receives the index of its caller, which selects the node, and a unique number.
+/// Generates load until the measurement window closes, then waits for the pending operations. `operation`
+/// receives the index of its caller and a unique number. The index selects the node to call.
 pub(super) async fn load<F, W>(options: &Options, recorder: &Arc<Recorder>, operation: F)
 where
     F: Fn(usize, u64) -> W + Clone + Send + 'static,
@@ -48,7 +49,7 @@ where
     open_loop(rate, recorder.until(), recorded).await;
 }
 
-/// Runs callers that each start an operation when their previous one has ended.
+/// Runs `in_flight` concurrent callers. Each caller executes one operation at a time.
 pub(super) async fn closed_loop<F, W>(in_flight: usize, recorder: &Arc<Recorder>, operation: F)
 where
     F: Fn(usize, u64) -> W + Clone + Send + 'static,
@@ -75,7 +76,8 @@ where
     all_ended(callers).await;
 }
 
-/// Starts operations at a fixed rate until `until`. Each receives its scheduled start.
+/// Starts operations at a fixed rate until the deadline `until`. Each operation receives its scheduled start
+/// time.
 pub(super) async fn open_loop<F, W>(rate: u32, until: Instant, operation: F)
 where
     F: Fn(u64, Instant) -> W,

@@ -1,5 +1,6 @@
-//! Workload W4: sends a message through one node to a component that is connected to the next node, and waits
-//! for its reply. Both have 100 bytes. Sender and components run inside the benchmark process.
+//! Workload W4: sends a message through one node to a component that is connected to another node, and waits
+//! for the reply. Messages and replies are 100 bytes long. The senders and the components run inside the
+//! benchmark process.
 
 use orc_client::{
     Client, Worker,
@@ -12,16 +13,16 @@ use super::{
 };
 
 const KIND: &str = "bench";
-/// With its quotes, a payload is 100 bytes of JSON.
+/// Including its quotes, the payload is 100 bytes of JSON.
 const TEXT_LENGTH: usize = 98;
-/// Callers per component. A component handles 64 messages concurrently and rejects more with `BUSY`, so this
-/// leaves some reserve.
+/// The number of callers per component. It stays well below 64, because a component rejects messages with
+/// `BUSY` while it is handling 64 others.
 const EACH: usize = 48;
 
 pub(super) async fn measure(scene: &mut Scene, options: &Options) -> Result<Measured, BenchError> {
     let clients = scene.clients();
     let nodes = clients.len();
-    // At a fixed rate, there are as many components as for a closed loop with `in_flight` callers.
+    // `in_flight` determines the number of components even if the benchmark runs at a fixed rate.
     let each_node = options.in_flight.div_ceil(nodes).div_ceil(EACH);
     let mut workers = Vec::new();
     let mut ids = Vec::new();
@@ -45,8 +46,8 @@ pub(super) async fn measure(scene: &mut Scene, options: &Options) -> Result<Meas
     recorder.measured()
 }
 
-/// The component that a caller sends to: one at the next node. The callers of a node are spread over its
-/// components.
+/// Chooses the component that a caller sends to. The callers of one node are spread evenly over the
+/// components of the next node.
 fn receiver(place: usize, nodes: usize, each_node: usize) -> usize {
     let node = (place + 1) % nodes;
     let number = (place / nodes) % each_node;

@@ -1,5 +1,5 @@
-//! `orc bench`: five workloads, each as a closed loop or at a fixed rate. They use the client library, and
-//! node processes of their own if no cluster is given.
+//! `orc bench`: measures one of five workloads, in a closed loop or at a fixed rate. The workloads use the
+//! client library. If no cluster is given, the benchmark starts a temporary one.
 
 mod crash;
 mod load;
@@ -25,7 +25,7 @@ use scene::Scene;
 
 use crate::dev_cluster::DevError;
 
-/// The default rate of watched writes per second.
+/// The default number of writes per second for `--op watch`.
 pub const WATCH_RATE: u32 = 200;
 
 #[derive(Debug, Clone)]
@@ -35,33 +35,34 @@ pub struct Options {
     pub addresses: Vec<String>,
     /// Number of nodes of the temporary cluster.
     pub nodes: u16,
-    /// Additional flags for its nodes.
+    /// Additional flags for the nodes of the temporary cluster.
     pub server_flags: Vec<String>,
-    /// Callers of a closed loop.
+    /// The number of concurrent callers in a closed loop.
     pub in_flight: usize,
     /// Duration of the measurement.
     pub length: Duration,
     /// Duration of the load before the measurement starts.
     pub warm_up: Duration,
-    /// Operations per second, independent of responses. `None` runs a closed loop.
+    /// The fixed number of operations to start per second. `None` selects a closed loop.
     pub rate: Option<u32>,
     /// Number of rounds.
     pub repeat: usize,
-    /// Worker processes to start. 0 uses the connected workers.
+    /// The number of worker processes to start. With 0, the benchmark uses workers that are already
+    /// connected.
     pub workers: u16,
     /// Concurrent tasks per worker.
     pub slots: u32,
-    /// Show progress on stderr.
+    /// Whether to show progress on stderr.
     pub progress: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
-    /// Runs of sequential steps, from the request to the result.
+    /// Runs of sequential steps, timed from the request to the result.
     Runs {
         steps: usize,
     },
-    /// Tasks without a run, from the first enqueue to the last end.
+    /// Standalone tasks, timed from the first enqueue until the last task ends.
     Tasks {
         /// Number of tasks. `None` enqueues as many as possible in the given time.
         count: Option<u64>,
@@ -71,7 +72,7 @@ pub enum Work {
     Messages,
     /// State writes while the leader is killed.
     Crash {
-        /// Time after the warm-up.
+        /// When the leader is killed, counted from the end of the warm-up.
         kill_at: Duration,
     },
 }
@@ -80,9 +81,9 @@ pub enum Work {
 pub enum StateOp {
     /// Writes of 256 bytes to 10,000 keys
     Put,
-    /// Linearizable reads of these keys
+    /// Linearizable reads of 10,000 keys
     Get,
-    /// Time from a write to its event at another node
+    /// Time until a watcher on another node sees a write
     Watch,
 }
 
@@ -111,13 +112,13 @@ impl Work {
 
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
-    /// A request outside the measured load failed.
+    /// A request failed that is not part of the measured load.
     #[error(transparent)]
     Call(#[from] orc_client::Error),
     /// A node could not be started.
     #[error(transparent)]
     Dev(#[from] DevError),
-    /// A problem with a folder or a process.
+    /// An operation on a folder or a process failed.
     #[error("{what}: {source}")]
     Io {
         /// The action that failed.
@@ -133,7 +134,7 @@ pub enum BenchError {
     Nothing(String),
     #[error("interrupted")]
     Interrupted,
-    /// An error with the logs of the processes that the benchmark started.
+    /// Wraps another error and adds the logs of the benchmark's child processes.
     #[error("{error}\n{logs}")]
     Told {
         #[source]
@@ -150,7 +151,7 @@ impl BenchError {
     }
 }
 
-/// Runs a benchmark until it ends or `stop` returns. In both cases, it removes everything that it started.
+/// Runs a benchmark until it ends or `stop` completes. In both cases, its processes and files are cleaned up.
 pub async fn run(options: &Options, stop: impl Future<Output = ()>) -> Result<Report, BenchError> {
     let mut scene = Scene::set(options)?;
     let done = tokio::select! {

@@ -1,5 +1,5 @@
-//! The temporary cluster of a benchmark: starts, kills, restarts and measures its node processes.
-//! `crate::dev_cluster` knows how a node is started.
+//! The temporary cluster of a benchmark. This module starts, kills, restarts and measures the node processes.
+//! It starts them in the same way as `orc dev`.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,11 +15,11 @@ use orc_runtime::proc_bytes;
 
 /// Interval at which the processes are checked.
 const LOOK: Duration = Duration::from_millis(50);
-/// Timeout of the first write before it is retried. It is short, so that the client's delay between retries
-/// does not add to the measured time.
+/// The timeout for each attempt at the first write. A short timeout keeps the client's retry delay out of the
+/// measured startup time.
 const FIRST_WRITE: Duration = Duration::from_millis(200);
-/// The first port of the range for benchmarks. Each process starts at a position that depends on its process
-/// id, so that concurrent benchmarks do not collide.
+/// The first port of the range that benchmarks use. Each benchmark picks a block of ports by its process id,
+/// so that concurrent benchmarks do not collide.
 const PORT_BASE: u16 = 10_240;
 const PORTS_EACH: u16 = 100;
 const PORT_PLACES: u32 = 180;
@@ -27,9 +27,10 @@ const PORT_PLACES: u32 = 180;
 /// Startup times, measured from the start of the first node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Started {
-    /// Time to the first acknowledged write. The first node may still be the only member then.
+    /// The time until the first write was acknowledged. At that point, the cluster may still have only one
+    /// member.
     pub(super) first_write: Duration,
-    /// Time until every node was up and a voter.
+    /// The time until all nodes were running and had become voters.
     pub(super) formed: Duration,
 }
 
@@ -112,7 +113,7 @@ impl TemporaryCluster {
         }
     }
 
-    /// Kills the leader with SIGKILL and returns the time.
+    /// Kills the leader with SIGKILL and returns the time of the kill.
     pub(super) async fn kill_leader(&mut self, client: &Client) -> Result<Instant, BenchError> {
         let status = client.cluster().status().await?;
         let number =

@@ -22,7 +22,7 @@ impl Progress {
     pub(super) fn new(wanted: bool) -> Progress {
         let bar = (wanted && std::io::stderr().is_terminal()).then(|| {
             let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr_with_hz(10));
-            // The template is constant. If it were invalid, the default style would be used.
+            // If the template were invalid, the bar would keep its default style.
             if let Ok(style) = ProgressStyle::with_template("[{bar:30}] {elapsed}  {msg}") {
                 bar.set_style(style.progress_chars("#>-"));
             }
@@ -40,7 +40,7 @@ impl Progress {
         }
     }
 
-    /// Shows which part of `length` has passed while `work` runs.
+    /// Awaits `work` and advances the bar, assuming that the work takes `length`.
     pub(super) async fn during<T>(&self, length: Duration, work: impl Future<Output = T>) -> T {
         let Some(bar) = &self.bar else { return work.await };
         let begun = Instant::now();

@@ -1,5 +1,4 @@
-//! Records the results of a load: the latencies of operations that end within the measured window, and
-//! errors.
+//! Records errors, and the latencies of the operations that end within the measurement window.
 
 use std::{
     fmt::Display,
@@ -30,7 +29,7 @@ struct Seen {
 }
 
 impl Recorder {
-    /// The window starts after the warm-up of a load that starts now.
+    /// Creates a recorder for a load that starts now. The measurement window opens after the warm-up.
     pub(super) fn starting(options: &Options) -> Arc<Recorder> {
         let from = Instant::now() + options.warm_up;
         Recorder::new(from, from + options.length)
@@ -45,12 +44,12 @@ impl Recorder {
         Arc::new(Recorder { from, until, seen })
     }
 
-    /// Start of the window.
+    /// The start of the measurement window.
     pub(super) fn from(&self) -> Instant {
         self.from
     }
 
-    /// End of the window and of the load.
+    /// The end of the measurement window. The load stops at the same time.
     pub(super) fn until(&self) -> Instant {
         self.until
     }
@@ -81,12 +80,12 @@ impl Recorder {
         seen.first_error.get_or_insert_with(|| error.to_string());
     }
 
-    /// The results of the window.
+    /// The results of the measurement window.
     pub(super) fn measured(&self) -> Result<Measured, BenchError> {
         self.measured_over(self.until.duration_since(self.from))
     }
 
-    /// The results of the window, with the rate calculated over a different duration.
+    /// Like [`Self::measured`], but calculates the rate over the duration `length`.
     pub(super) fn measured_over(&self, length: Duration) -> Result<Measured, BenchError> {
         let seen = self.seen.lock();
         let count = seen.latencies.len();

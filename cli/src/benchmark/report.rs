@@ -1,4 +1,4 @@
-//! The results of a round, the medians of all rounds, and the printed document.
+//! The results of a benchmark: the figures of each round, and the report with their medians.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ pub struct Measured {
     pub rate: f64,
     /// Median latency in milliseconds.
     pub p50_ms: f64,
-    /// 90th percentile.
+    /// 90th percentile of the latency.
     pub p90_ms: f64,
-    /// 99th percentile.
+    /// 99th percentile of the latency.
     pub p99_ms: f64,
     /// Failed operations, including those during the warm-up.
     pub errors: u64,
     pub first_error: Option<String>,
-    /// Operations at a fixed rate that were rejected and had no effect.
+    /// The number of operations that were rejected without effect. They are counted only at a fixed rate.
     pub refused: u64,
-    /// 99th percentile of the time until a rejection.
+    /// 99th percentile of the latency of rejected operations.
     pub refused_p99_ms: f64,
     pub crash: Option<Crash>,
 }
@@ -31,9 +31,10 @@ pub struct Measured {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Crash {
-    /// The longest time after the kill without an acknowledged write.
+    /// The longest gap between acknowledged writes after the kill.
     pub no_write_ms: f64,
-    /// Time from the kill until the write rate reached 80 % of its earlier value; null if it did not.
+    /// The time from the kill until the write rate was back at 80 % of its earlier value. Null if the rate
+    /// never recovered.
     pub back_to_80_ms: Option<f64>,
     /// Acknowledged writes that were missing at the end.
     pub lost: u64,
@@ -64,13 +65,13 @@ impl Own {
     }
 }
 
-/// The printed document, with medians over all rounds.
+/// The report that `orc bench` prints, with medians over all rounds.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
     /// `w1` to `w5`.
     pub work: &'static str,
-    /// Callers of the closed loop. Not used if there is a `targetRate`.
+    /// The number of concurrent callers. It does not apply if there is a `targetRate`.
     pub in_flight: usize,
     /// Duration of each round.
     pub seconds: f64,
@@ -78,9 +79,9 @@ pub struct Report {
     pub rate: f64,
     /// Median latency in milliseconds.
     pub p50_ms: f64,
-    /// 90th percentile.
+    /// 90th percentile of the latency.
     pub p90_ms: f64,
-    /// 99th percentile.
+    /// 99th percentile of the latency.
     pub p99_ms: f64,
     /// Failed operations in all rounds.
     pub errors: u64,
@@ -92,10 +93,11 @@ pub struct Report {
     /// The requested fixed rate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_rate: Option<u32>,
-    /// Operations at a fixed rate that were rejected and had no effect, in all rounds.
+    /// The number of operations that were rejected without effect, summed over all rounds. Present only at a
+    /// fixed rate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused: Option<u64>,
-    /// 99th percentile of the time until a rejection.
+    /// 99th percentile of the latency of rejected operations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused_p99_ms: Option<f64>,
     /// The rate of each round.
@@ -107,7 +109,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Additional results as sentences for people.
+    /// Describes the results that the table does not show.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if let (Some(refused @ 1..), Some(ms)) = (self.refused, self.refused_p99_ms) {
@@ -164,7 +166,8 @@ pub(super) fn report(options: &Options, rounds: &[Measured], own: Option<Own>) -
     }
 }
 
-/// Lost writes are summed. If the rate did not recover in every round, there is no median for its recovery.
+/// Combines the crash results of all rounds. Write counts are summed, and the other figures are medians. The
+/// recovery time is `None` unless the rate recovered in every round.
 fn median_crash(rounds: &[Measured]) -> Option<Crash> {
     let crashes: Vec<&Crash> = rounds.iter().filter_map(|round| round.crash.as_ref()).collect();
     if crashes.is_empty() {
@@ -182,7 +185,7 @@ fn median_crash(rounds: &[Measured]) -> Option<Crash> {
     })
 }
 
-/// The median; 0 without values.
+/// Returns the median, or 0 if there are no values.
 fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);

@@ -1,5 +1,5 @@
-//! Workload W1: runs of sequential steps that do nothing, executed by worker processes. Measured from the
-//! request to the final result.
+//! Workload W1: worker processes execute runs of sequential no-op steps. Each run is timed from the request
+//! to the final result.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use super::{BenchError, Options, load::load, recorder::Recorder, report::Measured, scene::Scene};
 
-/// Makes the output of a step 92 bytes of JSON in total.
+/// With a text of this length, the output of a step is 92 bytes of JSON.
 const TEXT_LENGTH: usize = 65;
-/// A run that takes longer counts as failed.
+/// A run counts as failed if it exceeds this time.
 const BENCH_RUN_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn measure(scene: &Scene, options: &Options, steps: usize) -> Result<Measured, BenchError> {
@@ -33,7 +33,8 @@ async fn one_run(client: &Client, workflow: &Raw) -> Result<(), Error> {
     run.output::<IgnoredAny>().map(|_| ())
 }
 
-/// Serialized once, because every request contains the same document.
+/// Builds the workflow definition. It is serialized only once, because every request sends the same
+/// definition.
 fn definition(steps: usize) -> Raw {
     let config = echoed();
     let step = |number| json!({"name": format!("step {number}"), "type": "task", "config": config});

@@ -20,9 +20,9 @@ use crate::dev_cluster::tail;
 
 /// Limits for active runs and tasks, higher than any workload needs.
 const LIMITS: [(&str, u64); 2] = [("maxConcurrentWorkflows", 10_000), ("maxConcurrentTasks", 20_000)];
-/// Time for an existing cluster to respond.
+/// How long to wait for an existing cluster to respond.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for restoring the settings of an existing cluster.
+/// The time limit for restoring the settings of an existing cluster.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Scene {
@@ -42,13 +42,14 @@ struct Folder(PathBuf);
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // Files that cannot be removed are left to the system's cleanup of temporary folders.
+        // If the removal fails, the operating system will eventually clean up the temporary folder.
         std::fs::remove_dir_all(&self.0).ok();
     }
 }
 
 impl Scene {
-    /// Starts the temporary cluster, if there is one, without waiting for it.
+    /// Creates the folder and the clients. If a temporary cluster is needed, its nodes are started but may
+    /// not be ready yet.
     pub(super) fn set(options: &Options) -> Result<Scene, BenchError> {
         let path = std::env::temp_dir().join(format!("orc-bench-{}", std::process::id()));
         std::fs::remove_dir_all(&path).ok(); // left behind by a killed process with the same id
@@ -61,7 +62,8 @@ impl Scene {
         let urls = own.as_ref().map_or_else(|| options.addresses.clone(), TemporaryCluster::urls);
         let client = |place| {
             let builder = Client::builder().nodes(turned(&urls, place));
-            // At a fixed rate, a rejection is a result. Retries would add to the load.
+            // At a fixed rate, rejections are counted instead of retried, because retries would add to the
+            // load.
             if options.rate.is_some() { builder.without_retries() } else { builder }.build()
         };
         let clients = (0..urls.len()).map(client);
@@ -74,7 +76,7 @@ impl Scene {
         let started = match &mut self.own {
             Some(own) => own.ready().await?,
             None => {
-                // Report an unreachable cluster now and not after the whole load.
+                // Fail early if the cluster is unreachable.
                 Client::builder()
                     .nodes(self.urls.clone())
                     .timeout(STATUS_TIMEOUT)
@@ -122,17 +124,17 @@ impl Scene {
         workers::connected(&self.clients[0], &ids).await
     }
 
-    /// One client per node, each of which prefers its own node.
+    /// Returns one client per node. Each client prefers a different node.
     pub(super) fn clients(&self) -> Arc<[Client]> {
         self.clients.clone()
     }
 
-    /// The addresses of the nodes, rotated so that the one at `place` comes first.
+    /// The addresses of the nodes, rotated so that the address at `index` comes first.
     pub(super) fn urls_from(&self, place: usize) -> Vec<String> {
         turned(&self.urls, place)
     }
 
-    /// Creates the id of a component that is deregistered afterwards.
+    /// Returns an id for a component, and records the id so that the cleanup deregisters the component.
     pub(super) fn guest(&mut self, name: &str) -> String {
         let id = format!("bench-{}-{name}", std::process::id());
         if !self.guests.contains(&id) {
@@ -166,7 +168,7 @@ impl Scene {
         }
     }
 
-    /// Adds the last lines of the logs of all started processes to an error.
+    /// Attaches the last log lines of each child process to an error.
     pub(super) async fn with_logs(&self, error: BenchError) -> BenchError {
         let mut paths = self.own.as_ref().map(TemporaryCluster::logs).unwrap_or_default();
         paths.extend(self.guests.iter().map(|id| self.folder.0.join(format!("{id}.log"))));
@@ -208,7 +210,7 @@ impl Scene {
     }
 }
 
-/// Rotates the addresses so that the one at `place` comes first, because a client prefers the first address.
+/// Rotates the addresses so that the address at `index` comes first. A client prefers its first address.
 pub(super) fn turned(urls: &[String], place: usize) -> Vec<String> {
     let mut urls = urls.to_vec();
     let count = urls.len();

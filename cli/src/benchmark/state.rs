@@ -23,19 +23,18 @@ use super::{
     scene::Scene,
 };
 
-/// Number of keys.
 pub(super) const KEYS: u64 = 10_000;
-/// A prime, so that consecutive numbers visit every key before one repeats.
+/// The step from one key index to the next. It is prime, so every key is used once before any key repeats.
 const STRIDE: u64 = 7_919;
-/// With its quotes, a value is 256 bytes of JSON.
+/// Including its quotes, a value is 256 bytes of JSON.
 const VALUE_LENGTH: usize = 254;
-/// Digits at the start of a value that contains a number.
+/// The number of digits that [`value_of`] puts at the start of a value.
 const NUMBER_LENGTH: usize = 20;
 /// Number of watched keys.
 const WATCHED: u64 = 100;
-/// Time for events to arrive after the last write is acknowledged.
+/// How long to wait for the remaining events after the last write is acknowledged.
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
-/// Concurrent writes when all keys are created.
+/// The number of concurrent writes that create the keys.
 const FILL_AT_ONCE: usize = 64;
 
 /// The index of the key for an operation.
@@ -52,7 +51,7 @@ pub(super) fn value_of(number: u64) -> String {
     format!("{number:0NUMBER_LENGTH$}{:v<1$}", "", VALUE_LENGTH - NUMBER_LENGTH)
 }
 
-/// The number in a value of [`value_of`].
+/// Extracts the number from a value that [`value_of`] created.
 pub(super) fn number_of(value: &Raw) -> Option<u64> {
     value.get().get(1..=NUMBER_LENGTH)?.parse().ok()
 }
@@ -148,7 +147,7 @@ fn nanos(change: &Change) -> Option<u64> {
     number_of(change.change.new_value.as_ref()?)
 }
 
-/// Serialized once, because every request contains the same value.
+/// Builds the value to write. It is serialized only once, because every request sends the same value.
 fn value() -> Raw {
     wire::raw(&"v".repeat(VALUE_LENGTH)).expect("text has a JSON form")
 }

@@ -1,5 +1,5 @@
-//! Workload W2: tasks that do nothing, executed by worker processes. The rate is measured from the first
-//! enqueue to the end of the last task, the latency is that of the enqueue.
+//! Workload W2: worker processes execute no-op tasks. Throughput is measured from the first enqueue until the
+//! last task ends. Latency is the time that it takes to enqueue a task.
 
 use std::{
     sync::{
@@ -26,9 +26,9 @@ use super::{
     scene::Scene,
 };
 
-/// Makes the payload and the output of a task 92 bytes of JSON in total.
+/// With a text of this length, the payload and the output of a task are 92 bytes of JSON each.
 const TEXT_LENGTH: usize = 81;
-/// Time for the remaining tasks to end after the last enqueue.
+/// How long to wait for the remaining tasks to end after the last enqueue.
 const DONE_WITHIN: Duration = Duration::from_secs(120);
 /// Maximum age of the task counts that a node reports.
 const COUNT_AGE_MAX: Duration = Duration::from_millis(120);
@@ -53,7 +53,7 @@ pub(super) async fn measure(
     recorder.measured_over(done.duration_since(begun))
 }
 
-/// Enqueues tasks until a time or a number is reached. Returns the last task of each producer.
+/// Enqueues tasks until the deadline passes or `count` is reached. Returns the last task of each producer.
 async fn enqueue(
     clients: &[Client],
     options: &Options,
@@ -91,8 +91,8 @@ async fn enqueue_one(client: &Client, payload: &Raw, recorder: &Recorder) -> Opt
     result.ok()
 }
 
-/// Waits until all tasks have ended, and returns the time. Waits for the last tasks first, and then checks
-/// the task counts.
+/// Waits until all tasks have ended, and returns the time at which they did. It first waits for the tasks in
+/// `last`, and then polls the cluster's task counts.
 async fn all_done(client: &Client, last: Vec<TaskHandle>) -> Result<Instant, BenchError> {
     let deadline = Instant::now() + DONE_WITHIN;
     try_join_all(last.iter().map(async |task| {

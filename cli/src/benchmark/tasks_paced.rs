@@ -1,5 +1,5 @@
-//! Workload W2 at a fixed rate: the time from the scheduled enqueue of a task to the start of its handler.
-//! Two workers inside the benchmark process execute the tasks, so that both times come from the same clock.
+//! Workload W2 at a fixed rate. It measures the time from when a task is due to be enqueued until its handler
+//! starts. The two workers run inside the benchmark process, so both timestamps come from the same clock.
 
 use std::{
     sync::{
@@ -20,14 +20,14 @@ use super::{
 
 /// Concurrent tasks per worker.
 const SLOTS: u32 = 256;
-/// Time for the remaining tasks to start after the last enqueue.
+/// How long to wait for the remaining tasks to start after the last enqueue.
 const TASK_START_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A handler that only records when it starts. The payload is the scheduled enqueue time, in nanoseconds
-/// since `begun`.
+/// A task handler that only records its start time. The task's payload is the scheduled enqueue time, in
+/// nanoseconds since `begun`.
 struct Clock {
     begun: Instant,
-    /// Set when the load starts, because the workers connect earlier.
+    /// Empty until the load starts. The workers connect before the recorder exists.
     recorder: OnceLock<Arc<Recorder>>,
     started: AtomicU64,
 }

@@ -7,12 +7,12 @@ use std::time::Duration;
 const WINDOW: Duration = Duration::from_millis(100);
 /// Number of consecutive windows over which the rate is averaged.
 const RATE_WINDOWS: usize = 3;
-/// The rate has recovered at this fraction of its value before the crash.
+/// The rate counts as recovered once it reaches this fraction of the rate before the crash.
 const BACK: f64 = 0.8;
 
 /// Acknowledged writes around a crash. All times are relative to the same start.
 pub(super) struct Timeline<'a> {
-    /// Sorted times.
+    /// The times at which writes were acknowledged, in ascending order.
     pub(super) acknowledged: &'a [Duration],
     /// When the leader was killed.
     pub(super) killed: Duration,
@@ -27,7 +27,8 @@ impl Timeline<'_> {
         if self.killed.is_zero() { 0.0 } else { before as f64 / self.killed.as_secs_f64() }
     }
 
-    /// The start and end of the longest period after the crash without an acknowledged write.
+    /// Returns the start and end of the outage, which is the longest gap between acknowledged writes after
+    /// the crash.
     pub(super) fn silence(&self) -> (Duration, Duration) {
         let mut longest = (self.killed, self.killed);
         let mut last = self.killed;
@@ -40,8 +41,8 @@ impl Timeline<'_> {
         longest
     }
 
-    /// The time from the crash to the end of the first windows in which the rate has recovered. These windows
-    /// must not end before the silence does.
+    /// Returns the time from the crash until the moving average of the write rate has recovered. A recovery
+    /// counts only after the end of the outage.
     pub(super) fn back(&self) -> Option<Duration> {
         let whole = self.ended.saturating_sub(self.killed).as_nanos() / WINDOW.as_nanos();
         let mut windows = vec![0_u32; usize::try_from(whole).unwrap_or_default()];
@@ -67,9 +68,9 @@ impl Timeline<'_> {
     }
 }
 
-/// The number of acknowledged writes of one key that are lost. Both lists contain versions with the number
-/// that was written. `kept` lists the versions that are still stored; only the oldest versions may have been
-/// dropped.
+/// Counts the acknowledged writes of one key that were lost. Both lists contain pairs of a version and the
+/// number that was written. `stored` has the versions that the cluster still stores. The cluster prunes the
+/// oldest versions, so their absence is not a loss.
 pub(super) fn lost(acknowledged: &[(u64, u64)], kept: &[(u64, Option<u64>)]) -> usize {
     let oldest = kept.iter().map(|(version, _)| *version).min().unwrap_or(u64::MAX);
     let newest = kept.iter().map(|(version, _)| *version).max().unwrap_or(0);
@@ -90,8 +91,8 @@ mod tests {
         times.into_iter().map(Duration::from_millis).collect()
     }
 
-    /// The silence and the recovery time in milliseconds, for a crash at 1 s with 100 writes per second
-    /// before it, and a load that ends at 3 s.
+    /// Returns the length of the outage and the recovery time in milliseconds. The simulated load starts with
+    /// 100 writes per second, loses its leader at 1 s, and ends at 3 s.
     fn crash(after: impl IntoIterator<Item = u64>) -> (u128, Option<u128>) {
         let acknowledged = millis((0..1_000).step_by(10).chain(after));
         let (killed, ended) = (Duration::from_secs(1), Duration::from_secs(3));
@@ -104,9 +105,9 @@ mod tests {
     #[test]
     fn the_rate_is_back_when_three_windows_together_are() {
         assert_eq!(crash((1_500..3_000).step_by(10)), (500, Some(800)));
-        // The window in which the silence ends counts as well if the rate is high enough.
+        // The window in which the outage ends also counts, if the rate is high enough.
         assert_eq!(crash((1_520..3_000).step_by(10)), (520, Some(800)));
-        // A single late write just after the crash does not end the silence.
+        // A single late write just after the crash does not end the outage.
         assert_eq!(crash([1_003].into_iter().chain((1_700..3_000).step_by(10))), (697, Some(1_000)));
     }
 
@@ -122,7 +123,7 @@ mod tests {
         let kept = [(5, Some(50)), (4, Some(40)), (3, Some(30))];
         for (acknowledged, expected) in [
             (&[(3, 30), (5, 50)][..], 0),
-            // Dropped because it is old.
+            // These versions were pruned because they are old.
             (&[(1, 10), (2, 20)], 0),
             (&[(4, 41)], 1),
             (&[(6, 60)], 1),

@@ -15,13 +15,13 @@ use tokio::{
 
 use super::{BenchError, Options, scene::turned};
 
-/// Time for a component to connect.
+/// How long to wait for a component to connect.
 const COMPONENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time for the components inside the process to stop.
+/// How long to wait for the in-process components to stop.
 const END_WITHIN: Duration = Duration::from_secs(5);
 
-/// Starts worker processes and returns them with their ids. Each one prefers another node and writes its log
-/// to `folder`.
+/// Starts worker processes and returns them with their ids. Each worker prefers a different node and writes
+/// its log to `folder`.
 pub(super) fn start(
     urls: &[String],
     options: &Options,
@@ -82,7 +82,7 @@ pub(super) async fn require_echo_worker(client: &Client) -> Result<(), BenchErro
     ))
 }
 
-/// Components inside the benchmark process. They stop when this is dropped.
+/// Components that run inside the benchmark process. Dropping this value stops them.
 pub(super) struct LocalComponents {
     tasks: JoinSet<Result<(), WorkerError>>,
     stop: watch::Sender<bool>,
@@ -112,7 +112,7 @@ impl LocalComponents {
     pub(super) async fn end(mut self) {
         self.stop.send_replace(true);
         let all = async { while self.tasks.join_next().await.is_some() {} };
-        // Components that are still running then are aborted.
+        // Components that are still running after the timeout are aborted.
         tokio::time::timeout(END_WITHIN, all).await.ok();
     }
 }

@@ -1,4 +1,5 @@
-//! The output of `orc dev`: the process id and addresses of each node on stdout, everything else on stderr.
+//! The output of `orc dev`. The process id and addresses of each node go to stdout, and everything else goes
+//! to stderr.
 
 use std::{io::Write, process::ExitStatus, time::Duration};
 

@@ -17,7 +17,7 @@ pub(crate) use node::{SupervisedNode, tail};
 pub use plan::default_data_dir;
 pub(crate) use plan::{Place, Plan};
 
-/// Time for the nodes to form a cluster before the banner is shown anyway.
+/// How long to wait for the nodes to form a cluster. After this time, the banner is shown anyway.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone)]
@@ -25,17 +25,17 @@ pub struct DevOptions {
     pub nodes: u16,
     /// HTTP port of the first node.
     pub port: u16,
-    /// `None` uses a temporary folder.
+    /// The folder for the nodes' data. With `None`, a temporary folder is used.
     pub data_dir: Option<PathBuf>,
     /// Working directory of scripts. `None` uses a new folder for each script.
     pub workdir: Option<PathBuf>,
-    /// Slots of the built-in worker. 0 starts no worker.
+    /// The number of slots of the built-in worker. With 0, no worker is started.
     pub worker_slots: u32,
     /// Additional flags for `orc server`.
     pub server_flags: Vec<String>,
     /// Delay before a node that died is restarted.
     pub restart_delay: Duration,
-    /// Nodes also write their logs to stderr.
+    /// Whether the nodes write their logs to stderr.
     pub verbose: bool,
 }
 
@@ -48,10 +48,10 @@ pub enum DevError {
         #[source]
         source: std::io::Error,
     },
-    /// No free ports, or the options do not match the existing data.
+    /// There are too few free ports, or the options do not match the existing data.
     #[error("{0}")]
     Plan(String),
-    /// The path of this program is unknown or cannot be executed.
+    /// The `orc` executable cannot be found or started.
     #[error("this program cannot be started again: {0}")]
     Program(#[source] std::io::Error),
     #[error("node-{number} does not start: {reason}")]
@@ -62,7 +62,7 @@ pub enum DevError {
     },
 }
 
-/// Runs the cluster until `shutdown`, or until a node turns out to be unable to run.
+/// Runs the cluster until `shutdown` completes or a node fails permanently.
 pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Result<(), DevError> {
     let plan = Plan::make(&options)?;
     let program = std::env::current_exe().map_err(DevError::Program)?;
@@ -86,7 +86,8 @@ pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Res
     let worker = tokio::spawn(work(client.clone(), options.clone(), draining));
     let told = async {
         let status = formed(&client, plan.places.len()).await;
-        // All nodes run this version, but existing data may still use older rules.
+        // A data folder from an older release may still use older rules. Upgrading is safe, because all nodes
+        // run the same executable.
         if status.as_ref().is_some_and(|status| status.rules < status.rules_known)
             && let Err(error) = client.cluster().upgrade().await
         {
@@ -110,7 +111,7 @@ pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Res
     ended
 }
 
-/// Waits for a node that cannot run. Nodes that crash are restarted and do not count.
+/// Waits until a node fails permanently. A crash does not count if the node can be restarted.
 async fn first_failure(nodes: &mut JoinSet<Result<(), DevError>>) -> Result<(), DevError> {
     while let Some(ended) = nodes.join_next().await {
         if let Ok(Err(error)) = ended {

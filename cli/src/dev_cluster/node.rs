@@ -22,13 +22,13 @@ const RESTART_MAX: Duration = Duration::from_secs(15);
 const STARTED_AFTER: Duration = Duration::from_secs(5);
 /// The supervisor gives up after this many failed starts in a row.
 const FAILED_STARTS_MAX: u32 = 5;
-/// Time for a node to stop before it is killed.
+/// How long a node may take to stop before it is killed.
 const GRACE: Duration = Duration::from_secs(15);
-/// Exit code for data that is damaged or belongs to another node. A restart cannot help.
+/// The exit code of a node whose data is damaged or belongs to another node. Restarting such a node does not
+/// help.
 const EXIT_DATA: i32 = 74;
 const EXIT_USAGE: i32 = 2;
 
-/// A supervised node process.
 pub(crate) struct SupervisedNode {
     pub(crate) program: PathBuf,
     pub(crate) place: Place,
@@ -46,7 +46,7 @@ impl SupervisedNode {
         loop {
             let begun = Instant::now();
             let mut child = self.start()?;
-            // Taken out, because `wait` would close it and thereby stop the node.
+            // `wait` would close the child's stdin, which stops the node. Taking the handle keeps stdin open.
             let stdin = child.stdin.take();
             banner::node_started(&self.place, child.id().unwrap_or_default());
             let ended = tokio::select! {
@@ -71,15 +71,15 @@ impl SupervisedNode {
         }
     }
 
-    /// A node that was killed restarts after the configured delay. The delay grows with each failed start in
-    /// a row.
+    /// Returns the delay before the next restart. It starts at the configured delay and grows with each
+    /// consecutive failed start.
     fn pause(&self, failed_starts: u32) -> Duration {
         let longest = RESTART_MAX.max(self.restart_delay);
         self.restart_delay.saturating_mul(1 << failed_starts.min(4)).min(longest)
     }
 
-    /// Starts the process in its own process group, so that Ctrl-C reaches only the supervisor, which then
-    /// stops its nodes in order.
+    /// Starts the node in its own process group, so that Ctrl-C reaches only the supervisor. The supervisor
+    /// can then shut the nodes down gracefully.
     pub(crate) fn start(&self) -> Result<Child, DevError> {
         let path = self.place.log_file.clone();
         let log = std::fs::File::options().create(true).append(true).open(&path);
@@ -95,7 +95,8 @@ impl SupervisedNode {
             .map_err(DevError::Program)
     }
 
-    /// Stops the process by closing its stdin. That also happens if the supervisor itself is killed.
+    /// Stops the node by closing its stdin. If the supervisor is killed, the pipe closes too, so the node
+    /// still stops.
     async fn end(&self, mut child: Child, stdin: Option<ChildStdin>) -> Result<(), DevError> {
         drop(stdin);
         if tokio::time::timeout(GRACE, child.wait()).await.is_err() {

@@ -12,7 +12,7 @@ use super::{DevError, DevOptions};
 
 /// Distance from a node's HTTP port to its peer port.
 const PEER_OFFSET: u16 = 100;
-/// Number of ports that are tried after the first.
+/// How many further ports are tried after the requested port.
 const PORTS_TRIED: u16 = 90;
 const FILE: &str = "dev.json";
 
@@ -22,7 +22,7 @@ pub(crate) struct Plan {
     pub(crate) places: Vec<Place>,
     /// The folder that contains the data and logs of all nodes.
     pub(super) folder: PathBuf,
-    /// Differences from the requested options, for the banner.
+    /// Notes for the banner that say where the plan deviates from the options.
     pub(super) notes: Vec<String>,
     temporary: bool,
 }
@@ -30,11 +30,11 @@ pub(crate) struct Plan {
 /// The ports and files of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Place {
-    /// From 1.
+    /// The number of the node, starting at 1.
     pub(crate) number: u16,
-    /// On the loopback interface.
+    /// The HTTP port on the loopback interface.
     pub(super) http_port: u16,
-    /// On the loopback interface.
+    /// The peer port on the loopback interface.
     pub(super) peer_port: u16,
     pub(super) data_dir: PathBuf,
     pub(crate) log_file: PathBuf,
@@ -47,7 +47,7 @@ struct Kept {
     ports: Vec<(u16, u16)>,
 }
 
-/// `~/.local/share/orc/dev`, or `orc/dev` below `XDG_DATA_HOME`.
+/// Returns `$XDG_DATA_HOME/orc/dev`, which defaults to `~/.local/share/orc/dev`.
 pub fn default_data_dir() -> PathBuf {
     let data = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".local/share"));
@@ -55,19 +55,19 @@ pub fn default_data_dir() -> PathBuf {
 }
 
 impl Place {
-    /// Such as `http://127.0.0.1:7420`.
+    /// The URL of the node, such as `http://127.0.0.1:7420`.
     pub(crate) fn http_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.http_port)
     }
 
-    /// Such as `127.0.0.1:7520`.
+    /// The peer address of the node, such as `127.0.0.1:7520`.
     pub(super) fn peer_address(&self) -> String {
         format!("127.0.0.1:{}", self.peer_port)
     }
 }
 
 impl Plan {
-    /// Chooses free ports, or takes those stored with the data, and creates the folder.
+    /// Creates the data folder and assigns the ports. Existing nodes keep their stored ports.
     pub(crate) fn make(options: &DevOptions) -> Result<Plan, DevError> {
         let temporary = options.data_dir.is_none();
         let folder = options
@@ -128,10 +128,10 @@ impl Plan {
         flags
     }
 
-    /// Removes a temporary folder.
+    /// Removes the data folder if it is temporary.
     pub(super) fn clean_up(&self) {
         if self.temporary {
-            // Files that cannot be removed are left to the system's cleanup of temporary folders.
+            // If the removal fails, the operating system will eventually clean up the temporary folder.
             std::fs::remove_dir_all(&self.folder).ok();
         }
     }
@@ -141,7 +141,7 @@ impl Plan {
     }
 }
 
-/// The ports stored with the data. They must be free, and `--nodes` must not be smaller than the existing
+/// Returns the ports of an existing cluster. Fails if a port is in use, or if `--nodes` is smaller than the
 /// cluster.
 fn known_ports(
     kept: &Kept,
@@ -170,7 +170,7 @@ fn known_ports(
     Ok(kept.ports.clone())
 }
 
-/// Adds free ports, starting at the first requested one, until there are enough.
+/// Adds free ports until every node has a pair. The search starts at `--port`.
 fn more_ports(
     mut ports: Vec<(u16, u16)>,
     options: &DevOptions,

@@ -7,7 +7,8 @@ use orc_gateway::settings::{Browsers, canonical_origin, host_name};
 use super::reader::Reader;
 
 impl Reader<'_> {
-    /// Host names are checked on nodes that listen on a loopback address, and wherever `hosts` is set.
+    /// Reads the settings for browser access. The host name of a request is checked if the node listens on a
+    /// loopback address or if `hosts` is set.
     pub(super) fn browsers(&mut self, listen: SocketAddr, advertise: Option<&str>) -> Browsers {
         let origins =
             self.each("browser-origins", canonical_origin, "an origin such as http://localhost:5173");

@@ -55,13 +55,13 @@ pub(super) const KEYS: [&str; 41] = [
     "memory.max",
     "memory",
 ];
-/// The table that holds cluster settings, which have names of their own.
+/// The name of the TOML table for cluster settings. These settings are not listed in [`KEYS`].
 pub(super) const CLUSTER: &str = "cluster";
 
 /// Settings from one source, by dotted name.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Layer {
-    /// Each value with its origin, which error messages name.
+    /// Each value is stored with its origin, for use in error messages.
     values: BTreeMap<String, (Value, String)>,
 }
 
@@ -98,8 +98,8 @@ impl Layer {
             .map(|key| (variable_of(&key), key))
             .collect();
         let mut layer = Layer::default();
-        // Compose files and CI systems set variables to an empty text when they have no value, so empty means
-        // unset.
+        // An empty variable counts as unset. Compose files and CI systems pass an empty string for a variable
+        // that has no value.
         for (name, value) in variables.filter(|(_, value)| !value.is_empty()) {
             if let Some(key) = names.get(&name) {
                 layer.set(key, scalar(&value), &name);
@@ -112,7 +112,7 @@ impl Layer {
         self.values.insert(key.to_owned(), (value, origin.to_owned()));
     }
 
-    /// Sets `KEY=VALUE`, the argument of `--set`.
+    /// Applies one `--set KEY=VALUE` argument.
     pub fn set_pair(&mut self, pair: &str) -> Result<(), String> {
         let (key, value) = pair.split_once('=').ok_or_else(|| format!("--set {pair}: write KEY=VALUE"))?;
         if !is_known(key) {
@@ -142,7 +142,7 @@ impl Layer {
     }
 }
 
-/// Layers in order of precedence; the last one that has a value wins.
+/// The layers of settings. A later layer overrides an earlier one.
 #[derive(Debug, Clone, Default)]
 pub struct Layers(pub Vec<Layer>);
 
@@ -152,7 +152,7 @@ impl Layers {
         self.0.iter().rev().find_map(|layer| layer.values.get(key))
     }
 
-    /// The log format, readable even if other settings are invalid.
+    /// Returns the log format, even if other settings are invalid.
     pub fn log_format(&self) -> LogFormat {
         match self.get("log.format") {
             Some((value, _)) if value == "json" => LogFormat::Json,
@@ -183,13 +183,13 @@ impl Layers {
     }
 }
 
-/// Accepts every name under `cluster`; those names are checked with the cluster settings.
+/// Whether a setting of this name exists. All names under `cluster` are accepted here and validated later.
 fn is_known(key: &str) -> bool {
     KEYS.contains(&key) || key.strip_prefix(CLUSTER).is_some_and(|rest| rest.starts_with('.'))
 }
 
-/// `raft.election-min` → `ORC_RAFT_ELECTION_MIN`, `cluster.maxConcurrentTasks` →
-/// `ORC_CLUSTER_MAX_CONCURRENT_TASKS`.
+/// Returns the environment variable for a setting. For example, `raft.election-min` becomes
+/// `ORC_RAFT_ELECTION_MIN`, and `cluster.maxConcurrentTasks` becomes `ORC_CLUSTER_MAX_CONCURRENT_TASKS`.
 fn variable_of(key: &str) -> String {
     let mut name = String::from("ORC_");
     for c in key.chars() {

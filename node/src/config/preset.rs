@@ -1,4 +1,4 @@
-//! The presets `development`, `production` and `testing`: the defaults that each one changes. Files and flags
+//! The presets `development`, `production` and `testing`. Each preset changes some defaults. Files and flags
 //! override a preset.
 
 use std::time::Duration;
@@ -7,19 +7,19 @@ use orc_domain::ClusterConfig;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Preset {
-    /// 60 s between health checks; failed tasks are not retried.
+    /// Checks health every 60 s and does not retry failed tasks.
     Development,
-    /// 50 concurrent runs, 200 concurrent tasks, 15 s between health checks, backups on.
+    /// Allows 50 concurrent runs and 200 concurrent tasks, checks health every 15 s, and enables backups.
     Production,
-    /// 5 concurrent runs, 10 concurrent tasks; without a data folder, a temporary one is used.
+    /// Allows 5 concurrent runs and 10 concurrent tasks. The data folder defaults to a temporary folder.
     Testing,
-    /// The plain defaults.
+    /// Leaves all defaults unchanged.
     #[default]
     None,
 }
 
 impl Preset {
-    /// Every preset with its name in settings.
+    /// All presets and their names.
     pub const ALL: [(&'static str, Preset); 3] = [
         ("development", Preset::Development),
         ("production", Preset::Production),
@@ -30,7 +30,7 @@ impl Preset {
         Self::ALL.iter().find(|(name, _)| *name == word).map(|(_, preset)| *preset)
     }
 
-    /// The cluster settings that the preset starts from.
+    /// Returns the default cluster settings with the preset applied.
     pub fn cluster(self) -> ClusterConfig {
         let mut config = ClusterConfig::default();
         match self {

@@ -26,7 +26,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The items of a list, given as an array or as one text separated by commas.
+    /// Reads a list, given as an array or as a comma-separated string.
     pub(super) fn texts(&self, key: &str) -> Vec<String> {
         match self.layers.get(key) {
             None => Vec::new(),

@@ -21,7 +21,7 @@ pub struct ServerConfig {
     pub ephemeral: bool,
     /// Address of the HTTP server.
     pub listen: SocketAddr,
-    /// Address of the server for other nodes.
+    /// The address on which this node listens for other nodes.
     pub peer_listen: SocketAddr,
     /// `host:port` at which clients reach this node.
     pub advertise_http: String,
@@ -30,8 +30,8 @@ pub struct ServerConfig {
     pub start: Start,
     /// Initial settings of a cluster that this node bootstraps.
     pub cluster: ClusterConfig,
-    /// The newest version of the rules that this node supports. A cluster that it bootstraps starts with this
-    /// version.
+    /// The newest version of the rules that this node supports. If the node bootstraps a cluster, the cluster
+    /// starts with this version.
     pub rules: Rules,
     pub limits: Limits,
     pub raft: RaftTimings,
@@ -43,41 +43,42 @@ pub struct ServerConfig {
     pub task_logs: LogLimits,
     /// Retention of events.
     pub events: EventsKept,
-    /// Free disk space below which the node rejects new work, and below which it stops.
+    /// Two thresholds of free disk space. Below the first, the node rejects new work. Below the second, it
+    /// stops.
     pub disk: RoomLimits,
-    /// Memory use in bytes above which the node rejects new work.
+    /// The node rejects new work while it uses more than this many bytes of memory.
     pub memory_max: u64,
     /// A file of `NAME=value` lines.
     pub secrets_file: Option<PathBuf>,
-    /// Access of web pages to this node.
+    /// Controls which web pages may call this node.
     pub browsers: Browsers,
 }
 
 /// How a node becomes a member of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Start {
-    /// Bootstraps a new cluster, unless its data folder belongs to one.
+    /// The node creates a new cluster, unless its data folder already belongs to a cluster.
     Bootstrap,
-    /// Asks these peers (`host:port`) for membership, unless its data folder belongs to a member.
+    /// The node joins a cluster through these peers (`host:port`), unless it is already a member.
     Join(Vec<String>),
-    /// Continues as the member that its data folder belongs to.
+    /// The node restarts from its existing data folder.
     Existing,
 }
 
 /// Limits of the HTTP server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Concurrent connections.
+    /// The maximum number of concurrent connections.
     pub connections: usize,
-    /// Concurrent connections from one address.
+    /// The maximum number of concurrent connections from one address.
     pub connections_per_peer: usize,
-    /// Size of a request body in bytes.
+    /// The maximum size of a request body in bytes.
     pub body: usize,
     /// Time in which all headers of a request must arrive.
     pub header_timeout: Duration,
     /// Time in which the body of a request must arrive.
     pub body_timeout: Duration,
-    /// Time that a client may stop reading a response before the connection is closed.
+    /// The connection is closed if a client stops reading a response for this long.
     pub write_timeout: Duration,
 }
 
@@ -95,9 +96,10 @@ pub struct RaftTimings {
 /// When snapshots are taken and the Raft log is truncated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotPolicy {
-    /// Log entries between snapshots.
+    /// The number of log entries between two snapshots.
     pub every_entries: u64,
-    /// Log entries kept before a snapshot, so that slow followers can catch up without it.
+    /// How many older log entries are kept after a snapshot. They let a slow follower catch up without
+    /// downloading the snapshot.
     pub keep_entries: u64,
 }
 
@@ -162,7 +164,8 @@ impl ServerConfig {
 }
 
 impl Reader<'_> {
-    /// The address at which others reach a listener: the given host, or the listen address.
+    /// Returns the address to advertise for a listener. `host`, if given, replaces the IP address of the
+    /// listener.
     fn advertised(&mut self, host: Option<&str>, listen: SocketAddr, key: &str) -> String {
         match host {
             Some(host) => format!("{host}:{}", listen.port()),
@@ -177,7 +180,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Rejects a node that joins remote members but advertises a loopback address: they could not reach it.
+    /// Reports an error if the node advertises a loopback address but joins remote members. Those members
+    /// could not reach the node.
     fn check_advertised_address(&mut self, start: &Start, advertised: &str) {
         let is_here =
             |address: &str| address.parse::<SocketAddr>().ok().map(|address| address.ip().is_loopback());
@@ -195,7 +199,7 @@ impl Reader<'_> {
             return (PathBuf::from(folder), false);
         }
         if preset == Preset::Testing {
-            // The process id helps to find the folder if the process is killed and leaves it behind.
+            // The name includes the process id, so that the leftover folder of a killed process can be found.
             let name = format!("orc-testing-{}-{}", std::process::id(), Uuid::now_v7().simple());
             return (std::env::temp_dir().join(name), true);
         }
@@ -249,8 +253,8 @@ impl Reader<'_> {
 
     fn limits(&mut self) -> Limits {
         let connections = self.number("limits.connections", (1, 1_000_000)).unwrap_or(1_024);
-        // Half of all connections: a flood from one address leaves room for other clients, and a reverse
-        // proxy, whose connections all share one address, still works.
+        // By default, one address may use half of all connections. This is enough for a reverse proxy, yet a
+        // flood from one address cannot lock out other clients.
         let per_peer = self.number("limits.connections-per-peer", (1, connections));
         let per_peer = per_peer.unwrap_or(connections.div_ceil(2));
         let body = self.size("limits.body", 1 << 20, ("1KiB", "1GiB"));

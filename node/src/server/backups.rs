@@ -1,4 +1,4 @@
-//! Periodic backups: each node writes its own at the configured interval, and keeps the newest ones.
+//! Periodic backups. Each node writes a backup at the configured interval and deletes its oldest backups.
 
 use std::{
     io,
@@ -13,7 +13,7 @@ use tokio::{fs, sync::watch, time::sleep};
 use orc_gateway::health::Room;
 use orc_gateway::replica::Cluster;
 
-/// Pause between checks whether a backup is due.
+/// How often to check whether a backup is due.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a failed backup.
 const PAUSE: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ pub fn folder(data: &Path) -> PathBuf {
     data.join("backups")
 }
 
-/// Removes unfinished backups that a crash left. They may be what fills the disk.
+/// Removes unfinished backups left behind by a crash, because they may be filling up the disk.
 pub async fn tidy(data: &Path, node: NodeId) {
     if let Err(error) = backup::remove_unfinished(&folder(data), node.0).await {
         tracing::warn!(%error, "the files of an unfinished backup could not be deleted");
@@ -63,8 +63,8 @@ async fn look(
     delete_old(place, kept).await
 }
 
-/// A backup dated in the future was made before the clock was set back. Its age is unknown, so a new one is
-/// due.
+/// Whether a new backup is due. If the clock was set back, the newest backup may be dated in the future. Its
+/// age is then unknown, so a new backup is due.
 async fn is_due(place: (&Path, &str), interval: Duration) -> io::Result<bool> {
     let Some(newest) = backups(place).await?.pop() else { return Ok(true) };
     let age = SystemTime::now().duration_since(fs::metadata(newest).await?.modified()?);
@@ -80,8 +80,8 @@ async fn back_up(replica: &Replica, folder: &Path, room: Room) -> io::Result<()>
     Ok(())
 }
 
-/// Requires space for the new backup beside the old ones, which are deleted only after it is complete. A node
-/// that runs out of disk space stops.
+/// Checks that the disk has space for a new backup, because a node stops when its disk is full. Old backups
+/// are deleted only after the new backup is complete.
 fn fits(size: u64, room: Room) -> io::Result<()> {
     if room.free < room.low.saturating_add(size) {
         let message = format!("{room}, too little for one of {size} bytes more");
@@ -98,7 +98,8 @@ async fn delete_old(place: (&Path, &str), kept: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// The backups of this cluster, oldest first: their names sort by log index.
+/// Lists the backups whose names start with `prefix`, oldest first. Sorting them by name orders them by log
+/// index.
 async fn backups((folder, own): (&Path, &str)) -> io::Result<Vec<PathBuf>> {
     let mut entries = match fs::read_dir(folder).await {
         Ok(entries) => entries,

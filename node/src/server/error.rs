@@ -1,4 +1,4 @@
-//! Why a node cannot start or stops by itself, with the exit code of the process.
+//! The errors that stop a node or keep it from starting, and their exit codes.
 
 use std::{net::SocketAddr, path::PathBuf};
 
@@ -9,7 +9,8 @@ use orc_gateway::health::Room;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// Consensus or disk. Exit code 74 means, among others, a damaged data folder or one of another node.
+    /// Raft or the storage failed to start. For example, exit code 74 is used if the data folder is damaged
+    /// or belongs to another node.
     #[error("this node cannot start")]
     Replica(#[source] StartFailure),
     #[error("{address} cannot be listened on")]

@@ -3,10 +3,10 @@
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tracing::warn;
 
-/// Files needed besides client connections: database tables, logs, connections to other nodes.
+/// The file descriptors reserved for database tables, logs and connections to other nodes.
 const OTHERS: u64 = 512;
 
-/// Raises the limit, and warns if it is still too low. A database that cannot open a file stops the node.
+/// Raises the limit, and warns if it is still too low. The node stops if its database cannot open a file.
 pub(super) fn allow(connections: usize) {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;

@@ -1,4 +1,5 @@
-//! Gives a new cluster its first configuration and rules. The node that founds the cluster proposes them.
+//! Sets the initial configuration and rules version of a new cluster. The node that bootstraps the cluster
+//! proposes both.
 
 use std::time::Duration;
 
@@ -10,25 +11,27 @@ use super::ServerError;
 use crate::config::ServerConfig;
 use orc_gateway::replica::Cluster;
 
-/// The same on every node, so that the first configuration is proposed once even if the node restarts in
-/// between.
+/// A fixed idempotency key ensures that the initial configuration is applied only once, even if the node
+/// restarts.
 const KEY: Idempotency = Idempotency { key: IdempotencyKey(*b"orc first config"), request: 0 };
 const PAUSE: Duration = Duration::from_millis(100);
-/// Events caused by the first configuration.
+/// The number of events that the initial configuration emits.
 const EVENTS_OF_CONFIG: u64 = 1;
 
-/// Sets up a new cluster. Does nothing if that was done, or if the configuration has changed since.
+/// Sets up a new cluster. Does nothing if the cluster is already set up or its configuration has been
+/// changed.
 pub async fn set_up(
     cluster: &Cluster,
     proposer: &ProposerHandle,
     config: &ServerConfig,
 ) -> Result<(), ServerError> {
-    // A cluster with events is not new.
+    // The cluster is new only if it has no events yet.
     if cluster.last_seq() == 0 && *cluster.config() != config.cluster {
         let command = Command::Configure(Box::new(config.cluster.clone()));
         propose(proposer, Proposal { command, idempotency: Some(KEY) }).await?;
     }
-    // Other members might run an older program, so only a cluster of one node begins with newer rules.
+    // Raise the rules version only while this node is the sole member. Other members might run an older
+    // release.
     let is_alone = cluster.members() == [cluster.node()];
     if is_alone && cluster.last_seq() <= EVENTS_OF_CONFIG && cluster.rules() == Rules::V0 {
         propose(proposer, Command::RaiseRules { to: config.rules }.into()).await?;

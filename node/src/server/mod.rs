@@ -44,12 +44,12 @@ use orc_gateway::{
 };
 use replica_adapter::ReplicaAdapter;
 
-/// Time for pending requests when the node stops.
+/// How long a stopping node waits for pending requests.
 const DRAIN_WITHIN: Duration = Duration::from_secs(20);
-/// Pause between checks whether the node is ready.
+/// How often to check whether the node is ready.
 const READY_LOOK: Duration = Duration::from_millis(20);
 
-/// Runs a node until `shutdown` completes, then stops it in order.
+/// Runs a node until `shutdown` completes, then stops it gracefully.
 pub async fn run(
     config: ServerConfig,
     secrets: Secrets,
@@ -57,7 +57,7 @@ pub async fn run(
 ) -> Result<(), ServerError> {
     let mut shutdown = std::pin::pin!(shutdown);
     files::allow(config.limits.connections);
-    // Bound first, so that an address in use is reported before anything is written.
+    // Bind the socket first. If the address is in use, the node then fails before it writes to disk.
     let address = config.listen;
     let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
     let http_addr = reached_at(&config, socket.local_addr().unwrap_or(address));
@@ -81,7 +81,7 @@ pub async fn run(
     ended
 }
 
-/// Refuses to run on a full disk, where the next write would end the process.
+/// Fails if the disk is full, because the next write would terminate the process.
 fn has_room(config: &ServerConfig, room: Room) -> Result<(), ServerError> {
     match room.stage() {
         Stage::Plenty | Stage::Low => Ok(()),
@@ -97,7 +97,8 @@ async fn open_logs(config: &ServerConfig) -> Result<Arc<LogStore>, ServerError> 
     opened.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(failed)
 }
 
-/// The address for clients, with the actual port if the configured one is 0.
+/// Returns the HTTP address to advertise. A configured port of 0 is replaced by the port that was actually
+/// bound.
 fn reached_at(config: &ServerConfig, bound: SocketAddr) -> String {
     match config.advertise_http.strip_suffix(":0") {
         Some(host) => format!("{host}:{}", bound.port()),
@@ -221,7 +222,8 @@ impl Node {
         Ok(Node { gateway, handles, monitor, room, address, http, helpers })
     }
 
-    /// Waits until the node has caught up, sets up a new cluster, and admits requests.
+    /// Waits until the node has caught up, and then starts accepting requests. A new cluster is set up before
+    /// the first request.
     async fn become_ready(&self, config: &ServerConfig) -> Result<(), ServerError> {
         let replica = self.gateway.cluster.replica();
         while let Err(reason) = replica.ready() {
@@ -243,7 +245,7 @@ impl Node {
         Ok(())
     }
 
-    /// Admits requests, and runs until an error ends the node.
+    /// Starts accepting requests, and returns only on a fatal error.
     async fn live(&mut self, config: &ServerConfig) -> Result<(), ServerError> {
         self.become_ready(config).await?;
         self.out_of_room(config).await

@@ -1,5 +1,5 @@
-//! Retention: the leader proposes to delete runs and tasks that have been stored long enough, oldest end
-//! first, in small batches.
+//! Enforces retention. The leader proposes the deletion of expired runs and tasks in small batches, in the
+//! order in which they ended.
 
 use std::{
     mem::take,
@@ -17,10 +17,10 @@ use tracing::{debug, warn};
 
 use orc_gateway::replica::Cluster;
 
-/// Pause between searches, unless there is more to delete.
+/// How long to pause after a search that found nothing to delete.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Time after which the search starts over. Rows can reach the disk late, behind the position that the search
-/// has reached.
+/// How often the search restarts from the beginning. Restarts are needed because a row can be written to disk
+/// after the search has passed its position.
 const RESTART_AFTER: Duration = Duration::from_secs(60);
 
 /// The positions that the search has reached.
@@ -40,7 +40,7 @@ impl SearchProgress {
     }
 }
 
-/// Deletes overdue rows until the node stops.
+/// Deletes expired runs and tasks until the node stops.
 pub async fn enforce(cluster: Cluster, proposer: ProposerHandle) {
     let mut looked = SearchProgress::nowhere();
     loop {
@@ -72,10 +72,11 @@ pub async fn enforce(cluster: Cluster, proposer: ProposerHandle) {
     }
 }
 
-/// The commands that delete overdue rows; none if there are none.
+/// Returns the commands that delete the next batch of expired rows. The list is empty if no rows have
+/// expired.
 async fn overdue(cluster: &Cluster, looked: &mut SearchProgress) -> Result<Vec<DeleteEnded>, ReadError> {
     let reader = cluster.replica().reader();
-    // Writes earlier deletions to the disk first, so that the counts are correct.
+    // Flush earlier deletions to disk first, so that the row counts are correct.
     reader.flush().await?;
     if looked.since.elapsed() > RESTART_AFTER {
         *looked = SearchProgress::nowhere();
@@ -85,7 +86,7 @@ async fn overdue(cluster: &Cluster, looked: &mut SearchProgress) -> Result<Vec<D
         Timestamp(now.0.saturating_sub(u64::try_from(kept_for.as_millis()).unwrap_or(u64::MAX)))
     };
     let kept = |time, max| Kept { ended_since: since(time), max, now };
-    // Tasks in the dead-letter list may be requeued: they are not deleted, and do not count against the
+    // Tasks on the dead-letter list may still be requeued. They are not deleted and do not count towards the
     // maximum.
     let dead = reader.inspect(|state| state.counts().tasks_dead).await? as u64;
     let (kept_runs, kept_tasks) = (
@@ -95,7 +96,7 @@ async fn overdue(cluster: &Cluster, looked: &mut SearchProgress) -> Result<Vec<D
     let (mut runs, mut tasks);
     let limit = DeleteEnded::MAX / 2;
     (runs, looked.runs) = reader.overdue_runs(kept_runs, take(&mut looked.runs), limit).await?;
-    // A single live run would make the whole command be rejected.
+    // Leave out live runs, because the whole command is rejected if it includes even one.
     runs.retain(|run| reader.run(run).is_none());
     loop {
         (tasks, looked.tasks) = reader.overdue_tasks(kept_tasks, take(&mut looked.tasks), limit).await?;

@@ -1,5 +1,5 @@
-//! Periodic snapshots of the state keys, made by the leader at the configured interval. The domain deletes
-//! the oldest ones.
+//! Periodic snapshots of the state keys. The leader creates them at the configured interval, and the state
+//! machine deletes the oldest snapshots.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use orc_gateway::replica::Cluster;
 
-/// Pause between checks whether a snapshot is due.
+/// How often to check whether a snapshot is due.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Makes a snapshot whenever the last one is older than the interval, until the node stops.

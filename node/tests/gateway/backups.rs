@@ -1,4 +1,4 @@
-//! Backups through the command line: a file from a running node, restored as a new cluster.
+//! Tests that back up a running node and restore the file as a new cluster, using the command line.
 
 use std::{
     path::Path,
@@ -35,7 +35,7 @@ fn names(folder: &Path) -> Vec<String> {
     names
 }
 
-/// A node of its own with some state keys.
+/// Starts a dedicated node and writes some state keys.
 async fn lively(data: &Path) -> Node {
     let mut command = server(1, Some(data));
     command.arg("--bootstrap");
@@ -49,7 +49,7 @@ async fn lively(data: &Path) -> Node {
     node
 }
 
-/// Text that compresses badly.
+/// Generates text that compresses poorly.
 fn noise(seed: u64, length: usize) -> String {
     let mut state = seed + 1;
     let mut letter = || {
@@ -120,7 +120,7 @@ async fn a_backup_by_the_command_line_becomes_a_new_cluster() {
 async fn a_backup_is_a_stream_with_its_length_and_its_rev() {
     let folder = tempfile::tempdir().expect("a folder");
     let node = lively(&folder.path().join("data")).await;
-    // More data than the buffers between the node and a reader can hold.
+    // Write more data than the buffers between the node and a reader can hold.
     for number in 0..80 {
         let body = json!({ "value": noise(number, 240_000) }).to_string();
         node.ask().put(&format!("/state/keys/noise.{number}"), &body).await.ok(200);
@@ -131,7 +131,7 @@ async fn a_backup_is_a_stream_with_its_length_and_its_rev() {
     let (rev, length) = (header("orc-index"), header("content-length"));
     assert_eq!(header("content-type"), "application/octet-stream");
     assert_eq!(header("content-disposition"), format!("attachment; filename=\"orc-{rev}.backup\""));
-    // Two backups are open, and one of them is not read: a third is refused.
+    // While two downloads are in progress, a third is refused.
     let second = node.ask().get("/api/v1/cluster/backup").await;
     let third = Answer::of(node.ask().get("/api/v1/cluster/backup").await).await;
     third.problem(429, "LIMIT_EXCEEDED");

@@ -1,4 +1,5 @@
-//! Invalid requests: each is refused with the place of the error and a hint, and changes nothing.
+//! Tests of invalid requests. Such a request changes nothing, and the response gives the location of the
+//! error and a hint.
 
 use reqwest::{Body, Method};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,5 +1,5 @@
-//! What web pages in a real browser can do with a node: pages of another port, of another site, of the node
-//! itself, and of a site whose name points to the node.
+//! Uses a real browser to test which web pages can call a node. The pages come from another port, from
+//! another site, from the node itself, and from a domain that resolves to the node.
 
 use serde_json::{Value, json};
 use tokio::{
@@ -38,7 +38,8 @@ async fn node(flags: &[String]) -> Node {
     start(command).await
 }
 
-/// Sends everything that a page can send without asking the user, and returns what the page saw.
+/// Makes a page send every kind of request that needs no user consent. Returns the results that the page
+/// could see.
 async fn attempt(browser: &mut Chromium, page: &str, node: &str) -> Value {
     let script = r#"(async (node) => {
         const workflow = name => JSON.stringify({ name, steps: [{ id: "a", wait: "1ms" }] });
@@ -95,7 +96,7 @@ async fn pages_of_other_sites_start_nothing_in_a_real_browser() {
         assert_eq!(effects(&asked).await, [""; 0], "{page}");
     }
 
-    // For the browser, a name that points to the node has the same origin as the node.
+    // If the page's domain resolves to the node, the browser treats requests to the node as same-origin.
     let renamed = format!("http://page.test:{node_port}");
     let seen = attempt(&mut browser, &format!("{renamed}/api/v1/info"), &renamed).await;
     assert_eq!(

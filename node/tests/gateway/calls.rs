@@ -1,4 +1,5 @@
-//! Call channels: many calls over one WebSocket, answered like plain requests.
+//! Tests of call channels. A channel carries many calls over one WebSocket, and each call gets the same
+//! answer as over HTTP.
 
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};

@@ -1,5 +1,5 @@
-//! Limits of connections: clients that open too many, or send or read too slowly, are refused or
-//! disconnected.
+//! Tests of connection limits. A client is refused or disconnected if it opens too many connections or is too
+//! slow.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::{
 
 use crate::node::{Asked, Node, PATIENCE, server, shared, start, until};
 
-/// A node with these settings.
+/// Starts a node with these settings.
 async fn with(settings: &[&str]) -> Node {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);
@@ -20,7 +20,7 @@ async fn with(settings: &[&str]) -> Node {
     start(command).await
 }
 
-/// A connection from a loopback address that no other test uses.
+/// Connects from a loopback address that no other test uses.
 async fn connect(node: &Asked) -> TcpStream {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind("127.0.0.2:0".parse().expect("an address")).expect("every address of 127.0.0.0/8 is local");
@@ -31,14 +31,14 @@ async fn connect(node: &Asked) -> TcpStream {
 /// Reads until the node closes the connection.
 async fn rest(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
-    // A reset closes the connection, too.
+    // A connection reset also counts as closing.
     let _ = timeout(PATIENCE, stream.read_to_end(&mut bytes)).await.expect("the connection ends");
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 async fn answered(node: &Asked, request: &str) -> String {
     let mut stream = connect(node).await;
-    // The node may close the connection of a refused request before all of it is written.
+    // The write can fail, because the node may refuse the request and close the connection early.
     let _ = stream.write_all(request.as_bytes()).await;
     rest(&mut stream).await
 }
@@ -52,7 +52,7 @@ async fn connections_are_limited_per_address_and_closed_when_they_stall() {
     let mut greedy = Vec::new();
     for _ in 0..3 {
         let mut stream = connect(&node).await;
-        // More data than the buffers between the node and this client can hold.
+        // Request more data than the buffers between the node and this client can hold.
         let requests = "GET /api/v1/state/keys/long HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(50);
         stream.write_all(requests.as_bytes()).await.expect("the node accepts the bytes");
         greedy.push(stream);
@@ -109,10 +109,10 @@ async fn incomplete_bodies_use_limited_memory() {
     let head = "PUT /api/v1/state/keys/slow HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
                 Content-Length: 1000000\r\n\r\n";
     let mut answers = FuturesUnordered::new();
-    // Three times as many as the budget has room for.
+    // Send three times as many bodies as the memory budget can hold.
     for _ in 0..200 {
         let mut stream = connect(&node).await;
-        // The node may close the connection of a refused request before all of it is written.
+        // The write can fail, because the node may refuse the request and close the connection early.
         let _ = stream.write_all(format!("{head}{long}").as_bytes()).await;
         answers.push(async move {
             let mut told = [0; 12];

@@ -1,4 +1,4 @@
-//! Which steps of a run are executed: conditions, failures, and cached outputs of earlier runs.
+//! Tests how conditions, failures and cached outputs determine which steps of a run are executed.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! A headless Chromium, controlled over the DevTools protocol: opens pages and runs scripts in them.
+//! Controls a headless Chromium over the DevTools protocol, to open pages and run scripts in them.
 
 use std::{
     io::{BufRead, BufReader},
@@ -15,7 +15,7 @@ use tokio_tungstenite::{WebSocketStream, client_async, tungstenite::Message};
 use crate::node::PATIENCE;
 
 const NAMES: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
-/// Without window, GPU and background requests.
+/// Flags that disable the window, the GPU and background requests.
 const QUIET: [&str; 8] = [
     "--headless",
     "--disable-gpu",
@@ -27,7 +27,7 @@ const QUIET: [&str; 8] = [
     "--remote-debugging-port=0",
 ];
 
-/// The browser ends when this is dropped.
+/// A browser process that is killed on drop.
 pub struct Chromium {
     process: Child,
     socket: WebSocketStream<TcpStream>,
@@ -39,8 +39,8 @@ pub struct Chromium {
 
 pub struct Page(Value);
 
-/// Finds the browser on `PATH`. Without one, the tests that need it are skipped, except in CI, where they
-/// fail.
+/// Finds the browser on `PATH`. If there is no browser, the browser tests fail in CI and are skipped
+/// elsewhere.
 pub fn find() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path)
@@ -69,7 +69,7 @@ impl Chromium {
         let mut process = command.spawn().expect("the browser starts");
         let stderr = BufReader::new(process.stderr.take().expect("stderr is piped"));
         let (found, address) = tokio::sync::oneshot::channel();
-        // Reads until the end: with a full pipe, the browser would block.
+        // Keep reading stderr, because the browser would block on a full pipe.
         std::thread::spawn(move || {
             let mut found = Some(found);
             for line in stderr.lines().map_while(Result::ok) {

@@ -1,4 +1,5 @@
-//! How a node starts and stops: health, metrics, graceful shutdown, and data folders of other nodes.
+//! Tests how a node starts, reports its health and metrics, and shuts down. Also tests that it rejects
+//! another node's data folder.
 
 use std::process::{Command, Stdio};
 
@@ -105,7 +106,7 @@ async fn a_stopping_node_says_goodbye() {
     asked.read(&format!("/runs/{run}")).await.ok(200);
     until(|| async { asked.get("/metrics").await.text().await.ok()?.contains(route).then_some(()) }).await;
     assert_eq!(terminate(node).await, Some(0));
-    // The wait was answered with the current state, or its connection was refused; it did not hang.
+    // The waiting request must not hang. It either gets an answer or its connection is refused.
     let answered = waiting.await;
     if let Ok(answer) = answered {
         assert!(answer.status == 200 || answer.status == 503, "{answer:?}");

@@ -1,5 +1,5 @@
-//! The shipped examples, executed by real `orc worker` processes. A folder replaces the outside world that
-//! they need, such as a git repository or an agent.
+//! Runs the shipped examples with real `orc worker` processes. External dependencies, such as a git
+//! repository or an agent, are faked in a temporary folder.
 
 use std::{
     fs,
@@ -17,7 +17,7 @@ use crate::{
     node::{Answer, Asked, Node, server, start, until},
 };
 
-/// A node with its workers and the files around them; all end when this is dropped.
+/// A node, its workers and their temporary folder. All are cleaned up on drop.
 pub struct World {
     folder: TempDir,
     _node: Node,
@@ -78,7 +78,7 @@ impl World {
         .await;
     }
 
-    /// Stores an example after replacing some of its text; returns its name.
+    /// Applies text replacements to an example and stores it as a workflow. Returns the workflow's name.
     async fn apply(&self, file: &str, changes: &[(&str, &str)]) -> String {
         let mut text = fs::read_to_string(example(file)).expect("the example exists");
         for (here, there) in changes {

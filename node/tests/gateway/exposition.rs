@@ -1,4 +1,4 @@
-//! A strict parser for the text format of Prometheus: it panics at anything that a scraper might reject or
+//! A strict parser for the Prometheus text format. It panics on anything that a scraper might reject or
 //! misread.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct Family {
     pub kind: String,
-    /// Sorted by the suffix of their name and their labels.
+    /// The samples of the metric, each with its name suffix and labels.
     samples: Vec<Sample>,
 }
 
@@ -56,7 +56,7 @@ impl Exposition {
         Exposition(families)
     }
 
-    /// The value with exactly these labels.
+    /// Returns the value of the sample that has exactly these labels.
     pub fn get(&self, name: &str, labels: &[(&str, &str)]) -> Option<f64> {
         let parts = [("_count", "_count"), ("_sum", "_sum"), ("", "")];
         let (family, suffix) = parts

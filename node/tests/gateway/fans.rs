@@ -1,4 +1,4 @@
-//! Child runs: the items of a `foreach`, handlers, and what a retry or rerun takes over from them.
+//! Tests the child runs of `foreach` items and handlers, and how retries and reruns reuse their results.
 
 use serde_json::{Value, json};
 
@@ -121,7 +121,7 @@ async fn a_retry_keeps_the_items_that_completed_and_a_rerun_does_one_item_again(
     assert_eq!(hand.complete(json!(2)).await["payload"]["all"], json!(["a", "B", "C"]));
     ended(&node, &third).await;
 
-    // Items that were taken over twice can still be read.
+    // An item can still be read after its result has been reused twice.
     let fourth = id_of(&node.post(&format!("/runs/{third}/rerun"), r#"{"fromStep":"sum"}"#).await.ok(201));
     hand.complete(json!(3)).await;
     ended(&node, &fourth).await;

@@ -1,4 +1,5 @@
-//! Events start runs and reach the steps that wait for them: once for each event, and without endless loops.
+//! Tests that events start runs and wake waiting steps. Each event takes effect once, and triggers cannot
+//! loop forever.
 
 use serde_json::{Value, json};
 
@@ -39,7 +40,7 @@ async fn runs_of(node: &Asked, workflow: &str, count: usize) -> Vec<Value> {
     whole
 }
 
-/// Waits for the report of a trigger of this workflow that started no run.
+/// Waits for a `trigger.skipped` event of this workflow.
 async fn skipped(node: &Asked, workflow: &str) -> Value {
     until(|| async {
         let events = node.read("/events?types=trigger.skipped&limit=500").await.ok(200);
@@ -74,7 +75,7 @@ async fn an_event_starts_a_run_once_if_the_filter_lets_it_through() {
         unfit["data"]["detail"].as_str().is_some_and(|detail| detail.contains("trigger.event.data.data.n"))
     );
 
-    // A new version has another trigger; the first version must not start another run.
+    // The new version has a different trigger. The old version's trigger must no longer fire.
     let document = listener(
         "Piped",
         &json!({"event": {"id": "keys", "type": "state.changed",
@@ -109,7 +110,8 @@ async fn the_end_of_a_run_starts_a_run_of_another_workflow() {
     let [alarm] = runs_of(&node, "alarm", 1).await.try_into().expect("one run");
     let seen = &alarm["trigger"];
     assert_eq!((&seen["run"], &seen["error"]["code"]), (&json!(bad), &json!("CONDITION_FALSE")));
-    // A run of the workflow that a `foreach` item calls counts, but the item itself does not.
+    // When a `foreach` item calls the workflow, the called run fires the trigger. The item's own run does
+    // not.
     let each = json!([{"id": "each", "foreach": {"items": "[1, 2]"}, "workflow": "upstream"}]);
     start_run(&node, &json!({"name": "Caller", "steps": each})).await;
     runs_of(&node, "downstream", 3).await;
@@ -221,7 +223,7 @@ async fn a_wait_for_an_event_ends_in_time_and_with_a_filter_that_does_not_work()
 #[tokio::test]
 async fn runs_that_start_each_other_come_to_an_end() {
     let node = shared().await;
-    // Runs that emit events for their own workflow are stopped by the maximum length of a chain.
+    // A workflow that triggers itself by emitting an event stops at the maximum chain length.
     let echo = json!({"name": "Again", "triggers": {"event": {"type": "again.told"}},
                       "steps": [{"id": "tell", "emit": {"type": "again.told"}}]});
     apply(&node, &echo).await;
@@ -229,7 +231,7 @@ async fn runs_that_start_each_other_come_to_an_end() {
     let runs = runs_of(&node, "again", 16).await;
     assert_eq!(runs[15]["trigger"]["chain"], json!(vec!["again"; 15]));
     assert_eq!(skipped(&node, "again").await["data"]["cause"], "chainTooLong");
-    // Other events of a run never start the same workflow.
+    // Apart from explicitly emitted events, the events of a run never trigger its own workflow.
     let wide = json!({"name": "Wide", "triggers": {"event": {"type": "**",
         "filter": "trigger.event.type == 'state.changed' ? trigger.event.subject == 'wide.key'
                    : has(trigger.event.data.workflow) && trigger.event.data.workflow == 'Wide'"}},
@@ -237,7 +239,7 @@ async fn runs_that_start_each_other_come_to_an_end() {
     apply(&node, &wide).await;
     node.put("/state/keys/wide.key", r#"{"value":0}"#).await.ok(200);
     runs_of(&node, "wide", 1).await;
-    // Two workflows that start at each other's end: the second one does not start the first one again.
+    // Each of these workflows is triggered when the other ends. The cycle stops after both have run once.
     apply(&node, &listener("Ping", &json!({"workflow": {"name": "pong"}}))).await;
     apply(&node, &listener("Pong", &json!({"workflow": {"name": "ping"}}))).await;
     start_with(&node, &json!({"workflow": "ping"})).await;

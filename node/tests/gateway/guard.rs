@@ -1,5 +1,5 @@
-//! Requests that the gateway refuses because a web page may have sent them. They have the headers that
-//! browsers send; `browsers.rs` uses a real browser.
+//! Tests that the gateway refuses requests that may come from a foreign web page. These tests imitate a
+//! browser's headers, whereas `browsers.rs` uses a real browser.
 
 use reqwest::Method;
 use serde_json::json;
@@ -20,14 +20,14 @@ use crate::{
 
 const PAGE: &str = "http://page.test:8000";
 
-/// A node with these command-line flags.
+/// Starts a node with these command-line flags.
 async fn with(flags: &[&str]) -> Node {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]).args(flags);
     start(command).await
 }
 
-/// Requests a WebSocket as a page of this origin; returns the response if it is refused.
+/// Opens a WebSocket with this `Origin` header. If the node refuses, the error contains its response.
 async fn open_socket(node: &Asked, path: &str, origin: &str) -> Result<(), Response<Option<Vec<u8>>>> {
     let address = node.base.trim_start_matches("http://");
     let mut request = format!("ws://{address}/api/v1{path}").into_client_request().expect("a request");

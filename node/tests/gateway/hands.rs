@@ -1,4 +1,4 @@
-//! Helpers that start runs, and work on their tasks by long polling.
+//! Helpers that start runs and execute their tasks by long polling.
 
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ pub async fn start_with(node: &Asked, body: &Value) -> String {
     id_of(&node.post("/runs", &body.to_string()).await.ok(201))
 }
 
-/// The run's id in an answer.
+/// Extracts the run id from a response.
 pub fn id_of(started: &Value) -> String {
     started["runId"].as_str().expect("an id").to_owned()
 }
@@ -40,10 +40,10 @@ impl Hand {
         Hand { node: node.clone(), name: name.to_owned() }
     }
 
-    /// Waits for the next task that is assigned to it.
+    /// Waits for the next task that is assigned to this worker.
     pub async fn take(&self) -> Value {
         let path = format!("/components/{}/poll", self.name);
-        // A poll also ends when there are other items for the component.
+        // A poll can return without a task, for example when it delivers a message.
         until(|| async {
             let polled = self.node.post(&path, r#"{"max":1,"wait":20000}"#).await.ok(200);
             Some(polled["tasks"][0].clone()).filter(Value::is_object)

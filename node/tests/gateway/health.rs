@@ -1,4 +1,4 @@
-//! Health checks: what they measure, and how a node behaves when one fails and when it passes again.
+//! Tests what the health checks measure, and how a node behaves when a check fails and recovers.
 
 use std::collections::BTreeSet;
 
@@ -61,10 +61,10 @@ async fn a_disk_that_cannot_be_written_makes_the_node_unready_until_it_can() {
     let healthy = || async { asked.read("/status").await.ok(200)["healthy"] == true };
     assert!(healthy().await);
 
-    // A folder in place of the file that the check writes.
+    // Make the disk check fail by replacing its probe file with a folder.
     let probe = folder.path().join("health.probe");
     until(|| async {
-        // A check may create the file again in between.
+        // Retry, because a health check may recreate the file before the folder is created.
         let _ = std::fs::remove_file(&probe);
         std::fs::create_dir(&probe).ok()
     })
@@ -111,7 +111,7 @@ async fn a_node_low_on_memory_refuses_new_work_only() {
     asked.read("/state/keys/first").await.ok(200);
     let deleted = asked.call(Method::DELETE, "/state/keys/first", "").await;
     assert!((200..300).contains(&deleted.status), "{}", deleted.text);
-    // Memory may have been freed meanwhile, so it is filled again.
+    // Keep writing, because the node may have freed memory in the meantime.
     until(|| async {
         asked.put("/state/keys/again", &value).await;
         let status = asked.read("/status").await.ok(200);

@@ -1,4 +1,4 @@
-//! Webhooks: signed calls start runs, once for each delivery.
+//! Tests of webhooks. A signed call starts exactly one run per delivery.
 
 use hmac::{Hmac, Mac};
 use reqwest::Method;
@@ -132,7 +132,7 @@ async fn a_hooks_filter_decides_and_what_is_not_there_is_told() {
     call(&node, "filtered/github", OPENED, &[]).await.problem(409, "INVALID_TRANSITION");
 }
 
-/// A call with only these headers.
+/// Calls a webhook with only these headers.
 async fn bare(node: &Asked, hook: &str, body: &str, headers: &[(&str, &str)]) -> Answer {
     let mut request = node.request(Method::POST, &format!("/api/v1/hooks/{hook}")).body(body.to_owned());
     for (name, value) in headers {

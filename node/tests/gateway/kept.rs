@@ -1,4 +1,5 @@
-//! Versions and snapshots of state keys, and durable messages, over HTTP and a worker's session.
+//! Tests versions and snapshots of state keys. Also tests durable messages, over HTTP and over a worker's
+//! session.
 
 use std::{
     sync::{Arc, Mutex},

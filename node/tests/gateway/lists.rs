@@ -1,5 +1,5 @@
-//! Lists of runs and tasks: filters, order, pages and totals; and deletion by request, by retention and by
-//! batches.
+//! Tests the filters, order, pages and totals of run and task lists. Also tests deletion by request, by
+//! retention and by batch.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::{
     node::{Answer, Asked, Node, server, shared, start, until},
 };
 
-/// A node that no other test uses, since the tests count all rows and change settings.
+/// Starts a dedicated node, because these tests count all rows and change settings.
 pub async fn alone() -> Node {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);

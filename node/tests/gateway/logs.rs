@@ -1,4 +1,5 @@
-//! Task logs: sent through sessions or HTTP, read as pages or streams, and available after a restart.
+//! Tests of task logs. Lines are sent over a session or HTTP, are read as pages or streams, and survive a
+//! restart.
 
 use futures::StreamExt;
 use orc_client::{
@@ -113,8 +114,8 @@ async fn invalid_log_requests_are_refused() {
     node.read("/runs/run_00000000000000000000000000/logs").await.problem(404, "NOT_FOUND");
 }
 
-/// A worker whose action logs as many lines as its input says, waits for `gate` if there is one, and logs a
-/// last line.
+/// Starts a worker whose action logs the number of lines given in its input. The action then waits for the
+/// optional `gate` and logs a final line.
 pub fn worker(node: &Asked, action: &str, gate: Option<oneshot::Receiver<()>>) -> JoinHandle<()> {
     let gate = std::sync::Arc::new(tokio::sync::Mutex::new(gate));
     let worker =

@@ -1,5 +1,5 @@
-//! The gateway as its clients see it: real nodes on loopback, called over HTTP and WebSocket. Every wait has
-//! a condition and a time limit.
+//! Tests the gateway as its clients see it, by calling real nodes over HTTP and WebSocket on loopback. Tests
+//! always wait for a condition, with a time limit.
 
 mod backups;
 mod bodies;

@@ -1,4 +1,4 @@
-//! Metrics: each documented name, and the numbers that a known workload causes.
+//! Tests that the metrics are documented and have the expected values after a known workload.
 
 use std::{
     collections::BTreeSet,
@@ -17,7 +17,7 @@ use crate::{
     node::{Asked, server, start, until},
 };
 
-/// Only a leader with followers reports it.
+/// Only a leader with followers reports this metric.
 const ABSENT_ALONE: &str = "orc_raft_replication_lag";
 
 async fn told(node: &Asked) -> Exposition {
@@ -27,8 +27,8 @@ async fn told(node: &Asked) -> Exposition {
     Exposition::read(&answer.text().await.expect("text"))
 }
 
-/// A worker that answers `ping`, and has two actions: `fit` fails once and then succeeds, `break` always
-/// fails.
+/// Builds a worker that answers `ping` and offers two actions. `fit` fails once and then succeeds, while
+/// `break` always fails.
 fn worker(node: &Asked) -> Worker {
     let client = Client::builder().nodes([node.base.clone()]).build().expect("a client");
     let tried = Arc::new(AtomicBool::new(false));
@@ -42,7 +42,7 @@ fn worker(node: &Asked) -> Worker {
     worker.task_fn("fit", fit).task_fn("break", broken).on_message("ping", pong)
 }
 
-/// A workload with a retried task, a failed one, a waiting one, a message, and writes of state keys.
+/// Runs a workload that includes retried, failed and waiting tasks, a message, and writes of state keys.
 async fn work(node: &Asked) {
     let definition = json!({"name": "metered \"x\"", "steps": [
         {"id": "fit", "type": "task", "config": {"action": "fit"}, "retry": {"limit": 3, "delay": 10}},
@@ -76,8 +76,8 @@ async fn metrics_match_a_known_workload() {
         let _ = stopped.await;
     }));
     work(node).await;
-    // Waits for the effects of the last actions, both in metrics updated by events and in counts that are
-    // renewed ten times a second.
+    // Wait until the metrics reflect the whole workload. Some metrics are updated by events, and others are
+    // refreshed ten times a second.
     let is_done = |told: &Exposition| {
         told.sum("orc_state_writes_total") > 2.0
             && told.sum("orc_tasks_dead") + told.sum("orc_state_keys") > 1.0

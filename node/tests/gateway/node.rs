@@ -1,4 +1,4 @@
-//! Nodes as processes, one of which most tests share, and a client for them.
+//! Starts node processes for the tests and provides an HTTP client for them. Most tests share one node.
 
 use std::{
     io::{BufRead, BufReader},
@@ -14,15 +14,15 @@ use tokio::sync::OnceCell;
 /// How long a test waits for anything.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The process ends when this is dropped, or with the process of the tests.
+/// A node process. It stops when this value is dropped or the test process exits.
 pub struct Node {
     pub address: String,
     pub child: Child,
     pub _stdin: Option<ChildStdin>,
 }
 
-/// The node that most tests share. It has a temporary data folder, and short timeouts for what tests wait
-/// for.
+/// Returns a client for the node that most tests share. The node has a temporary data folder and short
+/// timeouts.
 pub async fn shared() -> Asked {
     static NODE: OnceCell<Node> = OnceCell::const_new();
     let node = NODE
@@ -36,12 +36,12 @@ pub async fn shared() -> Asked {
     node.ask()
 }
 
-/// The command line of a node on free ports.
+/// Builds the command that starts a node on free ports.
 pub fn server(id: u64, data: Option<&Path>) -> Command {
     server_at("127.0.0.1:0", id, data)
 }
 
-/// The command line of a node with this HTTP address.
+/// Builds the command that starts a node at this HTTP address.
 pub fn server_at(address: &str, id: u64, data: Option<&Path>) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
     command.args(["server", "--node-id", &id.to_string(), "--exit-with-stdin"]);
@@ -57,7 +57,7 @@ pub fn server_at(address: &str, id: u64, data: Option<&Path>) -> Command {
     command
 }
 
-/// The environment variable for coverage data, for processes that inherit no other.
+/// Returns the environment variable for coverage data, to pass to processes whose environment is cleared.
 pub fn coverage() -> impl Iterator<Item = (String, String)> {
     std::env::vars().filter(|(name, _)| name == "LLVM_PROFILE_FILE")
 }
@@ -102,7 +102,7 @@ impl Drop for Node {
     }
 }
 
-/// Repeats a check until it returns something.
+/// Repeats a check until it returns `Some`.
 pub async fn until<T, F: Future<Output = Option<T>>>(look: impl Fn() -> F) -> T {
     let found = async {
         loop {
@@ -122,7 +122,7 @@ pub struct Asked {
     pub http: reqwest::Client,
 }
 
-/// A complete answer.
+/// An HTTP response whose body has been read.
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
@@ -144,7 +144,7 @@ impl Answer {
         self.headers.get(name).map_or("", |value| value.to_str().expect("ASCII"))
     }
 
-    /// Expects a problem with this status and code; returns it.
+    /// Asserts that the response is an error with this status and code, and returns its body.
     #[track_caller]
     pub fn problem(&self, status: u16, code: &str) -> Value {
         let problem = self.json();
@@ -155,7 +155,7 @@ impl Answer {
         problem
     }
 
-    /// Expects this status; returns the body.
+    /// Asserts that the response has this status, and returns its body.
     #[track_caller]
     pub fn ok(&self, status: u16) -> Value {
         assert_eq!(self.status, status, "{}", self.text);
@@ -176,17 +176,17 @@ impl Asked {
         self.request(Method::GET, path).send().await.expect("an answer")
     }
 
-    /// `GET` below `/api/v1`.
+    /// Sends a `GET` request to a path under `/api/v1`.
     pub async fn read(&self, path: &str) -> Answer {
         Answer::of(self.get(&format!("/api/v1{path}")).await).await
     }
 
-    /// A call below `/api/v1` with a JSON body.
+    /// Sends a JSON body to a path under `/api/v1`.
     pub async fn call(&self, method: Method, path: &str, body: &str) -> Answer {
         self.call_with(method, path, body, &[]).await
     }
 
-    /// A call below `/api/v1` with a JSON body and headers.
+    /// Sends a JSON body and extra headers to a path under `/api/v1`.
     pub async fn call_with(
         &self,
         method: Method,

@@ -1,4 +1,4 @@
-//! Parts of a run: steps, graph, signals, approvals; and terminating it.
+//! Tests the routes of a single run: steps, graph, signals, approvals and termination.
 
 use serde_json::json;
 

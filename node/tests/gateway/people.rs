@@ -1,4 +1,4 @@
-//! Runs that wait for people or for other runs: approvals, signals and concurrency groups.
+//! Tests runs that wait for an approval, a signal, or a slot in a concurrency group.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ pub async fn waiting(node: &Asked, run: &str) -> Value {
     .await
 }
 
-/// A workflow that waits for ann or bob to approve it with a version.
+/// A workflow that waits for approval by `ann` or `bob`. The approver must enter a version.
 pub fn gate(name: &str) -> Value {
     let form =
         json!({"type": "object", "required": ["version"], "properties": {"version": {"type": "string"}}});

@@ -1,5 +1,5 @@
-//! Tasks that wait or have failed: start times, heartbeats, the dead-letter list, priorities, paused actions
-//! and explanations.
+//! Tests of the task queue: start times, heartbeats, the dead-letter list, priorities, paused actions and
+//! explanations.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub(crate) async fn offer(node: &Asked, component: &str, action: &str) {
     node.put(&format!("/components/{component}"), &body).await.ok(200);
 }
 
-/// The next attempt that a polling component receives.
+/// Polls until the component receives an attempt. Returns the task id and the fencing token.
 pub(crate) async fn attempt(node: &Asked, component: &str) -> (String, u64) {
     let path = format!("/components/{component}/poll");
     let path = &path;
@@ -45,7 +45,7 @@ pub(crate) async fn fail(node: &Asked, (id, token): &(String, u64), code: &str) 
     node.post(&format!("/tasks/{id}/fail"), &body).await.ok(200)
 }
 
-/// A task that has failed its only attempt.
+/// Schedules a task and fails its only attempt.
 pub(crate) async fn dead(node: &Asked, component: &str, action: &str) -> String {
     let once = json!({"name": "dies", "action": action, "payload": [1], "retry": {"limit": 1}});
     let id = schedule(node, once).await;

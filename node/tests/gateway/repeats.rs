@@ -1,4 +1,4 @@
-//! Retries and reruns, and calls that must not start a run twice.
+//! Tests retries and reruns, and that repeated requests do not start a run twice.
 
 use serde_json::{Value, json};
 

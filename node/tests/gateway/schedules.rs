@@ -1,4 +1,5 @@
-//! Schedules, from workflow files and from the API. No test waits for a scheduled minute.
+//! Tests schedules that are defined in workflow files or through the API. No test waits for a schedule to
+//! become due.
 
 use reqwest::Method;
 use serde_json::{Value, json};

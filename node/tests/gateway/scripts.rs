@@ -1,4 +1,4 @@
-//! Scripts in workflows, run by a real worker: exit codes, outputs and logs.
+//! Tests the exit codes, outputs and logs of workflow scripts, using a real worker.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Each kind of step, and the handlers and time limits of runs.
+//! Tests each kind of step, and the handlers and time limits of runs.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -32,7 +32,7 @@ pub fn check(run: &Value, status: &str, statuses: &[(&str, &str)]) {
     }
 }
 
-/// The types of the `undo.*` events after this one, in order.
+/// Returns the types of the `undo.*` events after the event number `since`, in order.
 async fn told(node: &Asked, since: &Value) -> Vec<String> {
     let events = node.read(&format!("/events?since={since}&types=undo.*&limit=500")).await.ok(200);
     let events = events["items"].as_array().expect("a list").iter();

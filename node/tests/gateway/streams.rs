@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::node::{Asked, PATIENCE, server, shared, start, until};
 
-/// A stream, read event by event.
+/// Reads an event stream one event at a time.
 struct Reader {
     response: futures::stream::BoxStream<'static, reqwest::Result<bytes::Bytes>>,
     text: String,
@@ -107,7 +107,7 @@ async fn a_watch_begins_now_and_a_run_has_a_stream_of_its_own() {
     assert_eq!(kinds, [&begun[..], &["step.completed", "workflow.completed"]].concat());
 }
 
-/// Writes 100 keys in one log entry; returns its rev.
+/// Writes 100 keys in one log entry and returns the revision.
 async fn set_many(node: &Asked) -> u64 {
     let ops = (0..100).map(|key| json!({"op": "set", "key": format!("revved.k{key}"), "value": key}));
     let body = json!({ "ops": ops.collect::<Vec<_>>() }).to_string();

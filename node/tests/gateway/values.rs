@@ -1,4 +1,5 @@
-//! Values in runs: written by tasks, read by expressions, passed to other workflows, or missing.
+//! Tests how values pass from tasks to expressions and to other workflows, and what happens if a value is
+//! missing.
 
 use serde_json::json;
 

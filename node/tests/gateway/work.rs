@@ -1,4 +1,4 @@
-//! Tasks executed by components, through long polling and through a session of the Rust worker.
+//! Tests how workers execute tasks, both by long polling and over a session of the Rust client.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Stored workflows: versions, conditional writes, and runs started by name.
+//! Tests of stored workflows: versions, conditional writes, and runs started by name.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -177,7 +177,7 @@ async fn workflows_with_colliding_ids_do_not_replace_each_other() {
     apply(&node, &checking("C++ checks", "true")).await.ok(201);
     apply(&node, &checking("C checks", "true")).await.problem(422, "VALIDATION_FAILED");
     apply(&node, &checking("c++  Checks", "false")).await.ok(201);
-    // An explicit id replaces the workflow with this id on purpose.
+    // With an explicit id, replacing the existing workflow counts as intentional.
     let mut renamed = checking("C checks", "true");
     renamed["id"] = json!("c-checks");
     assert_eq!(apply(&node, &renamed).await.ok(201)["version"], 3);

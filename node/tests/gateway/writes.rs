@@ -1,4 +1,4 @@
-//! Writes: conditional, repeated, and rejected.
+//! Tests conditional, repeated and rejected writes.
 
 use reqwest::Method;
 use serde_json::json;

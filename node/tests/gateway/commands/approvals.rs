@@ -1,4 +1,4 @@
-//! Approvals: list them, and decide by their id or by run.
+//! Tests the commands that list, approve and reject approvals.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use crate::{
     people::{gate, waiting},
 };
 
-/// A run that waits for an approval, with the id of the approval.
+/// Starts a run that waits for an approval. Returns the ids of the run and the approval.
 async fn gated(node: &Asked, name: &str) -> (String, String) {
     let run = start_run(node, &gate(name)).await;
     let view = waiting(node, &run).await;

@@ -1,4 +1,4 @@
-//! Batches: one action on all runs that match a filter.
+//! Tests the batch commands, which apply one action to all runs that match a filter.
 
 use serde_json::json;
 

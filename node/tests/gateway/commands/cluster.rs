@@ -1,4 +1,4 @@
-//! The cluster: its nodes, settings and health.
+//! Tests the commands for the cluster's nodes, settings and health.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Components: register, list, message, drain and deregister them.
+//! Tests the commands that register, list, message, drain and deregister components.
 
 use orc_client::{Client, TaskError, Worker, WorkerError};
 use serde_json::{Value, json};
@@ -7,7 +7,8 @@ use tokio::task::JoinHandle;
 use super::{NOBODY, UnderWay, json, orc, own, refused};
 use crate::node::{Asked, shared, until};
 
-/// A connected component that answers `greet` and fails at `fail`, until the task is aborted.
+/// Connects a component that replies to `greet` messages and returns an error for `fail` messages. It runs
+/// until the returned task is aborted.
 async fn answering(node: &Asked, id: &'static str) -> JoinHandle<Result<(), WorkerError>> {
     let client = Client::builder().nodes([node.base.clone()]).build().expect("a client");
     let worker = Worker::new(client)

@@ -1,4 +1,4 @@
-//! Events: follow, list, read and post them.
+//! Tests the commands that follow, list, read and post events.
 
 use std::time::{Duration, Instant};
 

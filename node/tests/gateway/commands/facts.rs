@@ -1,5 +1,5 @@
-//! Every type of event, caused on purpose and checked for its subject and data. `render::event` in the
-//! gateway defines the types. Each test has a node of its own, so that it sees only its own events.
+//! Triggers every type of event and checks its subject and data. The gateway defines the event types. Each
+//! test starts its own node, so that it sees only its own events.
 
 use orc_client::{Client, Worker};
 use serde_json::{Value, json};
@@ -11,7 +11,8 @@ use crate::{
     queue::{attempt, fail, schedule},
 };
 
-/// Checks that the events exist: type, subject (`*` for any), and a part of the data.
+/// Checks that the expected events exist. Each expectation has a type, a subject (`*` for any), and a subset
+/// of the data.
 pub(super) async fn check(node: &Asked, types: &str, expected: &[(&str, &str, Value)]) {
     let page = json(node, &["event", "list", "--type", types, "--limit", "500"]).await;
     let events = page["items"].as_array().expect("a list");
@@ -133,7 +134,7 @@ async fn components_and_messages_emit_events() {
     check(&node, "component.*,message.*", &expected).await;
 }
 
-/// The next durable message for a component that polls.
+/// Polls for the component's next durable message.
 async fn next_message(node: &Asked) -> Value {
     until(|| async {
         let polled = node.post("/components/box/poll", r#"{"wait": 2000}"#).await.ok(200);

@@ -1,4 +1,4 @@
-//! Logs of runs and tasks: pages, and lines as they are written.
+//! Tests the commands that show and follow the logs of runs and tasks.
 
 use serde_json::{Value, json};
 use tokio::sync::oneshot;

@@ -1,4 +1,4 @@
-//! The command line against a running node: the output and exit code of each command.
+//! Tests the output and exit code of each command against a running node.
 
 mod approvals;
 mod batches;
@@ -32,7 +32,7 @@ use tokio::{
 
 use crate::node::{Asked, Node, PATIENCE, server, start};
 
-/// An address without a listener: port 1 of loopback.
+/// A loopback address on which nothing listens.
 const NOBODY: &str = "127.0.0.1:1";
 
 fn spawned(node: &Asked, arguments: &[&str]) -> Child {
@@ -42,7 +42,7 @@ fn spawned(node: &Asked, arguments: &[&str]) -> Child {
 }
 
 fn piped(mut command: Command) -> Child {
-    // The command stores the run for `@last` there instead of in the home of the user who runs the tests.
+    // Keep the state file for `@last` out of the developer's home folder.
     command.env("XDG_STATE_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/state"));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command.env("LC_ALL", "C.UTF-8").spawn().expect("the binary starts")
@@ -56,7 +56,7 @@ async fn ended(node: &Asked, arguments: &[&str]) -> Output {
 async fn fed(node: &Asked, input: &str, arguments: &[&str]) -> Output {
     let mut child = spawned(node, arguments);
     let mut stdin = child.stdin.take().expect("stdin is piped");
-    // A command that reads no input may have closed it.
+    // A command that reads no input may have closed stdin.
     stdin.write_all(input.as_bytes()).await.ok();
     drop(stdin);
     let output = timeout(PATIENCE, child.wait_with_output()).await;
@@ -67,27 +67,27 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).trim().to_owned()
 }
 
-/// The output of a command that must succeed.
+/// Runs a command, expects success, and returns its stdout.
 async fn orc(node: &Asked, arguments: &[&str]) -> String {
     let output = ended(node, arguments).await;
     assert!(output.status.success(), "orc {arguments:?}: {}", text(&output.stderr));
     text(&output.stdout)
 }
 
-/// The JSON output of a command that must succeed.
+/// Runs a command with `-o json`, expects success, and parses its output.
 async fn json(node: &Asked, arguments: &[&str]) -> Value {
     let told = orc(node, &[arguments, &["-o", "json"]].concat()).await;
     serde_json::from_str(&told).unwrap_or_else(|error| panic!("orc {arguments:?}: {error}: {told}"))
 }
 
-/// The output of a command that must succeed, with this input on stdin.
+/// Runs a command with this input on stdin, expects success, and returns its stdout.
 async fn orc_fed(node: &Asked, input: &str, arguments: &[&str]) -> String {
     let output = fed(node, input, arguments).await;
     assert!(output.status.success(), "orc {arguments:?}: {}", text(&output.stderr));
     text(&output.stdout)
 }
 
-/// The error output of a command that must fail with this exit code.
+/// Runs a command, expects this exit code, and returns its stderr.
 async fn refused(node: &Asked, code: i32, arguments: &[&str]) -> String {
     let output = ended(node, arguments).await;
     let told = text(&output.stderr);
@@ -95,7 +95,7 @@ async fn refused(node: &Asked, code: i32, arguments: &[&str]) -> String {
     told
 }
 
-/// The output on stderr of a command that must succeed.
+/// Runs a command, expects success, and returns its stderr.
 async fn beside(node: &Asked, arguments: &[&str]) -> String {
     let output = ended(node, arguments).await;
     assert!(output.status.success(), "orc {arguments:?}: {}", text(&output.stderr));
@@ -128,14 +128,13 @@ async fn stored(node: &Asked, key: &str) -> Option<Value> {
     (read.status == 200).then(|| read.json()["value"].clone())
 }
 
-/// A node that no other test uses.
+/// Starts a node that no other test uses.
 async fn own() -> Node {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);
     start(command).await
 }
 
-/// A running command.
 struct UnderWay {
     child: Child,
     stdout: BufReader<ChildStdout>,
@@ -147,7 +146,7 @@ impl UnderWay {
         UnderWay::of(spawned(node, arguments))
     }
 
-    /// Runs a command on a terminal, which `script` emulates. Its screen is stdout.
+    /// Runs a command in a pseudo-terminal created by `script`. All terminal output arrives on stdout.
     fn on_terminal(node: &Asked, arguments: &[&str]) -> UnderWay {
         UnderWay::on_terminal_of(node, (40, 120), arguments)
     }
@@ -181,7 +180,7 @@ impl UnderWay {
     async fn shows(&mut self, part: &str) -> String {
         let mut bytes = Vec::new();
         loop {
-            // The data may end within a character.
+            // The data may end in the middle of a UTF-8 character.
             let told = String::from_utf8_lossy(&bytes).into_owned();
             if told.contains(part) {
                 return told;
@@ -218,7 +217,7 @@ impl UnderWay {
         assert!(Command::new("kill").args(["-INT", &id]).status().await.expect("kill is there").success());
     }
 
-    /// The exit code, and the remaining output on stdout and stderr.
+    /// Waits for the command to exit. Returns its exit code and the remaining stdout and stderr.
     async fn end(mut self) -> (Option<i32>, String, String) {
         let (mut printed, mut said) = (String::new(), String::new());
         let read = async {

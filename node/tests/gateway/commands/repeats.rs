@@ -1,4 +1,4 @@
-//! Retries and reruns of runs.
+//! Tests `orc runs retry` and `orc runs rerun`.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Runs: list, show, pause, resume, cancel and signal them.
+//! Tests the commands that list, show, pause, resume, cancel and signal runs.
 
 use serde_json::{Value, json};
 
@@ -80,8 +80,8 @@ async fn last_is_the_newest_run_that_was_started_from_here() {
     assert_eq!(orc(&node, &["runs", "cancel", "@last", "-q"]).await, mine);
     crate::hands::ended(&node, &mine).await;
     orc(&node, &["runs", "delete", "@last", "--yes"]).await;
-    // If the last run from here is gone, `@last` shows another one with a note, but does not change it
-    // without a confirmation.
+    // If the remembered run was deleted, `@last` falls back to another run and prints a note. Changing that
+    // other run requires confirmation.
     let shown = ended(&node, &["runs", "get", "@last", "-q"]).await;
     assert_eq!(text(&shown.stdout), other);
     has(&text(&shown.stderr), &[&mine, "is gone", "@last is", &other, "cmd-cron"]);

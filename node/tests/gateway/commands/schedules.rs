@@ -1,4 +1,4 @@
-//! Schedules: create, show, change, trigger and delete them.
+//! Tests the commands that create, show, change, trigger and delete schedules.
 
 use serde_json::json;
 

@@ -1,11 +1,11 @@
-//! Snapshots of the state keys: create, compare, restore and delete them.
+//! Tests the commands that create, compare, restore and delete snapshots of the state keys.
 
 use serde_json::{Value, json};
 
 use super::{json, orc, refused, stored};
 use crate::node::{Asked, shared};
 
-/// A snapshot of two keys. Afterwards one is changed, one is deleted, and a third one is added.
+/// Takes a snapshot of two keys. Then changes the first key, deletes the second, and adds a third.
 async fn changed_since(node: &Asked, name: &str) -> String {
     let key = |part: &str| format!("{name}.{part}");
     for part in ["changed", "gone"] {

@@ -1,4 +1,4 @@
-//! Starting runs: from files and stored workflows, with inputs, and the checks before the start.
+//! Tests `orc run` with files, stored workflows and inputs, including the validation before a run starts.
 
 use serde_json::json;
 use tempfile::tempdir;

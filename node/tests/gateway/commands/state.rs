@@ -1,4 +1,4 @@
-//! State keys: write, read, compare, restore, export, import and watch them.
+//! Tests the commands that write, read, compare, restore, export, import and watch state keys.
 
 use serde_json::{Value, json};
 
@@ -163,7 +163,7 @@ async fn a_watch_prints_each_change_until_it_is_interrupted() {
     let node = shared().await;
     let mut people = UnderWay::new(&node, &["state", "watch", "seen.*"]);
     let mut programs = UnderWay::new(&node, &["state", "watch", "seen.key", "-o", "jsonl"]);
-    // A watch shows only changes after it is connected, so the key is written repeatedly.
+    // The watch misses writes made before it connects, so the key is written repeatedly.
     let ticking = until(|| async {
         node.put("/state/keys/seen.key", r#"{"value": 1}"#).await.ok(200);
         None::<()>

@@ -1,4 +1,4 @@
-//! Tasks that wait, and tasks in the dead-letter list.
+//! Tests the commands for waiting tasks and for the dead-letter list.
 
 use super::{has, json, orc, refused};
 use crate::{

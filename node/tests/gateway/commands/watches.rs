@@ -1,4 +1,5 @@
-//! `--watch` for runs: progress, result and exit code, and what happens to a run when its watcher stops.
+//! Tests the progress, result and exit code of a watched run. Also tests that a run continues when its
+//! watcher stops.
 
 use serde_json::json;
 use tempfile::tempdir;

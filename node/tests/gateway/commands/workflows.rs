@@ -1,4 +1,4 @@
-//! Workflows: validate and draw files, and store, compare, pause and delete workflows.
+//! Tests the commands that validate, draw, store, compare, pause and delete workflows.
 
 use serde_json::json;
 use tempfile::tempdir;
