@@ -1,9 +1,9 @@
 //! Benchmarks of `domain::apply` by command, with 100, 10,000 and 100,000 live runs. With a thousand times
-//! more runs, a command may take at most half as much time again. Each benchmark also ends the work it
-//! starts, outside of the measured time.
-//! `at_rest`: the live runs are inactive. `backlog`: all runs are queued for the same few slots, and each
-//! command uses the row that was changed longest ago. `grows`: commands whose cost is known to depend on the
-//! amount of data.
+//! more runs, a command may take at most 50 % longer. Each benchmark cleans up outside of the measured time.
+//!
+//! In the group `at_rest`, the live runs are inactive. In `backlog`, all runs are queued for the same few
+//! slots, and each command touches the least recently changed row. The group `grows` has commands whose cost
+//! is known to depend on the amount of data.
 
 #[path = "apply/cluster.rs"]
 mod cluster;
@@ -35,7 +35,7 @@ use crate::{
 const LIVE: [usize; 3] = [100, 10_000, 100_000];
 /// The number of commands in one log entry.
 const RECORD: u64 = 64;
-/// Only a part of the time is measured, so the measured part is short.
+/// The measurement time is short, because unmeasured setup and cleanup add to it.
 const MEASURED: Duration = Duration::from_millis(400);
 
 /// Applies this many commands of one kind, reverts their effects, and returns the time that the commands
@@ -69,8 +69,8 @@ fn main() {
 fn kinds(criterion: &mut Criterion, name: &str, populate: fn(usize) -> Cluster, kinds: &[(&str, Kind)]) {
     let mut group = criterion.benchmark_group(name);
     group.warm_up_time(MEASURED / 4).measurement_time(MEASURED);
-    // A cluster is created by the first benchmark that uses it, because the command line may select others.
-    // The sizes of one kind follow each other, because a shared machine changes its speed within minutes.
+    // Clusters are created lazily, because the command line may select only some benchmarks. All sizes of one
+    // command run back to back, because the speed of a shared machine changes within minutes.
     let mut clusters = LIVE.map(|live| (live, None));
     for (kind, run) in kinds {
         for (live, cluster) in &mut clusters {
@@ -144,7 +144,7 @@ fn set_state(cluster: &mut Cluster, count: usize) -> Duration {
     cluster.record(commands)
 }
 
-/// The command of a worker that reconnects; the state already has all of its data.
+/// Repeats an unchanged registration, as a worker does when it reconnects.
 fn register_again(cluster: &mut Cluster, count: usize) -> Duration {
     cluster.record(vec![register(VISITOR, "visit", 4); count])
 }

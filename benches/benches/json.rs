@@ -1,6 +1,5 @@
-//! Benchmarks of JSON with the API's types: request bodies as the gateway parses them, and answers as it
-//! writes them and as clients parse them. The gateway's other work (checking depth, compiling definitions,
-//! rendering rows) is not included, because it belongs to a program and not to a library.
+//! Benchmarks of JSON with the API's types. They cover parsing request bodies, and writing and parsing
+//! answers. The gateway's other work (checking depth, compiling definitions, rendering rows) is not included.
 
 #[path = "shared/quick.rs"]
 mod quick;

@@ -1,6 +1,6 @@
-//! Benchmarks of the log on disk: append and sync one entry at a time, as a leader with one entry in flight
-//! does, and read 256 entries, as replication and startup do. A sync depends on the disk, so compare only
-//! results of the same machine.
+//! Benchmarks of the log on disk. One appends and syncs a single entry at a time, like a leader with one
+//! entry in flight. Another reads 256 entries, as replication and startup do. Sync times depend on the disk,
+//! so compare only results from the same machine.
 
 #[path = "shared/proposals.rs"]
 mod proposals;
@@ -59,8 +59,8 @@ fn append(criterion: &mut Criterion, runtime: &Runtime) {
     }
 }
 
-/// Each entry has 16 proposals. The case `disk` uses a reopened log without a cache, so that the entries are
-/// in a table of the database, whose pages are in the system's memory.
+/// Each entry has 16 proposals. The case `disk` reopens the log without a cache, so the entries are read from
+/// an SST file in the kernel's page cache.
 fn read(criterion: &mut Criterion, runtime: &Runtime) {
     let folder = store::folder();
     let mut log = store::open(folder.path(), CACHE).log;

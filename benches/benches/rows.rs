@@ -1,7 +1,7 @@
-//! Benchmarks of the row store through its public interface. Changing 1,000 rows is not measured. Measured is
-//! their way to disk: taking them from the apply thread, encoding them with their events, writing one
-//! unsynced batch, and removing ended rows from memory. Further benchmarks read one row and a page of 50,
-//! from memory and from disk.
+//! Benchmarks of the row store through its public interface. They measure flushing 1,000 changed rows, but
+//! not changing them. A flush takes the rows from the apply thread, encodes them with their events, writes
+//! one unsynced batch, and evicts ended rows from memory. Further benchmarks read one row and a page of 50
+//! rows, from memory and from disk.
 
 #[path = "shared/quick.rs"]
 mod quick;
@@ -155,7 +155,7 @@ fn find(runtime: &Runtime, reader: &StateReader, task: TaskId) -> bool {
     runtime.block_on(reader.find_task(task)).expect("the store works").is_some()
 }
 
-/// Ended tasks are only on disk after this.
+/// Creates, cancels and flushes tasks, so that they exist only on disk.
 fn end_tasks(node: &mut Node) {
     let tasks: Vec<TaskId> = (0..ROWS).map(|number| TaskId::Single(id(number))).collect();
     let create = |id: &TaskId| Command::CreateTasks { tasks: vec![new_task(*id)] };

@@ -1,10 +1,10 @@
 //! Replays the log once and checks the life cycle of each run, step, task and timer (P7, P9 to P12, P14 to
-//! P16).
-//! Events do not contain the needs and attempt limits of steps; these are checked if a [`Plans`] file lists
-//! them.
-//! Not checked, because events lack the data: waiting times (P8, except work that never ends), the priority
-//! and aging of queued tasks (P13), delays and timeouts that only the definition has, and the correct result
-//! of a condition (P16). A completion carries no token, so it counts for the running attempt.
+//! P16). The dependencies and attempt limits of steps are checked only if a [`Plans`] file lists them. A
+//! completion event carries no token, so it is attributed to the running attempt.
+//!
+//! Events lack the data to check waiting times (P8), although work that never ends is reported. They also
+//! lack the data to check the priority and aging of queued tasks (P13), the result of a condition (P16), and
+//! delays or timeouts that appear only in the workflow definition.
 
 mod attempts;
 pub(crate) mod facts;
@@ -32,26 +32,26 @@ pub use runs::{
 };
 pub use timers::{FIRED_EARLY, FIRED_TWICE};
 
-/// The needs and limits of steps, by workflow name and step id, because events do not contain them. Steps
-/// within a `foreach` item or a handler are not checked.
+/// The dependencies and attempt limits of steps, by workflow name and step id. Events do not contain this
+/// information. Steps within a `foreach` item or a handler are not checked.
 pub type Plans = BTreeMap<String, BTreeMap<String, StepPlan>>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StepPlan {
-    /// Steps that must have completed, or been skipped by their own condition, before this one starts. Leave
-    /// it empty if an `if` lets the step run in other cases.
+    /// The dependencies of this step. Each must complete, or be skipped by its own condition, before this
+    /// step starts. Leave the list empty if an `if` lets the step run in other cases.
     #[serde(default)]
     pub needs: Vec<String>,
-    /// The most failed attempts.
+    /// The maximum number of failed attempts.
     #[serde(default)]
     pub attempts_max: Option<u64>,
-    /// The most lost attempts that are followed by another one.
+    /// The maximum number of retries after lost attempts.
     #[serde(default)]
     pub lost_max: Option<u64>,
 }
 
-/// What the check expects of a log beside the rules.
+/// Expectations that are specific to one recording.
 #[derive(Debug, Default)]
 pub struct Expected {
     pub plans: Plans,
@@ -62,7 +62,7 @@ pub struct Expected {
 /// Checks the whole log.
 ///
 /// # Errors
-/// If the data of an event cannot be parsed.
+/// Fails if the data of an event cannot be parsed.
 pub fn check(log: &Log, expected: &Expected, findings: &mut Findings) -> Result<()> {
     let (mut runs, mut attempts, mut timers) =
         (runs::Runs::default(), attempts::Attempts::default(), timers::Timers::default());
@@ -109,7 +109,7 @@ impl<'a> Now<'a> {
         self.plans.get(workflow?)?.get(step?)
     }
 
-    /// Reports that this event breaks a rule; `earlier` events prove it.
+    /// Reports that the current event breaks a rule, citing the `earlier` events as evidence.
     fn violated(&mut self, rule: Rule, what: impl Into<String>, earlier: impl IntoIterator<Item = usize>) {
         let places = earlier.into_iter().chain([self.index]);
         let lines: Vec<Shown> = places.map(|index| self.log.shown(index)).collect();

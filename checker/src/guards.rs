@@ -1,6 +1,6 @@
-//! Checks that a recorded run is meaningful: there were enough operations before, during and after the
-//! faults, all required faults were injected, and every node answered at the end. Otherwise the run is void,
-//! which is neither a pass nor a failure.
+//! Checks that a recording is meaningful. Enough operations must have succeeded before, during and after the
+//! faults. All required faults must have been injected, and every node must have answered at the end.
+//! Otherwise the recording is void, which is neither a pass nor a failure.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -16,26 +16,27 @@ use crate::{
 /// An injected fault. Times use the clock of the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Injection {
-    /// The start, in nanoseconds.
+    /// When the fault started, in nanoseconds.
     pub at: u64,
     /// The kind of fault, as the test harness names it: `kill`, `partition`, ...
     pub fault: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// The end; none for a fault without duration.
+    /// When the fault ended, or `None` if it has no duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<u64>,
 }
 
-/// The least successful operations, by the time of their calls.
+/// The minimum number of successful operations in each phase. An operation belongs to the phase in which it
+/// was called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OperationsMin {
-    /// Before the first fault, or in total if there were no faults.
+    /// The minimum before the first fault. Without faults, it applies to the whole recording.
     pub before: u64,
-    /// From the start of the first fault to the end of the last.
+    /// The minimum between the start of the first fault and the end of the last fault.
     pub during: u64,
-    /// After the end of the last fault.
+    /// The minimum after the last fault has ended.
     pub after: u64,
 }
 
@@ -45,28 +46,28 @@ impl Default for OperationsMin {
     }
 }
 
-/// The least acknowledged work.
+/// The minimum amount of work that the cluster must have acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WorkMin {
-    /// Results of attempts.
+    /// The minimum number of attempt results.
     pub results: u64,
-    /// Durable messages.
+    /// The minimum number of durable messages.
     pub messages: u64,
 }
 
-/// The requirements for a meaningful run, from `guards.json`.
+/// The requirements for a meaningful recording, read from `guards.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Guards {
     pub operations_min: OperationsMin,
     /// Faults that must have been injected at least once.
     pub faults: BTreeSet<String>,
-    /// Nodes whose last operation must have succeeded. If empty, all nodes that exported a log.
+    /// Nodes whose last operation must have succeeded. An empty set means all nodes that exported a log.
     pub nodes: BTreeSet<String>,
-    /// All runs, tasks and messages had enough time to end. One that has not ended breaks P8 or P18.
+    /// Whether all runs, tasks and messages had enough time to end. If so, unfinished work breaks P8 or P18.
     pub everything_ended: bool,
-    /// Every watch ran until it should have received all its events. A missing event breaks P17.
+    /// Whether every watch ran long enough to receive all its events. If so, a missing event breaks P17.
     pub watched_to_the_end: bool,
     pub work_min: WorkMin,
 }
@@ -74,7 +75,7 @@ pub struct Guards {
 /// Reads `injections.jsonl`.
 ///
 /// # Errors
-/// At the first line that is not an injection.
+/// Fails at the first line that is not an injection.
 pub fn read_injections(path: &Path) -> Result<Vec<Injection>> {
     let mut injections = Vec::new();
     lines::read(path, Torn::Skipped, |_, injection: Injection| {
@@ -85,7 +86,7 @@ pub fn read_injections(path: &Path) -> Result<Vec<Injection>> {
     Ok(injections)
 }
 
-/// Checks whether a history is meaningful. `nodes` are those that exported a log.
+/// Checks whether a history is meaningful. `nodes` lists the nodes that exported a log.
 pub fn check(
     guards: &Guards,
     (history, injections): (&History, &[Injection]),
@@ -149,7 +150,7 @@ mod tests {
         Injection { at, fault: fault.to_owned(), node: None, end }
     }
 
-    /// One operation before, one during and one after faults that last from 100 to 200.
+    /// A history with three operations: before, during and after the faults. The faults last from 100 to 200.
     fn ops(last: Outcome) -> History {
         history(vec![
             op("p", (50, 60), write("k", "a"), done(1, 1)),

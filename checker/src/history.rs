@@ -1,6 +1,6 @@
-//! The operations of clients: one line for each call, and one for its outcome.
-//! Times are nanoseconds of one monotonic clock that all processes of a history share. Values are unique: no
-//! two operations write the same value to the same key.
+//! The history of client operations, with one line for each call and one for its outcome. Times are
+//! nanoseconds on a monotonic clock that all processes share. No two operations may write the same value to
+//! the same key.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -29,17 +29,17 @@ pub enum Call {
     /// A write that succeeds only if the key has the given version.
     CompareAndSet {
         key: String,
-        /// 0 if the key must be absent.
+        /// The expected version, or 0 if the key must be absent.
         version: u64,
         value: Value,
     },
-    /// Deletes a key; rejected if the key is absent.
+    /// Deletes a key. The call is rejected if the key is absent.
     Delete { key: String },
-    /// Starts a run or a task. The event of its creation must contain the idempotency key: in the run's label
-    /// `key`, or as the task's name.
+    /// Starts a run or a task. The creation event must contain the idempotency key, either as the run's label
+    /// `key` or as the task's name.
     Start {
         what: Started,
-        /// All calls with the same key have one effect together.
+        /// Repeated calls with the same key take effect only once.
         idempotency_key: String,
     },
     /// Reports the result of an attempt.
@@ -47,15 +47,14 @@ pub enum Call {
         task: String,
         /// The token in the call, which may be wrong on purpose.
         token: u64,
-        /// The output, or the message of the failure. It is also the idempotency key: all calls with the same
-        /// mark have one effect together.
+        /// The output or the error message. It also serves as the idempotency key, so repeated calls take
+        /// effect only once.
         mark: String,
     },
     /// Sends a durable message.
     Send {
         component: String,
-        /// The payload. It is also the idempotency key: all calls with the same mark have one effect
-        /// together.
+        /// The payload. It also serves as the idempotency key, so repeated calls take effect only once.
         mark: String,
     },
 }
@@ -80,7 +79,7 @@ impl Call {
         }
     }
 
-    /// The idempotency key. All calls with the same one have one effect together.
+    /// The key that identifies repetitions of this call. Together they take effect only once.
     pub fn once(&self) -> Option<&str> {
         match self {
             Call::Start { idempotency_key, .. } => Some(idempotency_key),
@@ -105,12 +104,13 @@ impl Call {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Answer {
-    /// For a read, the log index that the answer is at least as new as; for a write, the index of the write.
+    /// For a write, the log index of the write. For a read, the log index that the node reported with the
+    /// data.
     pub rev: u64,
     /// The version of the key, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// The value that was read; none if the key is absent.
+    /// The value that was read, or `None` if the key is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
     /// The id of the run, task or message that was created.
@@ -124,8 +124,8 @@ pub enum Outcome {
     Ok(Answer),
     /// The operation certainly had no effect.
     Rejected {
-        /// Whether the state of the key was the reason: it had another version, or was absent when it was to
-        /// be deleted.
+        /// Whether the state of the key caused the rejection: the version did not match, or the key to delete
+        /// was absent.
         #[serde(default)]
         conflict: bool,
     },
@@ -143,11 +143,11 @@ pub struct Op {
     /// The node that received the call.
     pub node: String,
     pub call: Call,
-    /// In nanoseconds.
+    /// The time of the call, in nanoseconds.
     pub called_at: u64,
     /// The line that records the call.
     pub called: Place,
-    /// [`Outcome::Unknown`] if there is no line for the outcome.
+    /// The recorded outcome, or [`Outcome::Unknown`] if none was recorded.
     pub outcome: Outcome,
     /// The time of the outcome, and the line that records it.
     pub returned: Option<(u64, Place)>,
@@ -162,7 +162,7 @@ impl Op {
         }
     }
 
-    /// When the operation had certainly ended; none if it may still take effect.
+    /// The time by which the operation had ended, or `None` if it may still take effect.
     pub fn returned_at(&self) -> Option<u64> {
         let ended = self.returned.as_ref().filter(|_| self.outcome != Outcome::Unknown);
         ended.map(|(at, _)| *at)
@@ -197,14 +197,13 @@ struct Line {
     outcome: Option<Outcome>,
 }
 
-/// Writes a history. Each line is written with one call, so that a killed recorder leaves at most its last
-/// line incomplete.
+/// Writes a history. Each line takes a single write, so killing the recorder can damage only the last line.
 pub struct Recorder<W> {
     sink: Mutex<W>,
 }
 
 impl<W: Write> Recorder<W> {
-    /// `sink` must not be buffered, for example a file or memory.
+    /// `sink` must be unbuffered, such as a plain file or a `Vec`.
     pub fn new(sink: W) -> Recorder<W> {
         Recorder { sink: Mutex::new(sink) }
     }
@@ -213,7 +212,7 @@ impl<W: Write> Recorder<W> {
     /// clock.
     ///
     /// # Errors
-    /// If the line cannot be written.
+    /// Fails if the line cannot be written.
     pub fn called(&self, process: &str, op: u64, at: u64, (node, call): (&str, &Call)) -> io::Result<()> {
         let (node, call) = (Some(node.to_owned()), Some(call.clone()));
         self.write(&Line { process: process.to_owned(), op, at, node, call, outcome: None })
@@ -222,7 +221,7 @@ impl<W: Write> Recorder<W> {
     /// Records the outcome of an operation.
     ///
     /// # Errors
-    /// If the line cannot be written.
+    /// Fails if the line cannot be written.
     pub fn returned(&self, process: &str, op: u64, at: u64, outcome: &Outcome) -> io::Result<()> {
         let outcome = Some(outcome.clone());
         self.write(&Line { process: process.to_owned(), op, at, node: None, call: None, outcome })
@@ -249,8 +248,7 @@ impl History {
     /// Reads the files of all processes.
     ///
     /// # Errors
-    /// At the first line that is not part of a history, has no call before it, or writes a value a second
-    /// time.
+    /// Fails if a line is malformed, an outcome has no matching call, or a value is written twice.
     pub fn read(paths: &[PathBuf]) -> Result<History> {
         let mut reader = Reader::default();
         for path in paths {

@@ -1,6 +1,6 @@
-//! The state keys according to the log: all changes of each key in order, and its value at any rev.
-//! Checks that versions increase by one and that each event has the correct old value (P6), and that no key
-//! expires early (P14).
+//! Reconstructs the history of each state key from the log, so that its value can be looked up at any rev.
+//! Checks that versions increase by one and that each event has the correct old value (P6). Also checks that
+//! no key expires early (P14).
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -37,7 +37,7 @@ pub struct Change {
     pub rev: u64,
     /// The version that the change created.
     pub version: u64,
-    /// The new value; none for a deletion.
+    /// The new value, or `None` for a deletion.
     pub value: Option<Value>,
     pub origin: Origin,
 }
@@ -68,7 +68,7 @@ impl Keys {
     /// Reads all changes from the log.
     ///
     /// # Errors
-    /// If the data of an event cannot be parsed.
+    /// Fails if the data of an event cannot be parsed.
     pub fn read(log: &Log, findings: &mut Findings) -> Result<Keys> {
         let mut keys = Keys::default();
         let mut ends: HashMap<String, String> = HashMap::new();
@@ -81,8 +81,8 @@ impl Keys {
                 before.map(|before| before.index).into_iter().chain([index]).map(|at| log.shown(at)).collect()
             };
             let version = before.map_or(0, |change| change.version);
-            // The cluster may forget a deleted key. Its next version is then above the versions of all
-            // forgotten keys.
+            // The cluster may purge a deleted key. If the key is written again, its version starts above the
+            // versions of all purged keys.
             let may_skip = told.version > version && before.is_none_or(|change| change.value.is_none());
             if told.version != version + 1 && !may_skip {
                 let what = format!("{} went from version {version} to {}", told.key, told.version);
@@ -125,13 +125,13 @@ impl Keys {
         self.changes.keys().map(String::as_str).collect()
     }
 
-    /// Whether the versions of a key have a gap, because the cluster had forgotten the key.
+    /// Whether the versions of a key have a gap, which happens after the cluster has purged the key.
     pub fn skips(&self, key: &str) -> bool {
         let changes = self.of(key);
         changes.last().is_some_and(|last| last.version != changes.len() as u64)
     }
 
-    /// The last change of a key at a rev; none if the key had not been written by then.
+    /// The latest change of a key up to `rev`, or `None` if the key had not been written by then.
     pub fn at(&self, key: &str, rev: u64) -> Option<&Change> {
         let changes = self.of(key);
         changes[..changes.partition_point(|change| change.rev <= rev)].last()

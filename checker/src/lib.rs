@@ -1,6 +1,6 @@
-//! The checker reads what was recorded of a cluster and reports which of the promises P1 to P18 were broken.
-//! It uses none of the project's other crates, so that it cannot share their bugs. It reads the event log in
-//! the format of the HTTP API.
+//! The checker reads the recording of a cluster test and reports any violation of the promises P1 to P18. It
+//! uses none of the project's other crates, so it cannot share their bugs. It reads the event log in the
+//! format of the HTTP API.
 
 pub mod automaton;
 pub mod guards;

@@ -1,8 +1,7 @@
-//! Checks the linearizability of each state key from the outside: is there an order of all operations that
-//! respects real time and in which a single register would give the same answers? The check uses neither the
-//! log nor revs.
-//! It is the algorithm of Wing and Gong with Lowe's cache. A write with an unknown outcome may take effect at
-//! any later time.
+//! A black-box linearizability check for each state key. It searches for an order of the operations that
+//! respects real time and explains every answer. The check uses neither the log nor revs. It implements the
+//! algorithm of Wing and Gong with Lowe's cache. A write with an unknown outcome may take effect at any later
+//! time.
 
 mod register;
 mod search;
@@ -31,8 +30,8 @@ impl Default for Limits {
     }
 }
 
-/// Checks each key separately. `skipped` selects the keys that were also changed by something other than the
-/// recorded operations.
+/// Checks each key separately. `skipped` must exclude the keys that had changes besides the recorded
+/// operations.
 pub fn check(history: &History, skipped: &dyn Fn(&str) -> bool, limits: Limits, findings: &mut Findings) {
     let mut of_key: BTreeMap<&str, Vec<&Op>> = BTreeMap::new();
     for op in &history.ops {
@@ -59,7 +58,7 @@ pub fn check(history: &History, skipped: &dyn Fn(&str) -> bool, limits: Limits, 
     }
 }
 
-/// Converts operations, which are sorted by their calls, for the search.
+/// Converts operations to the form that the search needs. `ops` must be sorted by call time.
 fn intervals<'a>(ops: &[&'a Op]) -> (Vec<&'a Op>, Vec<Interval>) {
     let mut names = Names::default();
     let mut found = (Vec::new(), Vec::new());
@@ -80,9 +79,9 @@ fn intervals<'a>(ops: &[&'a Op]) -> (Vec<&'a Op>, Vec<Interval>) {
     found
 }
 
-/// Sets the order in which the search tries operations. Operations whose outcome is unknown, whose values no
-/// read returned, and which otherwise do the same are interchangeable: if only some of them took effect, the
-/// search can assume that it was the first ones.
+/// Sets the order in which the search tries operations. Similar writes are interchangeable if their outcomes
+/// are unknown and no read returned their values. If only some of these writes took effect, the search can
+/// assume that the earliest did.
 fn rank(intervals: &mut [Interval]) {
     let seen: HashSet<u32> = intervals.iter().filter_map(|one| one.action.shown()).collect();
     let mut last: HashMap<Action, usize> = HashMap::new();
@@ -104,7 +103,7 @@ fn rank(intervals: &mut [Interval]) {
     }
 }
 
-/// The effect of an operation on the register; none if its outcome says nothing about the register.
+/// The effect of an operation on the register, or `None` if its outcome says nothing about the register.
 fn action(op: &Op, ended: bool, names: &mut Names) -> Option<Action> {
     let answer = op.ok().filter(|_| ended);
     let refused = matches!(op.outcome, Outcome::Rejected { .. });

@@ -11,15 +11,15 @@ use std::{
 use anyhow::{Context, Result};
 use serde::{Serialize, de::DeserializeOwned};
 
-/// The most characters of a line that a report shows.
+/// The maximum number of characters that a report quotes from a line.
 const SHOWN_MAX: usize = 300;
 
 /// A line in a file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Without the folder.
+    /// The file name without its folder.
     pub file: Arc<str>,
-    /// Counted from 1.
+    /// The line number, starting at 1.
     pub line: usize,
 }
 
@@ -32,7 +32,7 @@ impl fmt::Display for Place {
 /// How to handle an incomplete last line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Torn {
-    /// Ignore it: the recorder was killed.
+    /// Ignore the line, because the recorder may have been killed.
     Skipped,
     /// Report an error: the file is incomplete.
     Refused,
@@ -46,7 +46,7 @@ pub fn name_of(path: &Path) -> Arc<str> {
 /// Reads a file line by line.
 ///
 /// # Errors
-/// With the place of the first line that is not a `T` or that `each` rejects.
+/// Fails if a line is not a `T` or if `each` rejects it. The error names the file and line.
 pub fn read<T: DeserializeOwned>(
     path: &Path,
     torn: Torn,
@@ -75,13 +75,13 @@ pub fn read<T: DeserializeOwned>(
 /// Reads a file that contains one JSON document.
 ///
 /// # Errors
-/// If the file cannot be read or does not contain a `T`.
+/// Fails if the file cannot be read or does not contain a `T`.
 pub fn read_whole<T: DeserializeOwned>(path: &Path) -> Result<T> {
     let text = std::fs::read(path).with_context(|| format!("{} cannot be read", path.display()))?;
     serde_json::from_slice(&text).with_context(|| name_of(path).to_string())
 }
 
-/// A line as a report shows it, cut if long.
+/// A line that a report quotes. Long lines are truncated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Shown {
     /// The file and line, such as `history-1.jsonl:17`.

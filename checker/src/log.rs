@@ -1,6 +1,7 @@
-//! The event log as every node exported it, with one event per line in the format of `GET /api/v1/events`.
-//! Checks that the log has no gap, that revs and times do not decrease, and that all nodes have the same
-//! events (P5). Names that a node resolves at the time of a request may be missing on some nodes.
+//! Reads the event logs that the nodes exported. Each line holds one event in the format of `GET
+//! /api/v1/events`. Checks that the log has no gap, that revs and times never decrease, and that all nodes
+//! have the same events (P5). Workflow and step names may be missing on some nodes, because they are looked
+//! up during the export.
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +30,7 @@ pub const HASHES_DIFFER: Rule = Rule::new(5, "state hashes differ");
 pub const CUT_OFF: Rule = Rule::new(5, "events missing at the end of a node's log");
 pub const TIME_FALLS: Rule = Rule::new(14, "time falls in the log");
 
-/// Fields that a node resolves at the time of a request, if it still can.
+/// Fields that a node looks up when it serves an event. They are missing if the lookup fails.
 const LOOKED_UP: [&str; 2] = ["workflow", "stepId"];
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,12 +41,12 @@ pub struct Event {
     /// The event type, such as `state.changed`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// A time such as `2026-01-31T23:59:59.999Z`. In this format, texts sort like times.
+    /// A time such as `2026-01-31T23:59:59.999Z`. Strings in this format sort chronologically.
     pub at: String,
     /// The run, task or other object that changed.
     #[serde(default)]
     pub subject: String,
-    /// Its format depends on the type.
+    /// The payload, whose format depends on the event type.
     pub data: Box<RawValue>,
 }
 
@@ -53,12 +54,12 @@ impl Event {
     /// Parses the data.
     ///
     /// # Errors
-    /// If the data has another format.
+    /// Fails if the data has another format.
     pub fn data<T: DeserializeOwned>(&self) -> Result<T> {
         serde_json::from_str(self.data.get()).with_context(|| format!("the data of a `{}`", self.kind))
     }
 
-    /// Whether the events of two nodes are equal, except for resolved names.
+    /// Whether two nodes exported the same event. A name that only one node could look up is ignored.
     pub fn is_like(&self, other: &Event) -> bool {
         let told = |event: &Event| (event.seq, event.rev);
         let same = told(self) == told(other)
@@ -81,7 +82,7 @@ impl Event {
     }
 }
 
-/// Checks that a time has the format that sorts as text.
+/// Checks the format of a timestamp, so that timestamps can be compared as strings.
 pub fn check_time(at: &str) -> Result<()> {
     ensure!(at.len() == 24 && at.ends_with('Z'), "`{at}` is not a time such as 2026-01-31T23:59:59.999Z");
     Ok(())
@@ -90,7 +91,7 @@ pub fn check_time(at: &str) -> Result<()> {
 /// The longest log of all nodes.
 #[derive(Debug, Default)]
 pub struct Log {
-    /// Sorted by their numbers.
+    /// The events, sorted by sequence number.
     pub events: Vec<Event>,
     /// The file and line of each event.
     files: Vec<Place>,
@@ -102,7 +103,7 @@ impl Log {
     /// Reads the files of all nodes, `events-<node>.jsonl`.
     ///
     /// # Errors
-    /// At the first line that is not an event.
+    /// Fails at the first line that is not an event.
     pub fn read(paths: &[PathBuf], findings: &mut Findings) -> Result<Log> {
         let mut log = Log::default();
         for path in paths {
@@ -139,7 +140,8 @@ impl Log {
         Ok(())
     }
 
-    /// Compares an event with the same event of other nodes, or adds it. Returns whether it differs.
+    /// Adds an event if it is new, and otherwise compares it with the copy from another node. Returns whether
+    /// the copies differ.
     fn place_event(&mut self, place: &Place, event: &Event, findings: &mut Findings) -> bool {
         if self.events.last().is_none_or(|last| last.seq < event.seq) {
             self.events.push(event.clone());
@@ -206,7 +208,7 @@ fn steps_wrong(earlier: &Event, event: &Event) -> Vec<(Rule, String)> {
 pub struct StateHash {
     /// The log index that the state stands for.
     pub rev: u64,
-    /// In any format.
+    /// The hash, treated as an opaque string.
     pub hash: String,
 }
 

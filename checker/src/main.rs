@@ -1,6 +1,5 @@
-//! `orc-check`: checks recorded runs from the command line.
-//! Exit codes: 0 if every promise was kept, 1 if one was broken, 2 if the input cannot be read, 3 if the run
-//! proves nothing.
+//! `orc-check`: checks recordings from the command line. The exit code is 0 if every promise was kept, 1 if
+//! one was broken, 2 if the input cannot be read, and 3 if the recording is inconclusive.
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
@@ -8,7 +7,7 @@ use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use orc_check::{linear::Limits, replay::Folder};
 
-/// Checks what was recorded of a cluster.
+/// Checks the recording of a cluster test.
 #[derive(Parser)]
 #[command(name = "orc-check", version)]
 struct Cli {
@@ -24,7 +23,7 @@ enum Command {
     /// hashes*.json, guards.json and plans.json.
     /// Exit code 0: valid, 1: a promise was broken, 2: the input cannot be read, 3: void or undecided.
     Replay {
-        /// The folder
+        /// The folder with the recording
         dir: PathBuf,
         /// The format of the report
         #[arg(short, long, value_enum, default_value_t = Output::Text)]
@@ -40,7 +39,7 @@ enum Command {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Output {
-    /// For people
+    /// Human-readable text
     Text,
     /// One JSON document
     Json,

@@ -1,6 +1,6 @@
-//! Checks durable messages (P18). An acknowledged message must be in the log exactly once. Its component must
-//! receive it at least once, or it must be dead-lettered. Each component must receive its messages in the
-//! order of the log, except for redeliveries. A message is identified by its mark, which is its payload.
+//! Checks durable messages (P18). An acknowledged message must be in the log exactly once. It must be
+//! delivered at least once or dead-lettered. Each component must receive its messages in log order, except
+//! for redeliveries. Each message has a unique payload, called its mark.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -23,9 +23,9 @@ pub const REJECTED_MESSAGE: Rule = Rule::new(3, "rejected message appears");
 pub const DOUBLED_MESSAGE: Rule = Rule::new(4, "two messages of one call").harms(Harm::Duplicated);
 /// A message was neither delivered nor dead-lettered.
 pub const NEVER_DELIVERED: Rule = Rule::new(18, "message never delivered").harms(Harm::Lost);
-/// A component received a message for the first time after a later one.
+/// The first delivery of a message came after the delivery of a newer message.
 pub const OUT_OF_ORDER: Rule = Rule::new(18, "messages out of order");
-/// A component received a message that is not in the log for it.
+/// A component received a message that, according to the log, was never sent to it.
 pub const NEVER_SENT: Rule = Rule::new(18, "message that the log does not have");
 
 #[derive(Deserialize)]
@@ -52,7 +52,7 @@ struct Message {
 /// Checks every message whose payload is a text.
 ///
 /// # Errors
-/// If the data of an event cannot be parsed.
+/// Fails if the data of an event cannot be parsed.
 pub fn check(
     (history, receipts): (&History, &[Receipt]),
     (log, everything_ended): (&Log, bool),
@@ -89,7 +89,7 @@ pub fn check(
     Ok(())
 }
 
-/// The messages of the log, by their marks.
+/// The messages in the log, indexed by payload.
 fn queues(log: &Log) -> Result<BTreeMap<String, Vec<Message>>> {
     let mut messages: BTreeMap<String, Vec<Message>> = BTreeMap::new();
     let mut marks: HashMap<String, String> = HashMap::new();
@@ -147,7 +147,7 @@ fn sent(
     findings.counts.messages += u64::from(!answers.is_empty());
 }
 
-/// Checks what components received, in order.
+/// Checks that each received message is in the log and arrived in order.
 fn received(
     receipts: &[Receipt],
     messages: &BTreeMap<String, Vec<Message>>,

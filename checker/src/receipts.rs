@@ -1,5 +1,5 @@
-//! What components received: one line for each attempt and each durable message, written before the component
-//! acts on it.
+//! Receipts record the attempts and durable messages that components received. A component writes each
+//! receipt before it starts the work.
 
 use std::{
     io::{self, Write},
@@ -35,11 +35,11 @@ struct Line {
     got: Got,
 }
 
-/// Something that a component received, with the line that records it.
+/// An attempt or message that a component received.
 #[derive(Clone, Debug)]
 pub struct Receipt {
     pub component: String,
-    /// In nanoseconds of the history's clock.
+    /// The time of arrival, in nanoseconds on the history's clock.
     pub at: u64,
     pub got: Got,
     place: Place,
@@ -53,13 +53,13 @@ impl Receipt {
     }
 }
 
-/// Writes receipts. Each line is written with one call.
+/// Writes receipts. Each line takes a single write.
 pub struct Recorder<W> {
     sink: Mutex<W>,
 }
 
 impl<W: Write> Recorder<W> {
-    /// `sink` must not be buffered, for example a file or memory.
+    /// `sink` must be unbuffered, such as a plain file or a `Vec`.
     pub fn new(sink: W) -> Recorder<W> {
         Recorder { sink: Mutex::new(sink) }
     }
@@ -67,7 +67,7 @@ impl<W: Write> Recorder<W> {
     /// Records that a component received something.
     ///
     /// # Errors
-    /// If the line cannot be written.
+    /// Fails if the line cannot be written.
     pub fn got(&self, component: &str, at: u64, got: Got) -> io::Result<()> {
         let mut text = serde_json::to_vec(&Line { component: component.to_owned(), at, got })?;
         text.push(b'\n');
@@ -78,7 +78,7 @@ impl<W: Write> Recorder<W> {
 /// Reads the files of all components. The lines of each file stay in order.
 ///
 /// # Errors
-/// At the first line that is not a receipt.
+/// Fails at the first line that is not a receipt.
 pub fn read(paths: &[PathBuf]) -> Result<Vec<Receipt>> {
     let mut receipts = Vec::new();
     for path in paths {

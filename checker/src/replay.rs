@@ -23,24 +23,24 @@ use crate::{
     watch, witness,
 };
 
-/// The files of a recorded run, found by their names.
+/// The files of a recording, found by their names.
 #[derive(Debug, Default)]
 pub struct Folder {
     /// `history*.jsonl`: the operations of clients.
     pub histories: Vec<PathBuf>,
     /// `events-<node>.jsonl`: the complete log of each node, exported at the end.
     pub logs: Vec<PathBuf>,
-    /// `watch-*.jsonl`: event streams, recorded until before the export.
+    /// `watch-*.jsonl`: event streams. They must end before the logs are exported.
     pub watches: Vec<PathBuf>,
-    /// `receipts*.jsonl`: what components received.
+    /// `receipts*.jsonl`: the attempts and messages that components received.
     pub receipts: Vec<PathBuf>,
-    /// `injections.jsonl`: the injected faults. Without the file there were none.
+    /// `injections.jsonl`: the injected faults. A missing file means that no fault was injected.
     pub injections: Option<PathBuf>,
     /// `hashes*.json`: the state hashes of all nodes, one file for each point in time.
     pub hashes: Vec<PathBuf>,
-    /// `guards.json`: the requirements for a meaningful run.
+    /// `guards.json`: the requirements for a meaningful recording.
     pub guards: Option<PathBuf>,
-    /// `plans.json`: the needs and limits of steps.
+    /// `plans.json`: the dependencies and attempt limits of steps.
     pub plans: Option<PathBuf>,
 }
 
@@ -48,7 +48,7 @@ impl Folder {
     /// Finds the files in a folder. Files with other names are ignored.
     ///
     /// # Errors
-    /// If the folder cannot be read.
+    /// Fails if the folder cannot be read.
     pub fn look(path: &Path) -> Result<Folder> {
         let mut folder = Folder::default();
         let unread = || format!("{} cannot be read", path.display());
@@ -79,7 +79,7 @@ impl Folder {
     /// Runs all checks.
     ///
     /// # Errors
-    /// At the first file with invalid content, with the line.
+    /// Fails if a file has invalid content. The error names the file and line.
     pub fn judge(&self, limits: Limits) -> Result<Report> {
         let mut findings = Findings::default();
         let history = History::read(&self.histories)?;

@@ -1,7 +1,7 @@
-//! Compares the results that components reported, and the answers they received, with the log (P11). An
-//! acknowledged result must be in the log once and at the rev of the answer. The result of an attempt that
-//! has ended must be rejected. Every attempt that a component received must be in the log. A result is
-//! identified by its mark: the output, or the message of the failure.
+//! Checks the results that components reported against the log (P11). An acknowledged result must be in the
+//! log exactly once, at the rev of the answer. A result for an attempt that has ended must be rejected. Every
+//! attempt that a component received must be in the log. Each result has a unique output or error message,
+//! called its mark.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -32,7 +32,7 @@ pub const NEVER_ASSIGNED: Rule = Rule::new(11, "attempt that the log does not ha
 /// Checks every result, and every attempt that a component received.
 ///
 /// # Errors
-/// If the data of an event cannot be parsed.
+/// Fails if the data of an event cannot be parsed.
 pub fn check(history: &History, receipts: &[Receipt], log: &Log, findings: &mut Findings) -> Result<()> {
     let mut marks: BTreeMap<&str, Vec<&Op>> = BTreeMap::new();
     for op in &history.ops {
@@ -62,7 +62,7 @@ struct Attempt {
     ended: Option<usize>,
 }
 
-/// An event that contains a mark.
+/// An event that records a reported result.
 struct Effect {
     index: usize,
     task: String,
@@ -136,11 +136,11 @@ impl Acknowledged {
     }
 }
 
-/// What clients and components had observed by a given time.
+/// The revs and assignments that clients and components observed over time.
 struct Known {
-    /// Times, each with the newest rev that any answer contained by then. Both increase.
+    /// Pairs of a time and the highest rev observed by then, in ascending order.
     revs: Vec<(u64, u64)>,
-    /// The attempts of each task that components received, with the times.
+    /// For each task, the arrival time and token of every attempt that a component received.
     given: HashMap<String, Vec<(u64, u64)>>,
 }
 
@@ -183,7 +183,7 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// Checks all calls with one mark.
+    /// Checks all calls that reported the same result.
     fn mark(&mut self, mark: &str, (task, token): (&str, u64), ops: &[&Op]) {
         let begin = ops.iter().map(|op| op.called_at).min().unwrap_or_default();
         let effects = self.told.effects.get(mark).map_or(&[][..], Vec::as_slice);

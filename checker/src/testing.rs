@@ -41,7 +41,7 @@ impl Drop for Folder {
     }
 }
 
-/// The given second of the day on which the logs of tests take place.
+/// The timestamp of the given second on a fixed test day.
 pub fn at(second: u64) -> String {
     format!("2026-01-01T{:02}:{:02}:{:02}.000Z", second / 3600, second / 60 % 60, second % 60)
 }
@@ -109,7 +109,7 @@ impl Logged {
     }
 }
 
-/// An operation from one time to another.
+/// Creates an operation with the given call and return times.
 pub fn op(process: &str, (called_at, returned_at): (u64, u64), call: Call, outcome: Outcome) -> Op {
     let place = |line| Place { file: "history.jsonl".into(), line };
     Op {

@@ -1,5 +1,5 @@
-//! The results of checks: violations with the promise they break and the lines that prove them, combined in
-//! one report.
+//! Collects the results of all checks in one report. Each violation names the broken promise and quotes the
+//! lines that prove it.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::lines::Shown;
 
-/// The most violations of one rule that a report contains; further ones are only counted.
+/// The maximum number of violations that a report shows for each rule. Further violations are only counted.
 const KEPT_MAX: usize = 10;
 
 /// The effect of a violation on users.
@@ -46,18 +46,18 @@ impl Rule {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// Such as `P1`.
+    /// The broken promise, such as `P1`.
     pub promise: String,
     pub rule: &'static str,
     /// What happened, in a sentence.
     pub what: String,
-    /// The lines that prove it.
+    /// The recorded lines that prove the violation.
     pub lines: Vec<Shown>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Broken {
-    /// Such as `P1`.
+    /// The broken promise, such as `P1`.
     pub promise: String,
     pub rule: &'static str,
     pub count: u64,
@@ -90,7 +90,7 @@ pub struct Counts {
     pub repeated: u64,
     /// Results reported for attempts that had certainly ended or never existed.
     pub stale_offered: u64,
-    /// Those that were rejected.
+    /// Stale results that the cluster rejected.
     pub stale_refused: u64,
     /// Results that were accepted although their attempt was not running.
     pub stale_accepted: u64,
@@ -125,7 +125,7 @@ pub struct Findings {
     violations: Vec<Violation>,
     broken: BTreeMap<(u8, &'static str), u64>,
     pub counts: Counts,
-    /// Reasons why the run proves nothing.
+    /// Reasons why the recording proves nothing.
     pub void: Vec<String>,
     /// Checks that reached their limit.
     pub undecided: Vec<String>,
@@ -150,7 +150,7 @@ impl Findings {
         }
     }
 
-    /// The broken rules, each once, as promise and name.
+    /// The promise number and name of each broken rule.
     pub fn broken(&self) -> Vec<(u8, &'static str)> {
         self.broken.keys().copied().collect()
     }
@@ -188,7 +188,7 @@ pub enum Verdict {
     Valid,
     /// At least one promise was broken.
     Violated,
-    /// The run proves nothing, because too little happened.
+    /// The recording proves nothing, because too little happened.
     Void,
     /// A check reached its limit.
     Undecided,
@@ -205,7 +205,7 @@ impl Verdict {
     }
 }
 
-/// The combined report, for people and as JSON.
+/// The combined report, which can be printed as text or JSON.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     pub verdict: Verdict,
@@ -213,7 +213,7 @@ pub struct Report {
     pub broken: Vec<Broken>,
     /// The first violations of each rule.
     pub violations: Vec<Violation>,
-    /// Reasons why the run proves nothing.
+    /// Reasons why the recording proves nothing.
     pub void: Vec<String>,
     /// Checks that reached their limit.
     pub undecided: Vec<String>,

@@ -1,7 +1,7 @@
-//! Compares recorded event streams with the log (P17). A stream must contain exactly the requested events, in
-//! order, once, without a gap up to the last delivered event, and with the events of one rev together, also
-//! across connections.
-//! A slow stream breaks no rule. If it was followed to the end, missing events do.
+//! Compares recorded event streams with the log (P17). A stream must deliver exactly the requested events, in
+//! order and without gaps or duplicates. Events of the same rev must stay together. These rules also hold
+//! across reconnections. A stream may lag behind the log, unless the recording says that it was read to the
+//! end.
 
 mod pattern;
 
@@ -19,8 +19,7 @@ use crate::{
 use pattern::matches;
 
 pub const GAP: Rule = Rule::new(17, "gap in an event stream").harms(Harm::Lost);
-/// An event was delivered again on the same connection, or although the client had acknowledged it when it
-/// connected.
+/// An event was delivered twice, either on one connection or after the client had resumed past it.
 pub const TWICE: Rule = Rule::new(17, "delivered twice").harms(Harm::Duplicated);
 pub const REORDERED: Rule = Rule::new(17, "delivered out of order");
 /// An event was delivered that was never committed.
@@ -38,13 +37,14 @@ pub const REV_SPLIT: Rule = Rule::new(17, "rev split by a bookmark");
 pub enum Line {
     Open(Open),
     Event(Box<Event>),
-    /// All requested events up to this number were delivered. This is the id of a heartbeat.
+    /// All requested events up to this number were delivered. The server sends the number as the id of a
+    /// heartbeat.
     Bookmark(u64),
     /// Events before this number are no longer available.
     Reset(u64),
 }
 
-/// The request of a stream. Without `since` and `rev`, the stream begins with the next event.
+/// The request that opened a stream. Without `since` and `rev`, the stream begins with the next event.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Open {
@@ -53,10 +53,10 @@ pub struct Open {
     pub since: Option<u64>,
     /// Only events after this rev, which may be in the future.
     pub rev: Option<u64>,
-    /// Event types or patterns; empty for all types.
+    /// Event types or patterns. An empty list selects all types.
     pub types: Vec<String>,
-    /// A state key or pattern. The stream contains only changes of matching keys, and other events whose type
-    /// is in `types`.
+    /// A state key or pattern that filters state changes. If it is set, other events are delivered only if
+    /// `types` lists them.
     pub key: Option<String>,
 }
 
@@ -83,11 +83,10 @@ impl Open {
     }
 }
 
-/// Checks a recorded stream. The flag beside the log says whether the stream was followed to the end of the
-/// log.
+/// Checks a recorded stream. `to_the_end` says whether the stream was read to the end of the log.
 ///
 /// # Errors
-/// At the first line that is not part of a watch.
+/// Fails at the first line that is not part of a watch.
 pub fn check(path: &Path, (log, to_the_end): (&Log, bool), findings: &mut Findings) -> Result<()> {
     let mut stream: Option<Stream<'_>> = None;
     let mut delivered = 0;
@@ -121,7 +120,7 @@ pub fn check(path: &Path, (log, to_the_end): (&Log, bool), findings: &mut Findin
 struct Stream<'a> {
     log: &'a Log,
     open: Open,
-    /// All requested events up to this number were delivered; none if the start is not known yet.
+    /// The number up to which all requested events were delivered, or `None` if the start is not known yet.
     after: Option<u64>,
 }
 
@@ -173,8 +172,8 @@ impl<'a> Stream<'a> {
         self.reach(seq, seq + 1, shown, findings);
     }
 
-    /// The stream skips the events before `first_seq` and says so. The exported log is complete, so no event
-    /// was deleted, and skipped events count as missing.
+    /// Handles a reset, which skips the events before `first_seq`. The skipped events count as missing,
+    /// because the exported log shows that they were never deleted.
     fn reset(&mut self, first_seq: u64, place: &Place, findings: &mut Findings) {
         let shown = Shown::new(place, &Line::Reset(first_seq));
         let first_seq = first_seq.max(1);

@@ -1,8 +1,8 @@
-//! Compares a history with the log. Every answer contains its rev, so the log shows the effect of each
-//! operation, and the check costs no more than sorting. Acknowledged effects must be in the log exactly once
-//! and at the rev of the answer (P1, P4), rejected ones must not be (P3). Each read must match the replayed
-//! log at a rev that real time allows, and revs must respect real time (P2). The check relies on the revs in
-//! answers; `linear` does not.
+//! Compares a history with the log. Every answer contains its rev, which locates the operation in the log, so
+//! the check is as cheap as sorting. Acknowledged effects must be in the log exactly once, at the rev of the
+//! answer (P1, P4). Rejected operations must have no effect (P3). Revs must respect real-time order, and each
+//! read must match the log at a rev that this order allows (P2). Unlike `linear`, this check trusts the revs
+//! in answers.
 
 mod effects;
 mod order;
@@ -23,7 +23,7 @@ pub use starts::{ANSWERS_DIFFER, DOUBLED_START, LOST_START, REJECTED_START};
 /// Checks a history against the log.
 ///
 /// # Errors
-/// If the data of an event cannot be parsed.
+/// Fails if the data of an event cannot be parsed.
 pub fn check(history: &History, log: &Log, keys: &Keys, findings: &mut Findings) -> Result<()> {
     effects::check(history, log, keys, findings);
     starts::check(history, log, findings)?;

@@ -22,8 +22,8 @@ fn logs(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths.into_iter().filter(|path| path.extension().is_some_and(|ext| ext == "log")).collect())
 }
 
-/// Checks that no program that logs to this folder has panicked. A panic may end only one task, so the
-/// process can survive it.
+/// Checks the logs in this folder for panics. A process can survive a panic, because the panic may end only
+/// one task.
 pub fn no_process_panicked(folder: &Path) -> Result<()> {
     for log in logs(folder)? {
         let text = fs::read(&log)?;
@@ -94,8 +94,8 @@ pub async fn counted_once(client: &Client, ids: &[String], steps: usize) -> Resu
     Ok(counts.len())
 }
 
-/// Waits until each event of this type has started one run of the workflow, and checks that nothing else has
-/// started any. Returns the number of events.
+/// Waits until each event of this type has started exactly one run of the workflow. Fails if any run has
+/// another trigger. Returns the number of events.
 pub async fn started_once(client: &Client, kind: &str, workflow: &str, within: Duration) -> Result<usize> {
     let (deadline, mut events, mut since) = (Instant::now() + within, BTreeSet::new(), 0);
     loop {

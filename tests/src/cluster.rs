@@ -15,27 +15,27 @@ use crate::{
 pub struct Options {
     /// Additional arguments of every `orc server`.
     pub arguments: Vec<String>,
-    /// If set, each node has its own simulated machine; the two file systems alternate, and the number is the
-    /// disk size in MiB. Otherwise all nodes use the loopback interface.
+    /// If set, each node gets a simulated machine. The value holds two alternating file systems and the disk
+    /// size in MiB. If unset, all nodes use the loopback interface.
     pub machines: Option<([FileSystem; 2], u64)>,
     /// The clocks that tests can set, separately for each node.
     pub clocks: clock::Clocks,
     /// The number of additional machines without a node at the start.
     pub spares: u64,
-    /// The program that the nodes run at first; by default that of the current build.
+    /// The program that the nodes run at first. The default is the current build.
     pub program: Option<PathBuf>,
 }
 
 struct Member {
     id: u64,
-    /// The number of its machine, if there are machines.
+    /// The number of the node's simulated machine, if machines are used.
     machine: u64,
     http: String,
     peer: String,
     process: Option<Process>,
-    /// By default the program of the current build.
+    /// The program that the node runs. The default is the current build.
     program: Option<PathBuf>,
-    /// The node bootstraps the cluster if it has no data; the others join.
+    /// Whether the node bootstraps the cluster instead of joining it when it has no data.
     founds: bool,
 }
 
@@ -60,7 +60,7 @@ pub struct Cluster {
     options: Options,
     machines: Option<Machines>,
     folder: TempDir,
-    /// The highest node id so far, because ids are never reused.
+    /// The highest node id so far. Ids are never reused.
     ids_used: u64,
 }
 
@@ -140,7 +140,7 @@ impl Cluster {
         Ok(command)
     }
 
-    /// Sets the program that a node runs from its next start on; none for that of the current build.
+    /// Sets the program that a node runs after its next start. `None` selects the current build.
     pub fn set_program(&mut self, id: u64, program: Option<PathBuf>) -> Result<()> {
         self.member(id)?.program = program;
         Ok(())
@@ -191,7 +191,8 @@ impl Cluster {
         Ok(std::fs::remove_dir_all(self.data(id))?)
     }
 
-    /// All addresses at which a node may run: those of every machine, or else of every node.
+    /// The addresses of all simulated machines, including spares. Without machines, returns the addresses of
+    /// the nodes.
     pub fn places(&self) -> Vec<String> {
         let url = |machine| format!("http://{}:{}", Network::address(machine), PORTS[0]);
         match &self.machines {
@@ -209,7 +210,7 @@ impl Cluster {
         self.start_node_with(id, &[])
     }
 
-    /// The same, with additional environment variables.
+    /// Starts a stopped node with additional environment variables.
     pub fn start_node_with(&mut self, id: u64, variables: &[(&str, &str)]) -> Result<()> {
         let others = self.members.iter().filter(|member| member.id != id);
         let others: Vec<String> = others.map(|member| member.peer.clone()).collect();
@@ -371,7 +372,7 @@ impl Cluster {
         self.until_at(&self.client()?, what, wish).await
     }
 
-    /// The same, for the status that this client receives.
+    /// Waits until the cluster status, as seen by `client`, meets a condition.
     pub async fn until_at(
         &self,
         client: &Client,

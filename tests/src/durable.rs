@@ -1,5 +1,5 @@
-//! A load of durable messages: several senders with their own numbers, and one component that records what it
-//! receives. Checks afterwards that every message arrived in order.
+//! Generates a load of durable messages and checks that they all arrive in order. Several senders number
+//! their messages, and one component records the arrivals.
 
 use std::{
     collections::BTreeMap,
@@ -43,8 +43,8 @@ pub struct DurableReport {
 }
 
 impl DurableLoad {
-    /// Starts `senders` senders, each of which sends `each` messages one after another to the component. The
-    /// client `worker` connects the component.
+    /// Starts the senders and the receiving component. Every sender sends `each` messages in sequence. The
+    /// component connects through the client `worker`.
     pub async fn start(client: Client, worker: Client, senders: u32, each: u32) -> Result<Self> {
         client.components().register(COMPONENT, &Default::default()).await?;
         client.cluster().set_config(&json!({"components": {"maxQueueSize": senders * each}})).await?;

@@ -94,7 +94,7 @@ impl Report {
     }
 }
 
-/// Writes a key again and again, and records the times of each call and its acknowledgement.
+/// Writes a key repeatedly, and records the times of each call and its acknowledgement.
 pub struct Probe {
     acknowledged: Arc<Mutex<Vec<(Instant, Instant)>>>,
     task: JoinHandle<()>,

@@ -14,7 +14,8 @@ use anyhow::{Context, Result, bail, ensure};
 /// The time limit for stopping a process with SIGSTOP.
 const STANDS_WITHIN: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// The path of the `orc` binary: that of the current build, or the one in `ORC_BIN`.
+/// The path of the `orc` binary. It comes from `ORC_BIN` if that is set, and otherwise from the current
+/// build.
 pub fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("ORC_BIN") {
         return Ok(path.into());
@@ -88,7 +89,7 @@ impl Process {
         Process::run(folder, name, Command::new(binary()?).args(arguments))
     }
 
-    /// The same, with a command that executes `orc`.
+    /// Like [`Process::start`], but runs a prepared command.
     pub fn run(folder: &Path, name: &str, command: &mut Command) -> Result<Self> {
         let log = folder.join(format!("{name}.log"));
         let out = File::options().create(true).append(true).open(&log)?;

@@ -1,5 +1,5 @@
-//! Tests that a backup of a cluster under load, taken from a follower, can be restored as another cluster
-//! that continues the work.
+//! Takes a backup from a follower under load, restores it as a new cluster, and checks that the work
+//! continues.
 
 use std::{
     path::Path,
@@ -41,7 +41,7 @@ fn worker(cluster: &Cluster, name: &str, action: &str, node: u64) -> Result<Proc
     Process::start(cluster.folder(), name, &arguments.map(str::to_owned))
 }
 
-/// Starts a run whose only step is being executed for some seconds.
+/// Starts a run whose only step takes several seconds, and waits until that step is assigned.
 async fn under_way(client: &Client) -> Result<RunHandle> {
     let nap = json!({"name": "nap", "steps": [{"name": "nap", "action": "sleep", "config": {"ms": 6000}}]});
     let run = client.runs().start(Workflow::definition(nap)).send().await?;
@@ -126,8 +126,8 @@ async fn a_backup_of_a_follower_under_load_becomes_a_cluster_that_goes_on() -> R
     new.start_worker("new", 32)?;
     every_run_completed(&client, &runs, Duration::from_secs(60)).await?;
     counted_once(&client, &runs, 3).await.context("the results of before and after count once")?;
-    // The component with the attempt is not in this cluster. The attempt is lost after the grace period, and
-    // the task is retried.
+    // The worker that holds the attempt is not connected to the new cluster. The attempt is lost after the
+    // grace period, and the task is retried.
     let result = client.runs().handle(nap.id().to_owned()).wait().timeout(Duration::from_secs(60)).await?;
     ensure!(result.steps()[0].attempts == 2, "{:?}", result.steps());
 

@@ -338,7 +338,7 @@ async fn task_logs_are_readable_on_any_node() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_waits_for_one_run_need_few_threads() -> Result<()> {
     const WAITS: usize = 4_000;
-    // The threads of the runtime, of reads and of evaluations depend on the number of cores.
+    // The thread pools for the runtime, reads and evaluations grow with the number of cores.
     let threads_max = 24 + 4 * std::thread::available_parallelism()?.get();
     let mut cluster = Cluster::start("waits", 3, Options::default()).await?;
     let leader = cluster.leader().await?;

@@ -1,5 +1,5 @@
-//! Tests a node whose disk becomes full: it rejects new work, then exits in order, and continues when there
-//! is space again.
+//! Tests a node whose disk fills up. It must reject new work, then exit cleanly, and recover once there is
+//! space again.
 
 use std::{
     fs::{self, File},

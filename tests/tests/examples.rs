@@ -1,5 +1,5 @@
-//! Tests that every example program of the client library succeeds on a three-node cluster, twice in a row:
-//! the remains of the first execution must not disturb the second. The examples check their own results.
+//! Runs every example program of the client library twice on a three-node cluster. Data left by the first
+//! execution must not disturb the second. The examples check their own results.
 
 use std::collections::BTreeSet;
 use std::path::Path;

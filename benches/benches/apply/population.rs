@@ -1,5 +1,4 @@
-//! Creates clusters with many live runs: inactive ones beside an idle worker, or a queue in front of a busy
-//! one.
+//! Creates clusters with many live runs. The runs are either inactive, or queued for a busy worker.
 
 use std::sync::Arc;
 
@@ -56,7 +55,8 @@ pub fn at_rest(live: usize) -> Cluster {
     cluster
 }
 
-/// Runs that all wait for the few slots of [`WORKER`], before their first, second or third step in turn.
+/// A cluster whose runs all wait for the few slots of [`WORKER`]. They are spread evenly over the three
+/// steps.
 pub fn backlog(live: usize) -> Cluster {
     let mut cluster = Cluster::new();
     let slots = u32::try_from(live).expect("a sensible number");
@@ -81,7 +81,8 @@ pub fn backlog(live: usize) -> Cluster {
     cluster
 }
 
-/// Tasks with different labels that no worker has. Each is in its own queue, and the worker is free.
+/// A cluster with an idle worker and `count` task queues. Each queue has one task, which needs a label that
+/// no worker has.
 pub fn queues(count: u64) -> Cluster {
     let mut cluster = Cluster::new();
     arrive(&mut cluster, WORKER, "echo", 64);

@@ -1,5 +1,5 @@
-//! The rows that a node's readers share with the state, as `raft` publishes them after each log entry.
-//! A shared row is copied at its first change in an entry. Without readers, `apply` would seem faster than it
+//! Models the rows that readers share with the state, which `raft` publishes after each log entry. A shared
+//! row is copied the first time that an entry changes it. Without readers, `apply` would seem faster than it
 //! is.
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -9,8 +9,7 @@ use orc_domain::{
     Task, TaskId, VersionRecord,
 };
 
-/// The number of changed rows that wait for the disk before they are handed over, about as many as 100 ms of
-/// load create.
+/// The number of changed rows that triggers a flush. About 100 ms of load changes this many rows.
 const WAITING_MAX: usize = 8_192;
 
 struct Held<K, V>(BTreeMap<K, Arc<V>>);
@@ -31,7 +30,7 @@ impl<K: Ord + Clone, V: Clone> Held<K, V> {
         }
     }
 
-    /// Hands the changes over to the disk, and removes ended rows.
+    /// Simulates a flush, and removes ended rows.
     fn drain(&mut self, table: &mut Table<K, V>) {
         for change in table.drain() {
             if let Change::Archive { key, row, .. } = change
@@ -55,7 +54,7 @@ pub struct Readers {
 }
 
 impl Readers {
-    /// Publishes the changes of a log entry, and sometimes hands them over to the disk.
+    /// Publishes the changes of a log entry, and simulates a flush when enough rows have changed.
     pub fn show(&mut self, state: &mut State) {
         self.runs.show(&mut state.runs);
         self.tasks.show(&mut state.tasks);

@@ -1,4 +1,4 @@
-//! Creates a workflow whose steps run one after another, a run of it, and settings without effective limits.
+//! Creates sequential workflows, their runs, and settings with very high limits.
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,7 +30,7 @@ fn step(place: StepIx, last: StepIx, kind: StepKind) -> StepDef {
     }
 }
 
-/// Starts a run. The command contains the definition, as it does when the state may not have it.
+/// A command that starts a run. It includes the definition, because the state may not have it yet.
 pub fn create_run(id: Uuid, definition: &Arc<Definition>) -> Command {
     Command::CreateRun(Box::new(CreateRun {
         body: Some(definition.clone()),

@@ -1,7 +1,7 @@
-//! Checks tasks and their attempts: one attempt at a time, no result of a lost attempt (P11), no more
-//! attempts than allowed (P12), only on free slots (P10), after the task's dependencies (P9), and not before
-//! the pause between attempts is over (P14). The task of a step begins with its first attempt and ends with
-//! its step.
+//! Checks tasks and their attempts. A task runs one attempt at a time and accepts no result from a lost
+//! attempt (P11). It stays within its attempt limit (P12). An attempt starts only on a free slot (P10), after
+//! the task's dependencies (P9), and after the retry delay (P14). The task of a step begins with its first
+//! attempt and ends when the step ends.
 
 use std::collections::HashMap;
 
@@ -18,7 +18,7 @@ use crate::{
     verdict::{Findings, Harm, Rule},
 };
 
-/// A step or task started before the steps or tasks it needs had completed.
+/// A step or task started before its dependencies had completed.
 pub const BEFORE_ITS_NEEDS: Rule = Rule::new(9, "start before its dependencies completed");
 /// A component has more attempts than slots, or the cluster has more attempts or runs than its settings
 /// allow.
@@ -29,11 +29,11 @@ pub const TWO_AT_ONCE: Rule = Rule::new(11, "two attempts at once").harms(Harm::
 pub const TOKEN_DOES_NOT_RISE: Rule = Rule::new(11, "token does not rise");
 /// A result was accepted that did not belong to the running attempt.
 pub const STALE_RESULT: Rule = Rule::new(11, "result of a lost attempt");
-/// An attempt started after the last one that was allowed.
+/// An attempt started although the task had reached its attempt limit.
 pub const TOO_MANY_ATTEMPTS: Rule = Rule::new(12, "more attempts than the limit allows");
 /// An event reports a wrong number of attempts.
 pub const MISCOUNTED: Rule = Rule::new(12, "wrong number of attempts");
-/// An attempt started before the pause after the previous one was over.
+/// An attempt started before the retry delay had passed.
 pub const STARTED_EARLY: Rule = Rule::new(14, "attempt before the end of its delay");
 pub const TIMED_OUT_EARLY: Rule = Rule::new(14, "attempt timed out early");
 
@@ -43,7 +43,7 @@ struct Task {
     begun: usize,
     dependencies: Vec<String>,
     running: Option<Attempt>,
-    /// The event since which no attempt runs.
+    /// The event that stopped the most recent attempt.
     stopped: Option<usize>,
     gave_up: Option<usize>,
     not_before: Option<String>,
@@ -195,7 +195,7 @@ impl Attempts {
         self.freed(ended);
     }
 
-    /// The work of a task is done. With an ending, the task itself has ended too.
+    /// Records that the work of a task is done. If `how` is set, the task itself has ended too.
     fn returned(&mut self, id: &str, how: Option<Ending>, now: &mut Now<'_>) {
         let of_step = now.kind().starts_with("step.");
         if !self.tasks.contains_key(id) {
@@ -209,7 +209,7 @@ impl Attempts {
         let Some(task) = self.tasks.get_mut(id) else { return };
         if let (Some((ended, before)), Some(how)) = (task.ended, how) {
             let twice = before == Ending::Completed && how == Ending::Completed;
-            // The second end of a step was already reported by the check of runs.
+            // If a step ends twice, the `runs` module has already reported the violation.
             if !of_step {
                 now.violated(if twice { COMPLETED_TWICE } else { ENDED_TWICE }, id, [ended]);
             }

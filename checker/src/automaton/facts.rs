@@ -1,5 +1,5 @@
-//! The data of events, as far as the rules need it. One type covers all events; a field is empty where an
-//! event lacks it.
+//! The event fields that the rules need. One type covers all events, so a field is empty if an event lacks
+//! it.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 pub(crate) struct Facts {
     pub(crate) run_id: Option<String>,
     pub(crate) parent_run_id: Option<String>,
-    /// The kind of handler: of a child run that is created, or of a handler that ended.
+    /// The kind of handler, if the event creates a handler run or ends a handler.
     pub(crate) handler: Option<String>,
     pub(crate) workflow: Option<String>,
     /// The index of a step within its run.
@@ -51,7 +51,7 @@ pub(crate) struct Settings {
     pub(crate) max_concurrent_workflows: Option<u64>,
 }
 
-/// Whether the rules apply to events of this type. Types of custom events have other prefixes.
+/// Whether the rules apply to events of this type. Custom events have other prefixes and are ignored.
 pub(crate) fn concerns(kind: &str) -> bool {
     let family = kind.split('.').next().unwrap_or(kind);
     matches!(family, "workflow" | "step" | "task" | "component" | "schedule" | "error" | "deadlock")

@@ -1,5 +1,5 @@
-//! Checks runs and their steps: created once, ended once, unchanged after the end (P7); a step starts after
-//! the steps it needs (P9); a condition is decided once (P16).
+//! Checks runs and their steps. Each is created once, ends once, and never changes after it has ended (P7). A
+//! step starts only after its dependencies (P9). A condition is decided only once (P16).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -24,9 +24,9 @@ pub const NEVER_CREATED: Rule = Rule::new(7, "event of an object that was never 
 pub const STARTED_TWICE: Rule = Rule::new(7, "started twice").harms(Harm::Duplicated);
 /// Work that has not ended although it had enough time.
 pub const NEVER_ENDED: Rule = Rule::new(8, "never ended");
-/// The cluster itself has reported work that nothing can wake.
+/// The cluster itself reported work that can never make progress.
 pub const NOTHING_CAN_WAKE: Rule = Rule::new(8, "stuck without a wake-up");
-/// An attempt started in a run that was paused or winding down.
+/// An attempt started in a run that was paused, being cancelled or timing out.
 pub const STARTED_AFTER_STOP: Rule = Rule::new(15, "attempt after a pause or cancel");
 pub const DECIDED_TWICE: Rule = Rule::new(16, "decided twice");
 
@@ -36,8 +36,8 @@ struct Run {
     workflow: Option<String>,
     parent: Option<String>,
     is_handler: bool,
-    /// The run executes a part of its parent's workflow, such as an item of a `foreach`. The same step ids
-    /// may mean other steps there.
+    /// The run executes a part of its parent's workflow, such as an item of a `foreach`. Its step ids are
+    /// independent of the parent's step ids.
     is_part: bool,
     /// The run counts against the limit of concurrent runs.
     is_active: bool,
@@ -61,7 +61,8 @@ pub(super) struct Runs {
     runs: HashMap<String, Run>,
     active: u64,
     active_max: Option<u64>,
-    /// Paused runs do not count against the limit. This is true for all versions of the rules but the first.
+    /// Whether paused runs are exempt from the concurrency limit. They are exempt in every rules version
+    /// except the first.
     pauses_free_places: bool,
 }
 
@@ -128,8 +129,8 @@ impl Runs {
         self.runs.insert(id.to_owned(), run);
     }
 
-    /// Returns the event that should have kept attempts of this run from starting before `rev`: a pause or
-    /// the end of the run or of one of its ancestors. A handler of a run that is winding down may start
+    /// Returns the event that forbids new attempts in this run at `rev`, if there is one. Such an event
+    /// pauses or stops the run or one of its ancestors. While a run is stopping, its handlers may start
     /// attempts even if an ancestor is paused.
     pub(super) fn held(&self, id: &str, rev: u64) -> Option<usize> {
         let (mut at, mut ends_with) = (id, true);

@@ -1,5 +1,6 @@
-//! Tests of the automaton: a valid log passes, and each test named after a promise breaks it. Each line has
-//! the rev, type and data of an event; an event with rev n happens at second n.
+//! Tests of the life cycle checks. A valid log must pass, and each test named after a promise uses a log that
+//! breaks that promise. Each line of a log has the rev, type and data of an event. An event with rev n
+//! happens at second n.
 
 use super::*;
 use crate::testing::{Logged, at};
@@ -149,7 +150,7 @@ fn an_item_has_steps_of_its_own_that_may_have_the_same_ids() {
     check_as(&plans(), item, &[]);
 }
 
-/// Two separate tasks, followed by these attempts.
+/// A log that creates two standalone tasks and continues with `text`.
 fn attempts(text: &str) -> String {
     let created = |task| format!("1 task.created {{\"taskId\":\"task_{task}\",\"dependencies\":[]}}\n");
     format!("{}{}{text}", created(1), created(2))
@@ -306,7 +307,7 @@ fn p14_each_instant_of_a_schedule_fires_once_and_not_early() {
     caught(&fired(5, 6, false), FIRED_EARLY);
 }
 
-/// An attempt of a run, after an event that should have prevented it.
+/// A log in which an attempt starts after an event that should have prevented it.
 fn stopped(how: &str) -> String {
     format!(
         r#"

@@ -1,6 +1,6 @@
-//! Checks timers whose time is in an event (P14): waiting steps, schedules, and the grace period of lost
-//! components. Times are those of the log. Pauses and deadlines of attempts are checked in `attempts`, the
-//! expiry of keys in `keys`.
+//! Checks that timers do not fire early, according to the timestamps in the log (P14). This module covers
+//! waiting steps, schedules, and the grace period of lost components. The `attempts` module checks retry
+//! delays and attempt deadlines, and `keys` checks key expiry.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use super::{Now, facts::Facts};
 use crate::verdict::{Harm, Rule};
 
 pub const FIRED_EARLY: Rule = Rule::new(14, "happened early");
-/// The same time of a schedule started two runs.
+/// A schedule fired twice for the same scheduled time.
 pub const FIRED_TWICE: Rule = Rule::new(14, "an instant fired twice").harms(Harm::Duplicated);
 
 #[derive(Default)]

@@ -1,6 +1,6 @@
-//! Tests with random histories of a correct and a faulty register. Both checks must accept the histories of
-//! the correct one. For the faulty one, the search must agree with a brute-force search over all orders.
-//! `SEED=n` repeats one history.
+//! Tests with random histories from a correct register and a faulty register. The search and the witness
+//! check must both accept correct histories. On faulty histories, the search must agree with a brute-force
+//! search. `SEED=n` repeats one history.
 
 use std::{env, time::Instant};
 
@@ -25,8 +25,8 @@ enum Fault {
     Forgets,
 }
 
-/// Generates concurrent clients on one key. Each operation takes effect at a random time between its call and
-/// its end.
+/// Generates a history of concurrent clients on one key. Each operation takes effect at a random time between
+/// its call and its return.
 fn make(dice: &mut Dice, (clients, operations): (u64, u64), fault: Fault) -> Made {
     let mut moments: Vec<(u64, usize)> = Vec::new();
     let mut ops: Vec<Op> = Vec::new();
@@ -80,7 +80,7 @@ impl Store<'_> {
                 return;
             }
             Call::CompareAndSet { version, value, .. } => {
-                // Usually the current version, so that most writes succeed.
+                // Usually expect the current version, so that most writes succeed.
                 *version = if self.dice.roll(3) > 0 { current } else { self.dice.roll(4) };
                 if *version != current {
                     op.outcome = Outcome::Rejected { conflict: true };
@@ -97,7 +97,7 @@ impl Store<'_> {
             Call::Start { .. } | Call::Report { .. } | Call::Send { .. } => return,
         };
         match self.dice.roll(10) {
-            // The outcome is unknown. In the first case the write has no effect either.
+            // The outcome stays unknown in cases 0 and 1. The write takes effect only in case 1.
             0 => return,
             1 => {}
             _ => {

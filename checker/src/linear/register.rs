@@ -1,25 +1,25 @@
 //! A versioned register: the sequential behaviour of one state key.
 
-/// The effect of an operation as its outcome reports it. A version is none if the answer did not contain it.
+/// The effect of an operation according to its outcome. A version is `None` if the answer did not contain it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// A read that returned this value; none if the key was absent.
+    /// A successful read.
     Read {
-        /// Stands for the value.
+        /// The id of the value that was read, or `None` if the key was absent.
         value: Option<u32>,
         version: Option<u64>,
     },
     Write {
-        /// Stands for the value.
+        /// The id of the written value.
         value: u32,
         /// The version that was created.
         version: Option<u64>,
     },
     /// A write that required the expected version.
     CompareAndSet {
-        /// 0 if the key had to be absent.
+        /// The expected version, or 0 if the key had to be absent.
         expected: u64,
-        /// Stands for the value.
+        /// The id of the written value.
         value: u32,
         /// The version that was created.
         version: Option<u64>,
@@ -31,7 +31,7 @@ pub enum Action {
     },
     /// A rejected compare-and-set: the key did not have this version.
     Refused {
-        /// 0 stands for an absent key.
+        /// The expected version, or 0 if the key had to be absent.
         version: u64,
     },
     /// A rejected deletion: the key was absent.
@@ -43,7 +43,7 @@ impl Action {
         matches!(self, Action::Read { .. } | Action::Refused { .. } | Action::Absent)
     }
 
-    /// The version that the outcome reports, with its value; the value is none for a deletion.
+    /// The version and value that the outcome reports. A deletion has no value.
     pub fn told(self) -> Option<(u64, Option<u32>)> {
         match self {
             Action::Read { value: Some(value), version }
@@ -71,12 +71,12 @@ impl Action {
 pub struct Register {
     /// The number of changes so far.
     pub version: u64,
-    /// None if the key is absent.
+    /// The id of the current value, or `None` if the key is absent.
     pub value: Option<u32>,
 }
 
 impl Register {
-    /// The register after an operation; none if the operation is impossible in this state.
+    /// The register after an operation, or `None` if the operation is impossible in this state.
     pub fn after(self, action: Action) -> Option<Register> {
         let is_told = |version: Option<u64>, is: u64| version.is_none_or(|told| told == is);
         match action {
@@ -98,7 +98,7 @@ impl Register {
         version.is_none_or(|told| told == made).then_some(Register { version: made, value })
     }
 
-    /// The version that conditions compare with: 0 if the key is absent.
+    /// The version that a compare-and-set sees. It is 0 if the key is absent.
     fn current(self) -> u64 {
         if self.value.is_some() { self.version } else { 0 }
     }

@@ -1,6 +1,6 @@
-//! The search for a valid order of operations. It uses a linked list of calls and returns, a stack of placed
-//! operations, and a cache of sets of placed operations with the resulting state, so that no state is tried
-//! twice. Time and memory are limited.
+//! A backtracking search for a valid order of operations, with limits on time and memory. A linked list holds
+//! the remaining calls and returns, and a stack holds the operations placed so far. A cache prevents the
+//! search from visiting the same state twice.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -11,21 +11,21 @@ use super::register::{Action, Register};
 
 /// The number of steps between two checks of the time limit.
 const STEPS_PER_LOOK: u64 = 4096;
-/// The size of a cache entry without its words, in bytes.
+/// The size of a cache entry in bytes, excluding its bit set.
 const ENTRY_BYTES: usize = 64;
 
-/// An operation as the search needs it.
+/// An operation with the time span in which it can take effect.
 #[derive(Clone, Copy, Debug)]
 pub struct Interval {
     pub action: Action,
     pub called_at: u64,
-    /// The latest time at which the operation took effect; none if it may not have taken effect.
+    /// The latest time at which the operation can have taken effect, or `None` if its outcome is unknown.
     pub returned_at: Option<u64>,
-    /// Lower ranks are tried first: 0 for operations that change nothing, 1 for those with a known end. The
-    /// others are ordered so that those least useful at another place come first.
+    /// Lower ranks are tried first. Operations that change nothing have rank 0, and acknowledged writes have
+    /// rank 1. Writes with an unknown outcome follow, starting with those least likely to fit elsewhere.
     pub rank: u8,
-    /// An earlier operation with the same effect; the ends of both are unknown. The earlier one must be
-    /// placed first.
+    /// An earlier operation that is interchangeable with this one and must be placed first. Both have an
+    /// unknown outcome.
     pub twin: Option<usize>,
 }
 
@@ -35,7 +35,7 @@ pub const RANK_MAX: u8 = 5;
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub time: Duration,
-    /// Approximate.
+    /// The approximate maximum size of the cache.
     pub cache_bytes: usize,
 }
 
@@ -43,11 +43,11 @@ pub struct Limits {
 pub enum Verdict {
     Valid,
     Invalid(Stuck),
-    /// The search reached a limit, for this reason. This does not count as a pass.
+    /// The search gave up at a limit, which the text names. This does not count as a pass.
     Undecided(&'static str),
 }
 
-/// The state of the longest order that was found.
+/// The point at which the longest partial order got stuck.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stuck {
     /// The next operation that had to be placed but did not fit.
@@ -58,7 +58,7 @@ pub struct Stuck {
     pub placed: usize,
 }
 
-/// Searches for a valid order. `ops` must be sorted by their calls.
+/// Searches for a valid order. `ops` must be sorted by call time.
 pub fn search(ops: &[Interval], limits: Limits) -> Verdict {
     let mut search = Search::new(ops);
     let (mut steps, started) = (0_u64, Instant::now());
@@ -81,7 +81,8 @@ struct Search<'a> {
     ops: &'a [Interval],
     list: List,
     cache: Cache,
-    /// The value of each version that an answer reports. No other operation can have created that version.
+    /// The value of each version, where an answer reports it. A write of another value cannot have created
+    /// that version.
     told: HashMap<u64, Option<u32>>,
     /// The placed operations, each with the state before it.
     placed: Vec<(usize, Register)>,
@@ -119,8 +120,8 @@ impl<'a> Search<'a> {
                     self.list.lift(op);
                     (self.at, self.rank) = (self.list.first(), 0);
                 }
-                // The operation changes nothing, so placing it here cannot exclude an order. This combination
-                // has failed before, so backtrack.
+                // Placing an operation that changes nothing never rules out a valid order. This placement has
+                // failed before, so the alternatives would fail too.
                 Some(next) if next == self.state => return self.take_back(),
                 Some(_) | None => self.at = self.list.next[self.at],
             }
@@ -149,8 +150,8 @@ impl<'a> Search<'a> {
         (!contradicts).then_some(next)
     }
 
-    /// Removes the placed operations up to and including the last one that changed the state, and continues
-    /// with the next candidate in its place.
+    /// Undoes placements until it has undone one that changed the state. The search then tries the next
+    /// candidate for that position.
     fn take_back(&mut self) -> bool {
         while let Some((op, before)) = self.placed.pop() {
             self.cache.take_back(op, before, self.state);
@@ -187,7 +188,7 @@ impl List {
         let calls = ops.iter().enumerate().map(|(op, one)| (one.called_at, false, op));
         let ends = ops.iter().enumerate().filter_map(|(op, one)| Some((one.returned_at?, true, op)));
         let mut times: Vec<(u64, bool, usize)> = calls.chain(ends).collect();
-        // Calls come before returns at the same time, so such operations overlap.
+        // At equal times, calls sort before returns, so the operations count as overlapping.
         times.sort_unstable();
         let mut of_op = vec![(0, None); ops.len()];
         let mut entries = vec![Entry { op: usize::MAX, is_return: false }];
@@ -246,15 +247,16 @@ impl List {
     }
 }
 
-/// The sets of placed operations that were tried, each with its state. A set is stored without the full words
-/// at its start and the empty words at its end, so most sets take a few words, however long the history is.
+/// The visited search states. Each consists of the register and a bit set of the placed operations. Leading
+/// words of ones and trailing words of zeros are not stored, so most bit sets stay small even in a long
+/// history.
 struct Cache {
-    /// Operations that are placed, and those that can no longer take effect because the version they expect
-    /// has passed. Whether the latter took effect makes no difference to what follows.
+    /// The bit set of placed operations. It also includes compare-and-sets that expect an outdated version,
+    /// because they cannot affect the rest of the search.
     covered: Vec<u64>,
-    /// Operations that can no longer take effect once this version has passed.
+    /// Compare-and-sets with an unknown outcome, by the version that they expect.
     bound_to: HashMap<u64, Vec<usize>>,
-    /// All words before this one are full.
+    /// The number of leading words in `covered` that have all bits set.
     full: usize,
     tried: HashSet<(u32, Box<[u64]>, Register)>,
     bytes: usize,

@@ -1,5 +1,4 @@
-//! Tests with written histories of one key: those that a register can produce are accepted, all others are
-//! rejected.
+//! Tests with fixed histories of one key. A history must be accepted exactly if a register can produce it.
 
 use super::*;
 use crate::testing::*;

@@ -1,4 +1,4 @@
-//! Tests that correct deliveries pass, and that each kind of error is reported under its name.
+//! Tests that correct deliveries pass, and that each kind of error breaks the expected rule.
 
 use super::*;
 use crate::{

@@ -1,5 +1,5 @@
-//! Tests that correct reports pass, and that each kind of error is reported under its name. Each line of a
-//! log has the rev, type and data of an event.
+//! Tests that correct reports pass, and that each kind of error breaks the expected rule. Each line of a log
+//! has the rev, type and data of an event.
 
 use super::*;
 use crate::{
@@ -37,7 +37,7 @@ fn good() -> Op {
     op("d", (60, 70), report("task_9", 2, "good"), accepted(7))
 }
 
-/// A client received an answer with rev 6, so from 58 on the first attempt is known to have ended.
+/// A write that is acknowledged at rev 6. It proves that the first attempt had ended by time 58.
 fn known() -> Op {
     op("c1", (55, 57), write("k", "a"), done(6, 1))
 }
@@ -91,10 +91,10 @@ fn p11_a_result_counts_twice() {
 
 #[test]
 fn p11_a_stale_result_is_accepted() {
-    // The log proves it: the token of the first attempt completed the second one.
+    // The log shows that the second attempt was completed with the token of the first.
     caught(GOOD, vec![op("c", (20, 70), report("task_9", 1, "good"), accepted(7))], STALE_ACCEPTED);
     caught(GOOD, vec![op("c", (20, 70), report("task_9", 1, "good"), Outcome::Unknown)], STALE_ACCEPTED);
-    // The times prove it: the attempt ended at rev 5, which was known before the call.
+    // The attempt ended at rev 5, and a client had seen a later rev before this call.
     let kept = r#"
 3 task.assigned {"taskId":"task_9","componentId":"c","token":1}
 5 task.attemptFailed {"taskId":"task_9","token":1,"error":{"code":"X","message":"good"}}"#;

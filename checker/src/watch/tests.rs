@@ -1,4 +1,4 @@
-//! Tests that correct streams pass, and that each kind of error is reported under its name.
+//! Tests that correct streams pass, and that each kind of error breaks the expected rule.
 
 use super::*;
 use crate::testing::{Folder, Logged};
@@ -11,7 +11,8 @@ fn logged() -> Logged {
     logged
 }
 
-/// A watch: `open ...`, event numbers, `bookmark n`, `reset n`, or literal lines.
+/// Checks a watch given in shorthand. Each line is `open ...`, an event number, `bookmark n`, `reset n`, or
+/// literal JSON.
 fn check_watch(lines: &[&str], broken: &[(u8, &str)]) {
     check_until(false, lines, broken);
 }

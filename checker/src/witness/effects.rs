@@ -1,5 +1,6 @@
-//! Checks writes of state keys: acknowledged writes happened once, at the rev of the answer and under their
-//! condition; rejected writes did not happen; and every change belongs to a recorded operation.
+//! Checks writes of state keys. An acknowledged write must happen exactly once, at the rev of its answer, and
+//! its condition must hold. A rejected write must not happen. Every change must belong to a recorded
+//! operation.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -15,14 +16,14 @@ use crate::{
 
 /// An acknowledged write is missing in the log.
 pub const LOST_WRITE: Rule = Rule::new(1, "lost write").harms(Harm::Lost);
-/// The write is in the log, but with another rev or version than in the answer.
+/// The write is in the log, but its rev or version differs from the answer.
 pub const MISPLACED_WRITE: Rule = Rule::new(1, "write at another rev or version than answered");
 pub const DOUBLED_WRITE: Rule = Rule::new(4, "doubled write").harms(Harm::Duplicated);
 /// A write happened although it was rejected.
 pub const REJECTED_APPEARS: Rule = Rule::new(3, "rejected write appears");
 /// A change does not belong to any recorded operation.
 pub const UNREQUESTED_WRITE: Rule = Rule::new(2, "write that no client requested");
-/// A compare-and-set replaced another version than the expected one.
+/// A compare-and-set succeeded although the key did not have the expected version.
 pub const WRONG_COMPARE: Rule = Rule::new(2, "compare-and-set on another version");
 
 pub(super) fn check(history: &History, log: &Log, keys: &Keys, findings: &mut Findings) {
@@ -76,7 +77,7 @@ impl Judge<'_> {
         }
     }
 
-    /// Checks a write whose value the log has at these places.
+    /// Checks one write. `places` has the indexes of the changes that stored its value.
     fn value(&mut self, op: &Op, value: &Value, places: &[usize]) {
         if places.len() > 1 {
             self.violated(
@@ -113,8 +114,8 @@ impl Judge<'_> {
         }
     }
 
-    /// Deletions have no value to identify them. Acknowledged ones are found by rev and version; the
-    /// remaining ones must belong to operations with an unknown outcome.
+    /// Checks deletions, which have no value to identify them. Acknowledged deletions are matched by rev and
+    /// version. Any other deletion in the log must belong to an operation with an unknown outcome.
     fn deletions(&mut self, ops: &[&Op]) {
         let is_deletion = |change: &Change| change.value.is_none() && change.origin == Origin::Write;
         let all = (0..self.changes.len()).filter(|at| is_deletion(&self.changes[*at]));

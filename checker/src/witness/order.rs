@@ -1,6 +1,6 @@
-//! Checks that revs respect real time: an operation must be at least as new as all operations that had ended
-//! before its call, and a write must be newer than all such writes. For a read, the rev is its place in the
-//! log.
+//! Checks that revs respect real-time order. If operation A ended before operation B was called, the rev of B
+//! must not be lower than the rev of A. If both are writes, it must be higher. A read counts with the rev of
+//! the state that it returned.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,7 @@ use crate::{
 
 /// A process sees an older state than before.
 pub const GOES_BACK: Rule = Rule::new(2, "a session reads an older state than before").harms(Harm::Stale);
-/// An operation is older than one that had ended before its call.
+/// An operation has a lower rev than an operation that ended before it was called.
 pub const OUT_OF_ORDER: Rule =
     Rule::new(2, "older than an operation that had ended before").harms(Harm::Stale);
 
@@ -41,8 +41,8 @@ pub(super) fn check(history: &History, (log, keys): (&Log, &Keys), findings: &mu
     }
 }
 
-/// The first call for each idempotency key. Repeated calls return the first answer, so they can be as old as
-/// the first call.
+/// The time of the first call with each idempotency key. A repeated call returns the original answer, so it
+/// counts as starting at that time.
 fn begins(history: &History) -> HashMap<&str, u64> {
     let mut begins = HashMap::new();
     for op in &history.ops {
@@ -94,7 +94,8 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// Returns the place of an operation in the log: its rev or, for a read, possibly an earlier one.
+    /// Returns the position of an operation in the log. This is the rev of its answer, but a read may be
+    /// placed earlier.
     fn place(&mut self, placed: &Placed<'_>) -> u64 {
         let Placed { op, rev, .. } = *placed;
         let own = self.newest.of_process.get(op.process.as_str());

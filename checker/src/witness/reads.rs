@@ -1,6 +1,6 @@
-//! Finds the place of a read in the log: the first matching state that is not older than the operations that
-//! had ended before the call, and not newer than the rev of the answer. A node determines the rev after the
-//! read, so it can be newer than the data, but never older.
+//! Finds the position of a read in the log, which is the earliest state that matches the answer. That state
+//! must include all operations that ended before the call, and must not be newer than the rev of the answer.
+//! A node determines this rev after the read, so the rev can be newer than the data, but never older.
 
 use crate::{
     history::{Answer, Op},
@@ -15,7 +15,7 @@ pub const FUTURE_READ: Rule = Rule::new(2, "read of a later value");
 /// A read returned a value that the key never had.
 pub const WRONG_READ: Rule = Rule::new(2, "read of a value that the key never had");
 
-/// Why a read has no valid place.
+/// The reason why a read fits nowhere in the log.
 pub(super) struct Misplaced<'a> {
     pub(super) rule: Rule,
     pub(super) what: String,
@@ -23,7 +23,7 @@ pub(super) struct Misplaced<'a> {
     pub(super) changes: Vec<&'a Change>,
 }
 
-/// Returns the rev of a read, if all operations up to `oldest` had ended before its call.
+/// Returns the rev of the state that a read returned. `oldest` is the lowest rev that real-time order allows.
 pub(super) fn place<'a>(op: &Op, keys: &'a Keys, oldest: u64) -> Result<u64, Misplaced<'a>> {
     let (Some(answer), Some(key)) = (op.ok(), op.call.key()) else { return Ok(oldest) };
     let changes = keys.of(key);
@@ -48,7 +48,8 @@ pub(super) fn place<'a>(op: &Op, keys: &'a Keys, oldest: u64) -> Result<u64, Mis
     Err(Misplaced { rule, what, changes: current.into_iter().chain(shown).collect() })
 }
 
-/// Whether an answer matches the key after this change; none stands for the time before the first change.
+/// Whether an answer matches the state of the key after `change`. `None` means the state before the first
+/// change.
 fn shows(answer: &Answer, change: Option<&Change>) -> bool {
     let value = change.and_then(|change| change.value.as_ref());
     let version = change.filter(|change| change.value.is_some()).map(|change| change.version);

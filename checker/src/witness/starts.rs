@@ -1,6 +1,6 @@
-//! Checks runs and tasks that were started with an idempotency key: all calls with the same key must have one
-//! effect and the same answer. An effect is identified by the key in the event of its creation (a run's label
-//! `key`, a task's name) and by the id in the answer.
+//! Checks runs and tasks that were started with an idempotency key. All calls with the same key must get the
+//! same answer and take effect only once. Creation events are matched by the id in the answer and by the key.
+//! A run carries the key in its label `key`, and a task in its name.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -17,9 +17,9 @@ use crate::{
 pub const LOST_START: Rule = Rule::new(1, "lost start").harms(Harm::Lost);
 /// A rejected start happened.
 pub const REJECTED_START: Rule = Rule::new(3, "rejected start appears");
-/// One key has two effects.
+/// Calls with the same idempotency key took effect twice.
 pub const DOUBLED_START: Rule = Rule::new(4, "two effects of one key").harms(Harm::Duplicated);
-/// One key has two different answers.
+/// Calls with the same idempotency key got different answers.
 pub const ANSWERS_DIFFER: Rule = Rule::new(4, "two answers to one key");
 
 #[derive(Default, Deserialize)]
@@ -29,7 +29,7 @@ struct Created {
     name: Option<String>,
 }
 
-/// Creation events, by their key and by the id of what was created.
+/// Creation events, indexed by idempotency key and by run or task id.
 #[derive(Default)]
 struct Effects {
     by_key: HashMap<(Started, String), Vec<usize>>,

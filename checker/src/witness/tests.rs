@@ -1,4 +1,4 @@
-//! Tests that a valid history passes, and that each kind of error is reported under its name.
+//! Tests that a valid history passes, and that each kind of error breaks the expected rule.
 
 use super::*;
 use crate::{

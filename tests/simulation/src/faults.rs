@@ -19,12 +19,12 @@ use crate::{
 /// The time between two faults and the duration of a fault, in milliseconds.
 const PAUSE: std::ops::Range<u64> = 200..3000;
 const LASTS: std::ops::Range<u64> = 100..6000;
-/// The duration of a fault that the cluster must overcome, and the time it has for that. The fault lasts
-/// twice as long, so that a write shortly after its start does not count.
+/// The duration of a long fault, and the time within which the cluster must recover from it. The fault lasts
+/// twice the recovery time, so a write just after its start cannot pass for a recovery.
 const LONG: Duration = Duration::from_secs(16);
 const OVERCOME_WITHIN: Duration = Duration::from_secs(8);
 const LATENCY_MAX: Duration = Duration::from_millis(3);
-/// Later than the end of any simulation: no further fault starts.
+/// A delay longer than any simulation, used to prevent further faults.
 const BEYOND: Duration = Duration::from_secs(3600);
 
 /// A membership change in progress.
@@ -54,7 +54,7 @@ pub struct Faults {
     next: Duration,
     ends: Option<Duration>,
     lasts: Duration,
-    /// The kinds that have happened.
+    /// The kinds of faults that have been injected.
     pub happened: BTreeSet<String>,
     /// The number of faults so far.
     pub count: u64,
@@ -72,7 +72,7 @@ impl Faults {
         kinds.retain(|kind| *kind != Kind::Bridge || scene.nodes >= 5);
         rng.shuffle(&mut kinds);
         kinds.truncate(rng.usize(1..=5).max(only.len()));
-        // The node may never vote, so add a kind that forces elections.
+        // Without an election no node votes, so add a fault that forces elections.
         if kinds == [Kind::PowerAtVote] {
             kinds.push(Kind::Kill);
         }
@@ -179,7 +179,7 @@ impl Faults {
                 let most = self.rng.u64(5..120);
                 nodes.iter().for_each(|node| self.nodes.slow_disk(*node, most));
             }
-            // The fault strikes at the next vote; forget earlier ones.
+            // The fault strikes at the next vote, so discard earlier votes.
             Kind::PowerAtVote => drop(simulation::votes_given()),
             Kind::Members => {}
         }
@@ -190,7 +190,7 @@ impl Faults {
         Ok(())
     }
 
-    /// Sets a wall clock wrong. Sometimes the monotonic clock jumps with it.
+    /// Skews the wall clock of a node. Sometimes the monotonic clock jumps too.
     fn set_clock(&mut self, node: u64) {
         let off = self.rng.i64(-3_600_000..3_600_000);
         self.nodes.skew(node, off);

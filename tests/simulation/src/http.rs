@@ -18,7 +18,7 @@ const TO_CONNECT: Duration = Duration::from_secs(1);
 pub struct Ask<'a> {
     pub method: Method,
     pub path: &'a str,
-    /// Added to the standard headers.
+    /// Headers to send in addition to the standard ones.
     pub headers: Vec<(&'static str, String)>,
     pub body: Option<Value>,
 }
@@ -41,7 +41,7 @@ impl<'a> Ask<'a> {
 
 pub struct Reply {
     pub status: StatusCode,
-    /// The log index that the answer is at least as new as.
+    /// The log index from the `orc-index` header.
     pub rev: Option<u64>,
     pub body: Value,
 }

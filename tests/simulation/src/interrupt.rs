@@ -54,7 +54,7 @@ pub async fn interrupt(scene: Rc<Scene>, mut rng: Rng) -> Result<()> {
     Ok(())
 }
 
-/// Whether the request was executed; none if that is unknown.
+/// Cancels, pauses or resumes a run. Returns whether the request was executed, or `None` if that is unknown.
 async fn order(scene: &Scene, http: &mut Http, run: &str, what: &'static str, rng: &mut Rng) -> Option<bool> {
     let path = format!("/runs/{run}/{what}");
     let ask = Ask::new(Method::POST, &path).json(serde_json::json!({}));

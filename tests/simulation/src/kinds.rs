@@ -10,7 +10,7 @@ use crate::nodes::host;
 pub enum Kind {
     /// A node's process is killed and starts again.
     Kill,
-    /// The same, and the node loses all data that was not synced.
+    /// A node loses power, and restarts without its unsynced data.
     Power,
     /// All nodes lose power at once.
     PowerAll,
@@ -30,19 +30,18 @@ pub enum Kind {
     Clock,
     /// All packets take longer.
     Slow,
-    /// Packets between nodes are sometimes lost, and with each the connection that waits for it.
+    /// Packets between nodes are lost at random. Each loss breaks the affected connection.
     Loss,
     /// Writes to a node's disk take longer.
     SlowDisk,
     /// A node loses power at the moment when it votes.
     PowerAtVote,
-    /// The leader receives nothing for a long time, but all others receive from it: they must elect another
-    /// leader.
+    /// The leader can send but not receive for a long time. The other nodes must elect a new leader.
     Unheard,
-    /// The leader can reach only one follower for a long time, and that follower reaches all: the others must
-    /// elect another leader. Needs five nodes.
+    /// For a long time, the leader can reach only one follower, which can reach all nodes. The other nodes
+    /// must elect a new leader. Needs five nodes.
     Bridge,
-    /// A node joins, and then another one, often the leader, is removed, during any other faults.
+    /// A node joins, and then another node (often the leader) is removed. Other faults may happen meanwhile.
     Members,
 }
 
@@ -67,17 +66,17 @@ pub const ALL: [Kind; 17] = [
 ];
 
 impl Kind {
-    /// The cluster must overcome the fault while it lasts.
+    /// Whether the cluster must recover while the fault is still active.
     pub fn is_long(self) -> bool {
         matches!(self, Kind::Unheard | Kind::Bridge)
     }
 
-    /// No other fault may happen at the same time.
+    /// Whether the fault excludes all other faults while it lasts.
     pub fn is_alone(self) -> bool {
         self.is_long() || self == Kind::Loss
     }
 
-    /// The fault can happen at the same time as others.
+    /// Whether the fault can hit a node that already has another fault.
     pub fn is_weather(self) -> bool {
         matches!(self, Kind::Clock | Kind::Slow | Kind::SlowDisk | Kind::PowerAtVote | Kind::Members)
     }

@@ -21,13 +21,14 @@ use crate::{
 };
 
 const KEYS: u64 = 6;
-/// The most attempts of a start while its outcome is unknown.
+/// The maximum number of times that a start is sent while its outcome is unknown.
 const TRIES_MAX: u32 = 4;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 const AFTER_TROUBLE: Duration = Duration::from_millis(100);
 const PATTERN: &str = "hot.*";
 
-/// The outcome of a call. `answer` reads the body of a success. For a read, "not found" is a success.
+/// Classifies the outcome of a call. `answer` parses the body of a successful response. For a read, "not
+/// found" counts as a success.
 pub fn outcome(
     reply: Result<Reply, Failed>,
     reads: bool,
@@ -80,7 +81,7 @@ fn any_call(rng: &mut Rng, value: String) -> Call {
     }
 }
 
-/// Calls a node about a key, and records the call in the history.
+/// Sends an operation on a key to a node, and records it in the history.
 pub async fn ask_key(
     scene: &Scene,
     http: &mut Http,
@@ -151,7 +152,7 @@ pub async fn starts(scene: Rc<Scene>, name: String, mut rng: Rng) -> Result<()> 
     Ok(())
 }
 
-/// Follows the changes of keys until all nodes run again. Each connection goes to another node.
+/// Watches keys until all nodes run again. Each connection goes to a random node.
 pub async fn watch(scene: Rc<Scene>, name: String, mut rng: Rng) -> Result<()> {
     let (mut record, mut last) = (scene.file(&format!("watch-{name}.jsonl"))?, 0);
     let path = format!("/state/watch?pattern={PATTERN}");
@@ -166,8 +167,8 @@ pub async fn watch(scene: Rc<Scene>, name: String, mut rng: Rng) -> Result<()> {
             let (since, key) = (Some(last), Some(PATTERN.to_owned()));
             let types = vec!["state.changed".to_owned()];
             note(&mut record, &Line::Open(Open { node: Scene::node(node), since, rev: None, types, key }))?;
-            // One client in four reads so slowly that the server cuts the stream, and it must resume at
-            // another node.
+            // One connection in four reads so slowly that the server closes the stream, which forces the
+            // client to resume.
             let pause = Duration::from_millis(if rng.u32(..4) == 0 { 400 } else { 0 });
             let lasts = if pause.is_zero() { rng.u64(500..4000) } else { 15_000 };
             let until = Instant::now() + Duration::from_millis(lasts);
@@ -202,7 +203,7 @@ fn note(record: &mut std::fs::File, line: &Line) -> Result<()> {
     Ok(record.write_all(&text)?)
 }
 
-/// Parses an event of the stream; none if it has no content.
+/// Parses a server-sent event. Returns `None` if the event has neither data nor an id.
 fn line_of(event: &str) -> Result<Option<Line>> {
     let field = |name: &str| event.lines().find_map(|line| line.strip_prefix(name));
     Ok(match (field("event: "), field("data: "), field("id: ")) {

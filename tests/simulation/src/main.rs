@@ -1,6 +1,6 @@
-//! Simulates whole clusters in one thread: the real server with simulated network, disks and clocks, faults
-//! drawn from a seed, and `orc-check` to verify the result. The same seed gives the same result, to the byte.
-//! This file is the command line; each process simulates one seed.
+//! Simulates whole clusters in one thread. The real server runs with a simulated network, disks and clocks.
+//! Faults are drawn from a seed, and `orc-check` verifies the result. The same seed always gives
+//! byte-identical results. Each process simulates one seed.
 
 mod faults;
 mod http;
@@ -44,8 +44,8 @@ pub struct Args {
     /// The first seed
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// The number of concurrent simulations. Results are awaited in order, so two for each core keep all
-    /// cores busy
+    /// The number of concurrent simulations. Use two per core to keep all cores busy, because results are
+    /// awaited in order
     #[arg(long, default_value_t = 4)]
     jobs: usize,
     /// The duration of the faults, in simulated seconds
@@ -54,7 +54,7 @@ pub struct Args {
     /// The folder for histories, logs and traces of failures
     #[arg(long, default_value = "target/simulation")]
     out: PathBuf,
-    /// Only these kinds of faults, such as Power,Isolate. By default all kinds, in a random mix
+    /// Inject only these kinds of faults, such as Power,Isolate. The default is a random mix of all kinds
     #[arg(long, value_delimiter = ',')]
     faults: Vec<Kind>,
     /// Plant this bug, to see whether the simulation finds it (needs a build with the feature `mutants`)

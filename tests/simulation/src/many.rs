@@ -77,7 +77,7 @@ fn options(args: &Args, (bug, faults): (Option<&str>, &[Kind])) -> Vec<String> {
     [lasts, bug, kinds].into_iter().flatten().collect()
 }
 
-/// The reason why a seed fails, in one line; none if it passes.
+/// The reason why a seed fails, in one line, or `None` if it passes.
 pub fn fails(args: &Args, seed: u64, what: (Option<&str>, &[Kind])) -> Result<Option<String>> {
     let output = start(args, seed, what)?.wait_with_output()?;
     if passed(&output).is_some() {

@@ -26,23 +26,23 @@ use crate::{power, system};
 pub struct Nodes {
     /// The current runtime of each node, which identifies the node's clocks.
     runtimes: RefCell<BTreeMap<u64, Id>>,
-    /// The error of each wall clock, in milliseconds.
+    /// The skew of each wall clock, in milliseconds.
     skews: RefCell<BTreeMap<u64, i64>>,
     /// The longest duration of a write to each disk, in milliseconds.
     delays: RefCell<BTreeMap<u64, u64>>,
-    /// Chooses the program of each node, if the cluster begins with an old version.
+    /// Chooses the version that each node runs, if the cluster begins with an old version.
     programs: RefCell<Option<Programs>>,
 }
 
-/// Nodes run an old program at first. After each restart they run the new one or, sometimes, the old one
-/// again.
+/// Each node starts with an old version. After a restart it usually runs the new version, but sometimes the
+/// old one.
 struct Programs {
     rng: Rng,
     started: BTreeSet<u64>,
 }
 
 impl Nodes {
-    /// Sets the wall clock of a node to this many milliseconds off the true time.
+    /// Offsets the wall clock of a node from the true time by `millis` milliseconds.
     pub fn skew(&self, node: u64, millis: i64) {
         self.skews.borrow_mut().insert(node, millis);
         if let Some(runtime) = self.runtimes.borrow().get(&node) {
@@ -50,7 +50,7 @@ impl Nodes {
         }
     }
 
-    /// Lets the monotonic clock of a node jump forward, if the node runs.
+    /// Makes the monotonic clock of a node jump forward, if the node runs.
     pub fn leap(&self, node: u64, by: Duration) {
         if let Some(runtime) = self.runtimes.borrow().get(&node) {
             system::leap(*runtime, by);
@@ -62,7 +62,7 @@ impl Nodes {
         self.skews.borrow().values().filter(|millis| **millis != 0).count()
     }
 
-    /// Lets writes to a node's disk take up to `millis` milliseconds.
+    /// Makes writes to a node's disk take up to `millis` milliseconds.
     pub fn slow_disk(&self, node: u64, millis: u64) {
         self.delays.borrow_mut().insert(node, millis);
     }
@@ -83,7 +83,7 @@ impl Nodes {
         *self.programs.borrow_mut() = Some(Programs { rng, started: BTreeSet::new() });
     }
 
-    /// The newest version of the rules that the next program of this node supports.
+    /// Chooses the newest rules version that this node supports after its next start.
     fn rules(&self, node: u64) -> Rules {
         let mut programs = self.programs.borrow_mut();
         let Some(programs) = &mut *programs else { return Rules::LATEST };

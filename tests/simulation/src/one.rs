@@ -31,7 +31,7 @@ use crate::{
     workflows,
 };
 
-/// The simulation hangs if it takes longer than this, in simulated or in real time.
+/// A simulation counts as hung if it takes longer than this, in simulated or in real time.
 const LONGEST: Duration = Duration::from_secs(600);
 
 /// The result of a successful seed.
@@ -74,8 +74,8 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
         ensure!(orc_domain::plant(bug), "{name} is not built in: build with --features mutants");
     }
     let (place, plan) = (folder.clone(), (Duration::from_secs(args.lasts), args.faults.clone()));
-    // The simulation needs its own thread: the standard library has already drawn random numbers for this
-    // one.
+    // The simulation needs a fresh thread, because the standard library has already drawn random numbers for
+    // the main thread.
     let (done, simulated) = mpsc::sync_channel(1);
     std::thread::Builder::new().spawn(move || done.send(simulate(&place, seed, plan)))?;
     let simulated = simulated.recv_timeout(LONGEST).map_err(|error| match error {
@@ -123,7 +123,7 @@ impl Drop for Disks {
 struct Simulated {
     /// The number of faults.
     faults: u64,
-    /// In simulated time.
+    /// The duration in simulated time.
     lasted: Duration,
     /// A node that was a member at the end.
     member: u64,

@@ -1,4 +1,5 @@
-//! The simulated operator of a cluster: when a new node has become a voter, the operator removes another one.
+//! The simulated operator of a cluster, who changes its membership and upgrades its rules. When a new node
+//! has become a voter, the operator removes another node.
 
 use std::{rc::Rc, time::Duration};
 
@@ -14,7 +15,7 @@ use crate::{
 };
 
 const LOOK: Duration = Duration::from_millis(200);
-/// The time after the last fault within which all membership changes must be finished.
+/// All membership changes must finish within this time after the last fault.
 const DONE_WITHIN: Duration = Duration::from_secs(60);
 
 /// Carries out membership changes until the faults are over.
@@ -42,7 +43,7 @@ pub async fn done(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-/// Returns the removed node.
+/// Waits until the new node is a voter, then removes a node and returns its id.
 async fn change(scene: &Scene, order: Order, rng: &mut Rng) -> u64 {
     let (mut http, new) = (Http::default(), Scene::node(order.new));
     loop {

@@ -1,7 +1,7 @@
-//! The disks of simulated nodes, which keep only synced data after a power cut. A file keeps its length at
-//! the last sync and possibly a part of later writes. A new name exists only if its folder was synced
-//! afterwards; unsynced renames and deletions are undone.
-//! This works only for files that grow, which is true for RocksDB's files and those of the server.
+//! The disks of simulated nodes, which lose unsynced data in a power cut. A file keeps everything up to its
+//! last sync, and possibly a part of later writes. Creations, renames and deletions survive only if the
+//! folder was synced afterwards. This model works only for append-only files, such as those of RocksDB and
+//! the server.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -120,7 +120,7 @@ impl Disks {
         Ok(Entry::File(found.ino()))
     }
 
-    /// Creates a folder as it is after the power cut.
+    /// Recreates a folder with the content that survives the power cut.
     fn rebuild(&self, from: u64, to: &Path, seed: u64) -> io::Result<()> {
         for (name, entry) in self.folders.get(&from).into_iter().flatten() {
             let path = to.join(name);

@@ -35,7 +35,7 @@ pub fn check(folder: &Path, node: u64, interrupted: &[Interrupted]) -> Result<()
     Ok(())
 }
 
-/// Whether the log of a run contains an acknowledged request. `told` has the run's events with their revs.
+/// Whether an acknowledged request took effect. `events` has the type and rev of each event of the run.
 fn is_kept(order: &Interrupted, told: &[(String, u64)]) -> bool {
     let then = |name: &str| told.iter().any(|(kind, rev)| kind == name && *rev == order.rev);
     match order.what {

@@ -27,9 +27,9 @@ pub enum Phase {
     Faults,
     /// The load continues. A majority of the nodes has no faults.
     Calm,
-    /// No load; all work must end.
+    /// The load has stopped, and all remaining work must end.
     Ending,
-    /// All nodes run; their states must become equal.
+    /// All nodes run again, and their states must converge.
     Whole,
     /// The simulation has ended.
     Over,
@@ -38,9 +38,9 @@ pub enum Phase {
 /// A membership change for the simulated operator.
 #[derive(Debug, Clone, Copy)]
 pub struct Order {
-    /// The joining node. When it votes, another node is removed.
+    /// The joining node. Once it is a voter, another node is removed.
     pub new: u64,
-    /// Remove the leader.
+    /// Whether the node to remove is the leader.
     pub removes_leader: bool,
 }
 
@@ -61,7 +61,7 @@ pub struct Scene {
     receipts: receipts::Recorder<File>,
     injections: RefCell<File>,
     phase: Cell<Phase>,
-    /// The number of nodes without a membership change.
+    /// The size of the cluster when no membership change is in progress.
     pub nodes: usize,
     /// The nodes that run or may run again, including those that are joining or leaving.
     members: RefCell<Vec<u64>>,
@@ -81,11 +81,11 @@ pub struct Scene {
     pub written: Cell<(Duration, Duration)>,
     /// When each node last rejected a write because there was no leader.
     pub refused: RefCell<BTreeMap<String, Duration>>,
-    /// When the step before a pause was first reported as completed; the pause begins at this time at the
-    /// latest.
+    /// For each run with a wait step, the time when the preceding step was first reported as completed. The
+    /// wait is measured from this time.
     pub paused: RefCell<BTreeMap<String, Duration>>,
-    /// Most nodes had a wrong wall clock when all of them restarted, so the cluster could not know how long
-    /// it was down.
+    /// Whether all nodes restarted while most wall clocks were wrong. In that case the cluster cannot know
+    /// how long it was down.
     pub time_lost: Cell<bool>,
     /// Descriptions of violations that were observed.
     pub seen: RefCell<Vec<String>>,

@@ -31,8 +31,8 @@ use crate::{
 
 const FOUNDED_WITHIN: Duration = Duration::from_secs(30);
 const BEFORE_FAULTS: Duration = Duration::from_secs(3);
-/// The longest time without a quorum after the faults (P20). The simulated network does not retransmit lost
-/// packets, so a connection that lost one must first time out.
+/// The cluster must accept writes within this time after the faults (P20). The simulated network does not
+/// retransmit, so a connection that lost a packet must first time out.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(8);
 const AFTER_FAULTS: Duration = Duration::from_secs(4);
 const ENDED_WITHIN: Duration = Duration::from_secs(90);
@@ -66,7 +66,7 @@ pub async fn run(scene: Rc<Scene>, mut rng: Rng) -> Result<()> {
     Ok(())
 }
 
-/// The requirements for a meaningful simulation, which faults must not prevent.
+/// The requirements for a meaningful simulation. They must be met despite the faults.
 pub fn guards(faults: BTreeSet<String>) -> Guards {
     let operations_min = OperationsMin { before: 50, during: 0, after: 20 };
     let work_min = WorkMin { results: 20, messages: 0 };
@@ -154,7 +154,7 @@ async fn written(scene: &Scene) -> Result<()> {
             let (call, idempotency) = (Call::Write { key, value }, format!("first-{op}"));
             let mut http = Http::default();
             let asked = load::ask_key(scene, &mut http, ("first", op), (node, call, &idempotency));
-            // A caller that waits for a lost answer would miss that other nodes already answer.
+            // Give up quickly on a lost answer, because other nodes may already accept writes.
             let Ok(done) = timeout(LOOK * 5, asked).await else { continue };
             if matches!(done?, Outcome::Ok(_)) {
                 return Ok(());
@@ -214,7 +214,7 @@ async fn visit_all(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-/// Checks that only components that registered themselves exist.
+/// Checks that the cluster lists no components besides the simulated workers.
 async fn only_registered_components(scene: &Scene) -> Result<()> {
     let node = scene.members()[0];
     let asked = Http::default().ask(&Scene::http(node), Ask::new(Method::GET, "/components")).await;

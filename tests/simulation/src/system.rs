@@ -34,19 +34,20 @@ thread_local! {
 pub fn begin(seed: u64) {
     RANDOM.set(Some(Rng::with_seed(seed)));
     ON.set(true);
-    // Created after the switch, because the first hash map of a thread draws the keys for all of them.
+    // Create these maps only now, because the first hash map of a thread draws the random keys for all later
+    // maps.
     SKEWS.set(Some(HashMap::new()));
     LEAPS.set(Some(HashMap::new()));
     // Outside of a runtime, the clock returns zero.
     ZERO.set(Some(Instant::now()));
 }
 
-/// Sets the wall clock of the node with this runtime to `millis` milliseconds off the true time.
+/// Offsets a node's wall clock from the true time by `millis` milliseconds. `runtime` identifies the node.
 pub fn skew(runtime: Id, millis: i64) {
     SKEWS.with_borrow_mut(|skews| skews.as_mut().map(|skews| skews.insert(runtime, millis)));
 }
 
-/// Lets the monotonic clock of the node with this runtime jump forward. Pending timers are not affected.
+/// Makes a node's monotonic clock jump forward. Pending timers are not affected.
 pub fn leap(runtime: Id, by: Duration) {
     LEAPS.with_borrow_mut(|leaps| *leaps.get_or_insert_default().entry(runtime).or_default() += by);
 }

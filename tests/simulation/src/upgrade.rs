@@ -1,5 +1,5 @@
-//! A simulated operator who requests newer rules again and again. The cluster rejects this while a node
-//! supports only the old ones.
+//! A simulated operator who requests newer rules repeatedly. The cluster rejects this while a node supports
+//! only the old ones.
 
 use std::{rc::Rc, time::Duration};
 
@@ -13,7 +13,8 @@ use crate::{
     scene::{Phase, Scene},
 };
 
-/// Sends requests until the faults are over.
+/// Requests an upgrade of the rules repeatedly until the faults are over. The cluster rejects the request
+/// while any node supports only the old rules.
 pub async fn upgrade(scene: Rc<Scene>, mut rng: Rng) -> Result<()> {
     let mut http = Http::default();
     while scene.phase() <= Phase::Calm {

@@ -1,5 +1,5 @@
-//! Simulated components that poll for attempts over HTTP. Most complete them; some fail, report too late, or
-//! report twice.
+//! Simulated components that poll for attempts over HTTP. Most attempts complete normally, but some fail, or
+//! are reported late or twice.
 
 use std::{rc::Rc, time::Duration};
 
@@ -18,11 +18,11 @@ use crate::{
 };
 
 const SLOTS: u32 = 8;
-/// The tolerance of clocks: one step of the simulation, and one part in 2,000 of the longest wait.
+/// How early a wait may end. This allows for one simulation step plus 1/2,000 of the longest wait.
 const EARLY_MAX: Duration = Duration::from_millis(102);
 const AFTER_TROUBLE: Duration = Duration::from_millis(200);
-/// Longer than the timeout of an attempt, in milliseconds: the result arrives while the next attempt may be
-/// running.
+/// Durations in milliseconds that exceed the attempt timeout. The result then arrives while the next attempt
+/// may be running.
 const TOO_LONG: std::ops::Range<u64> = 5_100..6_200;
 
 /// Executes attempts until all nodes run again.
@@ -84,7 +84,7 @@ impl Pause {
         Pause { run: text(&order["runId"]), say: text(&payload["say"]), lasts }
     }
 
-    /// The wait begins with this result, or with an earlier report of it.
+    /// Records the start of the wait when the preceding step is first reported as completed.
     fn begin(&self, scene: &Scene) {
         if self.say == "before" {
             scene.paused.borrow_mut().entry(self.run.clone()).or_insert_with(system::elapsed);
@@ -131,7 +131,7 @@ async fn attempt(
     Ok(())
 }
 
-/// Reports a result until a node answers. All calls with the same mark have one effect.
+/// Retries the report of a result until a node answers. `mark` serves as the idempotency key.
 async fn report(
     scene: &Scene,
     (task, token): (&str, u64),

@@ -45,7 +45,7 @@ pub fn any(rng: &mut Rng) -> Value {
     }
 }
 
-/// The needs of the steps, which the checker cannot learn from events.
+/// The dependencies of the steps, which the checker cannot learn from events.
 pub fn plans() -> Plans {
     [
         plan("chain", &[("two", &["one"]), ("three", &["two"])]),

@@ -1,5 +1,5 @@
-//! `chaos`: injects a fault repeatedly into real nodes on simulated machines under load, and checks
-//! everything that was recorded. It exits with an error if a promise was broken or the run proves nothing.
+//! `chaos`: runs real nodes under load on simulated machines, injects a fault repeatedly, and checks the
+//! recording. It exits with an error if a promise was broken or the recording is inconclusive.
 
 use std::{path::PathBuf, process::ExitCode};
 
@@ -18,7 +18,7 @@ use orc_tests::{
 /// Injects faults into real nodes under load. Needs root and the programs in `tools/chaos_needs.sh`.
 #[derive(Parser)]
 struct Arguments {
-    /// Only these faults; by default all of them.
+    /// The faults to inject. The default is every fault that needs no special build.
     faults: Vec<String>,
     /// How often each fault is injected.
     #[arg(long, default_value_t = 3)]
@@ -29,7 +29,7 @@ struct Arguments {
     /// The folder for the records, with a subfolder for each fault.
     #[arg(long, default_value = "target/chaos")]
     out: PathBuf,
-    /// The longest pause between two faults, in milliseconds; the shortest is 3/8 of it.
+    /// The longest pause between two faults, in milliseconds. The shortest pause is 3/8 of this value.
     #[arg(long, default_value_t = 4000)]
     calm_ms: u64,
     /// Also compares the states of all nodes after each fault.
@@ -38,7 +38,8 @@ struct Arguments {
     /// Fails if a client that retries with its Idempotency-Key has no success within 30 s.
     #[arg(long)]
     no_failed_calls: bool,
-    /// Limits for the time without an acknowledged write, as PERCENTILE=SECONDS; 100 is the maximum.
+    /// Limits for the time without an acknowledged write, as PERCENTILE=SECONDS. Percentile 100 limits the
+    /// longest outage.
     #[arg(long, value_parser = bound, value_delimiter = ',')]
     no_write_max: Vec<(usize, f64)>,
     /// A bug to plant into the nodes (see `domain/src/planted.rs`; needs a build with

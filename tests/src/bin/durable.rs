@@ -1,5 +1,5 @@
 //! `durable`: sends durable messages to one component of a three-node cluster while the leader is killed
-//! repeatedly, and checks that all messages arrive in order. It exits with an error if not.
+//! repeatedly. It exits with an error unless all messages arrive in order.
 
 use std::time::Duration;
 

@@ -18,10 +18,10 @@ struct Arguments {
     /// Runs started per second.
     #[arg(long, default_value_t = 200)]
     rate: u32,
-    /// The longest time that a write may stay unacknowledged, in milliseconds.
+    /// The longest permitted time from a kill to the next acknowledged write, in milliseconds.
     #[arg(long, default_value_t = 5000)]
     max_ms: u64,
-    /// The limit for the median of that time, in milliseconds.
+    /// The limit for the median time from a kill to the next acknowledged write, in milliseconds.
     #[arg(long, default_value_t = 2000)]
     p50_ms: u64,
 }

@@ -1,5 +1,5 @@
 //! `kept`: creates snapshots of many state keys while clients write. It prints the latency of writes with and
-//! without snapshots, and checks that a restored snapshot is identical. It exits with an error if not.
+//! without snapshots. It exits with an error if restoring a snapshot does not reproduce the original keys.
 
 use std::{
     collections::BTreeMap,

@@ -1,6 +1,6 @@
-//! `limits`: keeps three nodes at all of their limits at once, with ordinary calls in parallel. It prints
-//! memory use, rejections, and the latency of accepted calls with and without the pressure. It exits with an
-//! error if a limit was exceeded.
+//! `limits`: overloads three nodes at all of their limits at once, while also making ordinary calls. It
+//! prints memory use, rejections, and the latency of accepted calls with and without the overload. It exits
+//! with an error if a limit did not hold.
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
@@ -15,10 +15,10 @@ const NICEST: i32 = 19;
 /// Keeps three nodes at all of their limits at once.
 #[derive(Parser)]
 struct Arguments {
-    /// The duration of the pressure, in minutes.
+    /// The duration of the overload, in minutes.
     #[arg(long, default_value_t = 30)]
     minutes: u64,
-    /// The duration of the measurement before the pressure, in seconds.
+    /// The duration of the baseline measurement before the overload, in seconds.
     #[arg(long, default_value_t = 30)]
     calm: u64,
     /// The folder for the nodes' logs.
@@ -33,8 +33,7 @@ fn main() -> Result<ExitCode> {
         pressed: Duration::from_secs(60 * arguments.minutes),
         out: arguments.out,
     };
-    // The clients that create the pressure would normally run on other machines, so here they get only the
-    // processor time that is left.
+    // The load generators would normally run on other machines, so here they get only spare CPU time.
     let pressing = Builder::new_multi_thread().enable_all().on_thread_start(give_way).build()?;
     let report = Runtime::new()?.block_on(run(&plan, pressing.handle()))?;
     let wrong = report.tell();

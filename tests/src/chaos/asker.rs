@@ -29,7 +29,8 @@ impl PlainHttpClient {
     }
 }
 
-/// Sends a request. `answer` reads the body of a success. For a read, "not found" is a success.
+/// Sends a request and classifies its outcome. `answer` parses the body of a successful response. For a read,
+/// "not found" counts as a success.
 pub async fn outcome(
     request: RequestBuilder,
     reads: bool,

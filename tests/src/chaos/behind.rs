@@ -1,5 +1,5 @@
-//! Faults of a follower that has missed so many log entries that it needs a snapshot. Optionally it is cut
-//! off again, or the leader dies or has damaged snapshots while it sends one.
+//! Faults in which a follower misses so many log entries that it needs a snapshot. During the transfer, the
+//! follower may be cut off again, the leader may die, or the snapshot may be damaged.
 
 use anyhow::{Context, Result, ensure};
 use orc_client::wire::ClusterStatus;
@@ -12,7 +12,7 @@ use crate::cluster::leader_of;
 const RECORDS_MISSED: u64 = 1_500;
 const HELPED_WITHIN: Duration = Duration::from_secs(30);
 
-/// What else happens while the follower catches up.
+/// An additional fault that happens while the follower catches up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trouble {
     None,
@@ -59,7 +59,7 @@ impl Stage<'_> {
         leader.with_context(|| format!("only the isolated node-{node} leads"))
     }
 
-    /// Waits until a snapshot arrives at a node. `told` is the length of its output before.
+    /// Waits until a node logs the arrival of a snapshot. Output before `offset` is ignored.
     async fn gets_snapshot(&self, node: u64, told: usize) -> Result<()> {
         let deadline = Instant::now() + HELPED_WITHIN;
         while !self.cluster.output(node)?.split_off(told).contains("a snapshot arrives") {
@@ -69,8 +69,8 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Waits until the log of a node, or of the nodes it reaches, has grown by `RECORDS_MISSED` entries.
-    /// Returns the status that the node reports then.
+    /// Waits until the longest log in the cluster has grown by `ENTRIES_MISSED` entries, as seen by the node
+    /// `asked`. Returns the last status from that node.
     pub(super) async fn miss_records(&self, asked: u64) -> Result<ClusterStatus> {
         let asked = self.cluster.client_of(asked)?;
         let leads = |status: &ClusterStatus| status.leader.is_some();

@@ -8,7 +8,7 @@ use super::stage::Stage;
 const HOUR: i64 = 3_600;
 
 impl Stage<'_> {
-    /// Sets wall clocks wrong, and corrects them after a while.
+    /// Skews wall clocks by an hour, and corrects them after a while.
     pub(super) async fn set_clocks(&mut self, nodes: &[u64], lasts: Duration) -> Result<()> {
         let ahead = if self.rng.bool() { HOUR } else { -HOUR };
         nodes.iter().try_for_each(|node| self.cluster.set_clock(*node, ahead))?;
@@ -16,8 +16,8 @@ impl Stage<'_> {
         nodes.iter().try_for_each(|node| self.cluster.set_clock(*node, 0))
     }
 
-    /// Lets all clocks of a node jump ahead. Monotonic clocks cannot go back, so they stay there. If the node
-    /// is a follower, the leader is then killed, so that the node can be elected.
+    /// Makes all clocks of a node jump ahead. The jump is permanent, because monotonic clocks cannot go back.
+    /// If the node is a follower, the leader is then killed to give the node a chance of being elected.
     pub(super) async fn jump(&mut self, node: u64, leader: u64, lasts: Duration) -> Result<()> {
         let before = self.term().await?;
         self.cluster.set_clock(node, HOUR * i64::from(self.round))?;

@@ -1,6 +1,6 @@
-//! Faults of damaged files: finds the files of a node, damages some of them, checks that the node refuses to
-//! use them, and then replaces the node as its error message says: it is removed and joins again with a new
-//! id and an empty folder.
+//! Faults that damage the files of a node. The node must refuse to use the damaged files. The test then
+//! follows the advice in the error message: it removes the node, and lets it join again with a new id and an
+//! empty folder.
 
 use std::{
     fmt, fs,
@@ -15,11 +15,11 @@ use tokio::time::{Duration, Instant, sleep};
 use super::stage::{ENDS_WITHIN, EXIT_DATA, Stage};
 use crate::machines::rot::{self, FILE_DAMAGES, FileDamage};
 
-/// The time within which a node under load has files of every kind.
+/// The time limit for a node under load to create files of every kind.
 const FILES_WITHIN: Duration = Duration::from_secs(30);
-/// A log file of at least this size has entries after any damaged place.
+/// The minimum size of a log file to damage. It ensures that intact entries follow the damaged bytes.
 const LOG_MIN: u64 = 64 << 10;
-/// The time within which a running node must find the damage while everything is read from it.
+/// How long the test reads from a running node to make it detect the damage.
 const FOUND_WITHIN: Duration = Duration::from_secs(3);
 /// A node that has found the damage may still answer for this long.
 const ENDING_TAKES: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ const ENDING_TAKES: Duration = Duration::from_secs(1);
 pub enum Part {
     /// The current log file.
     Log,
-    /// A table of the state.
+    /// An SST file of the state database.
     Rows,
     /// The manifest of the log's or the state's database.
     Manifest,
@@ -62,8 +62,8 @@ impl Part {
         Ok(found)
     }
 
-    /// The places to damage, in tenths of a file. A damaged end of a manifest looks like an incomplete write,
-    /// which is valid.
+    /// The range of a file that may be damaged, in tenths of its length. The end of a manifest is spared,
+    /// because damage there looks like a harmless incomplete write.
     fn tenths(self) -> Range<usize> {
         match self {
             Part::Log | Part::Rows | Part::Snapshot => 1..9,
@@ -71,9 +71,9 @@ impl Part {
         }
     }
 
-    /// Whether a node reads all of these files at startup. Of the state it reads only live rows, so damage in
-    /// other rows, or in a table that was replaced, may stay unnoticed. Snapshots are read when another node
-    /// needs one.
+    /// Whether a node reads all of these files at startup. It loads only the live rows of the state, so
+    /// damage to other rows or to obsolete SST files may go unnoticed. It reads a snapshot only when another
+    /// node needs one.
     fn is_read_at_start(self) -> bool {
         match self {
             Part::Log | Part::Manifest => true,
@@ -141,8 +141,7 @@ impl Stage<'_> {
         self.refused_or_unread(node, damage).await
     }
 
-    /// Damages a node's files while it runs. If it does not find the damage within some time, it is
-    /// restarted.
+    /// Damages the files of a running node. The node is restarted if it does not detect the damage soon.
     pub(super) async fn damage_running(&mut self, node: u64, part: Part) -> Result<()> {
         self.has_files(node, part).await?;
         let damage = Damage::of(part, &self.cluster.data(node), &mut self.rng)?;

@@ -33,7 +33,7 @@ impl Stage<'_> {
         disk.on()
     }
 
-    /// Lets all writes fail. The node is stopped first, so that no sync is in progress; see
+    /// Makes all writes fail. The node is stopped first, so that no sync is in progress; see
     /// [`power_off`](crate::machines::Disk::power_off).
     pub(super) async fn io_error(&mut self, node: u64, down: Duration) -> Result<()> {
         self.cluster.process(node)?.stand_still().await?;
@@ -45,7 +45,7 @@ impl Stage<'_> {
         self.start(&[node]).await
     }
 
-    /// Lets exactly one sync fail. The node must not trust later ones.
+    /// Makes exactly one sync fail. The node must exit, even though later syncs would succeed.
     pub(super) async fn failing_sync(&mut self, node: u64, down: Duration) -> Result<()> {
         let told = self.cluster.folder().join(format!("strace-{}.log", self.round));
         let failing = FailingSync::of(self.cluster.process(node)?.pid(), LOG_THREAD, told)?;

@@ -1,5 +1,5 @@
-//! The list of faults: for each its name, the affected nodes, its duration, and the longest permitted time
-//! without writes. Every fault leaves the cluster healthy.
+//! The list of faults. Each has a name, target nodes, a duration, and a limit on the write outage. The
+//! cluster must be healthy after every fault.
 
 use std::path::PathBuf;
 
@@ -320,7 +320,7 @@ impl Fault {
         }
     }
 
-    /// Whether the fault runs by default. Others need special programs.
+    /// Whether the fault runs by default. Faults that need a special build do not.
     pub fn is_for_all(&self) -> bool {
         !matches!(self.kind, Kind::Points | Kind::RollingUpgrade)
     }

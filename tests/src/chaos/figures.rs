@@ -15,7 +15,7 @@ impl Times {
         Times(times)
     }
 
-    /// The smallest duration that is at least as long as `percent` percent of all.
+    /// The given percentile, by the nearest-rank method.
     pub fn percentile(&self, percent: usize) -> Option<Duration> {
         let rank = (self.0.len() * percent).div_ceil(100).max(1);
         self.0.get(rank - 1).copied()
@@ -52,7 +52,7 @@ impl fmt::Display for Times {
     }
 }
 
-/// Upper limits for percentiles, in seconds; 100 is the maximum.
+/// Pairs of a percentile and its upper limit in seconds. Percentile 100 limits the longest duration.
 #[derive(Clone, Debug, Default)]
 pub struct Bounds(pub Vec<(usize, f64)>);
 

@@ -1,5 +1,5 @@
-//! The load of durable messages. Clients send each message with its own idempotency key until it is answered.
-//! Components record each message before they process it, and sometimes reject one.
+//! Generates a load of durable messages. Clients retry each message with its own idempotency key until it is
+//! acknowledged. Components record each message before they process it, and sometimes reject one.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,7 +21,7 @@ use super::{
 
 const PAUSE: Duration = Duration::from_millis(40);
 const AFTER_TROUBLE: Duration = Duration::from_millis(100);
-/// The most calls for one message.
+/// The maximum number of calls for one message.
 const CALLS_MAX: u64 = 20;
 const TAKEN_WITHIN: Duration = Duration::from_secs(60);
 
@@ -65,7 +65,7 @@ pub async fn send(scene: Arc<Scene>, name: String, mut rng: Rng) -> Result<()> {
     Ok(())
 }
 
-/// Receives messages until the scene is closed.
+/// Receives messages until the harness is closed.
 pub async fn receive(scene: Arc<Scene>, client: Client, name: &'static str, rng: Rng) -> Result<()> {
     let (noted, dice) = (scene.clone(), Arc::new(std::sync::Mutex::new(rng)));
     let handle = move |mark: String| {

@@ -7,14 +7,14 @@ use tokio::time::{Duration, sleep};
 use super::stage::Stage;
 use crate::machines::network::Filter;
 
-/// The affected connections, between one node and the others or between all nodes.
+/// A network fault. Most kinds affect the links of one target node.
 #[derive(Debug, Clone, Copy)]
 pub enum Links {
     /// The node and the others cannot reach each other.
     Cut,
-    /// The same, but connections are reset.
+    /// Like `Cut`, but connections are reset instead of timing out.
     Reset,
-    /// The node cannot be reached by clients either.
+    /// Neither other nodes nor clients can reach the node.
     Unplugged,
     /// The node is unplugged repeatedly for a while.
     Flapping,
@@ -22,7 +22,7 @@ pub enum Links {
     Bridge,
     /// Each node can reach only its two neighbours.
     Ring,
-    /// All other nodes can reach only this one.
+    /// The other nodes can reach the target node, but not each other.
     Star,
     /// The node does not receive packets from the others.
     Deaf,
@@ -68,8 +68,8 @@ impl Stage<'_> {
     }
 }
 
-/// The pairs of nodes, in both directions, for which `is_one` is true. Its arguments are the distance of
-/// their positions and the number of nodes.
+/// The ordered pairs of nodes that `selects` accepts. `selects` receives the distance between the two
+/// positions and the number of nodes.
 fn pairs(nodes: &[u64], is_one: fn(usize, usize) -> bool) -> Vec<(u64, u64)> {
     let count = nodes.len();
     let places = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));

@@ -1,5 +1,5 @@
-//! Starts all parts of a round's load and waits for their end: first the clients, then the components when
-//! all work is done, and then the watchers when they have received the last change.
+//! Starts and stops the load of a round. The clients stop first. The components stop when all work is done,
+//! and the watchers when they have received the last change.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use super::{
 };
 
 const REGISTERS: usize = 10;
-/// How many of the registers' clients stay with one node.
+/// The number of key-value clients that always use the same node.
 const AT_HOME: usize = 8;
 
 /// The running parts of the load.
@@ -70,12 +70,12 @@ impl Load {
         Ok((calls, timers))
     }
 
-    /// Waits for the components, which end when the scene is closed.
+    /// Waits for the components, which stop when the harness is closed.
     pub async fn components_end(&mut self) -> Result<()> {
         ended(&mut self.components, drop).await.context("a component")
     }
 
-    /// Waits for the watchers, which end with the last change.
+    /// Waits for the watchers, which stop after the last change.
     pub async fn watchers_end(&mut self) -> Result<()> {
         ended(&mut self.watchers, drop).await.context("a watcher")
     }

@@ -53,7 +53,7 @@ impl Stage<'_> {
         }
     }
 
-    /// Adds a node and waits until it votes.
+    /// Adds a node and waits until it is a voter.
     async fn joins(&mut self) -> Result<u64> {
         let new = self.cluster.add_member()?;
         self.cluster.start_node(new)?;
@@ -154,8 +154,7 @@ impl Stage<'_> {
         Ok(vec![new, old])
     }
 
-    /// Checks that a node with an empty folder can join neither with the id of a voter nor with that of a
-    /// removed node.
+    /// Checks that a node with an empty folder cannot reuse the id of a voter or of a removed node.
     async fn wiped(&mut self) -> Result<Vec<u64>> {
         let old = self.follower_but(0).await?;
         self.cluster.kill_node(old)?;

@@ -7,7 +7,7 @@ use orc_check::{guards::Injection, history::History};
 /// The times of two successive acknowledgements, in nanoseconds.
 type Gap = (u64, u64);
 
-/// Sorted by time.
+/// The gaps between acknowledged writes, sorted by time.
 pub struct Outages {
     gaps: Vec<Gap>,
 }
@@ -58,8 +58,8 @@ mod tests {
     use super::*;
     use crate::process::TempDir;
 
-    /// A history of writes that were acknowledged at these times, and a last call without an outcome until
-    /// `last`.
+    /// The outages of a history whose writes were acknowledged at the given times. A final call ends at
+    /// `last` with an unknown outcome.
     fn outages(acknowledged: &[u64], last: u64) -> Outages {
         let recorder = Recorder::new(Vec::new());
         let write = |key: u64| Call::Write { key: key.to_string(), value: key.into() };

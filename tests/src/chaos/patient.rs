@@ -19,10 +19,10 @@ use crate::load::three_echo_steps;
 
 const PAUSE: Duration = Duration::from_millis(20);
 const BEFORE_AGAIN: Duration = Duration::from_millis(50);
-/// A call without success after this time has failed.
+/// A call counts as failed if it has not succeeded within this time.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The results of these clients.
+/// Statistics of the retried calls.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Calls {
     pub made: u64,

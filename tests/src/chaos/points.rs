@@ -1,5 +1,5 @@
-//! Aborts nodes at every fail point of the product (`runtime/src/fail_point.rs`), one after another, each
-//! time with another node. The node must then recover as if it had been killed there.
+//! Aborts a random node at each fail point of the product (`runtime/src/fail_point.rs`). The node must then
+//! recover as if it had been killed there.
 
 use std::os::unix::process::ExitStatusExt as _;
 
@@ -8,9 +8,9 @@ use tokio::time::Duration;
 
 use super::stage::{ENDS_WITHIN, Stage};
 
-/// The fail points, how often each is passed at least before the node aborts, and whether only a follower
-/// passes it. In that case, the other nodes first continue until the node needs a snapshot, so that it cannot
-/// become the leader.
+/// Each entry has the name of a fail point, the minimum number of passes before the abort, and whether only
+/// followers reach the point. For such a point, the node first falls behind until it needs a snapshot. This
+/// keeps it from becoming the leader.
 const POINTS: [(&str, u64, bool); 12] = [
     ("log.write", 50, false),
     ("log.written", 50, false),

@@ -1,4 +1,4 @@
-//! Faults of processes: nodes that are killed, paused or restarted, by a signal or by the kernel.
+//! Faults of processes: nodes are killed, paused, restarted, or starved of memory or CPU time.
 
 use std::os::unix::process::ExitStatusExt as _;
 

@@ -26,13 +26,13 @@ pub const KEYS: u64 = 10;
 const KEYS_TURN: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(10);
 const AFTER_TROUBLE: Duration = Duration::from_millis(100);
-/// The limit for an answer after the faults, when there is no load.
+/// The time limit for an answer after the faults and the load have ended.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
 
 pub struct Client {
     scene: Arc<Scene>,
     name: String,
-    /// None if the client uses all nodes.
+    /// The index of the client's only node, or `None` if the client uses all nodes.
     home: Option<usize>,
     asker: PlainHttpClient,
     rng: Rng,

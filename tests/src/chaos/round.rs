@@ -38,8 +38,8 @@ use crate::{
 };
 
 const DISK_MIB: u64 = 2048;
-/// The time limit of a fault, and the addition for each round. A hanging fault must not block the following
-/// ones.
+/// The base time limit for testing a fault, and the extra time per round. A test that hangs must not block
+/// later tests.
 const FAULT_MAX: Duration = Duration::from_secs(300);
 const ROUND_MAX: Duration = Duration::from_secs(90);
 const RUNS_END_WITHIN: Duration = Duration::from_secs(60);
@@ -55,12 +55,12 @@ pub struct Plan {
     pub seed: u64,
     /// The time with load between two faults, in milliseconds.
     pub calm: Range<u64>,
-    /// After each fault, the load pauses until all nodes report their state hash at the same rev.
+    /// Whether to pause the load after each fault and compare the state hashes of all nodes.
     pub alike: bool,
 }
 
 impl Plan {
-    /// The file systems of the disks, in alternation.
+    /// The two file systems that alternate between the disks.
     fn file_systems(&self) -> [FileSystem; 2] {
         match self.seed.is_multiple_of(2) {
             true => [FileSystem::Ext4, FileSystem::Xfs],
@@ -159,7 +159,8 @@ fn settings() -> Value {
     json!({"maxConcurrentWorkflows": 2000, "maxConcurrentTasks": 4000, "components": components})
 }
 
-/// The requirements for a meaningful run. They are written first, so that a failed run can be checked too.
+/// The requirements for a meaningful recording. They are written at the start, so that an aborted test can be
+/// checked too.
 fn guards(fault: &Fault) -> Guards {
     let operations_min = OperationsMin { before: 100, during: 0, after: 50 };
     let faults = [fault.name.to_owned()].into();

@@ -32,7 +32,7 @@ pub struct Scene {
     receipts: receipts::Recorder<File>,
     /// All addresses at which a node may run.
     pub urls: Vec<String>,
-    /// The positions in `urls` at which nodes run at the end.
+    /// The indexes into `urls` of the nodes that run at the end of the round.
     last: OnceLock<Vec<usize>>,
 }
 
@@ -61,12 +61,12 @@ impl Scene {
         self.load.send_replace(if held { Load::Held } else { Load::Going });
     }
 
-    /// Stops components from taking tasks, or continues.
+    /// Pauses or resumes the components' polling for tasks.
     pub fn rest(&self, rests: bool) {
         self.rests.send_replace(rests);
     }
 
-    /// Waits while components take no tasks.
+    /// Waits until components may poll for tasks.
     pub async fn rested(&self) {
         // This cannot fail, because the sender exists as long as `self`.
         let _ = self.rests.subscribe().wait_for(|rests| !rests).await;
@@ -77,7 +77,7 @@ impl Scene {
         self.load.send_replace(Load::Over);
     }
 
-    /// Ends the components too, because all work is done. Nodes run at these addresses.
+    /// Stops the components once all work is done. `urls` has the addresses of the remaining nodes.
     pub fn close(&self, urls: &[String]) -> Result<()> {
         let places = urls.iter().map(|url| self.place(url)).collect::<Result<Vec<usize>>>()?;
         // This is called only once.
@@ -86,8 +86,8 @@ impl Scene {
         Ok(())
     }
 
-    /// The position of a node that runs at the end. Each number gets its own node, as far as there are
-    /// enough.
+    /// Picks a node that runs at the end of the round, and returns its index into `urls`. Consecutive numbers
+    /// cycle through these nodes.
     pub fn last_place(&self, number: usize) -> usize {
         let places = self.last.get().filter(|places| !places.is_empty());
         places.map_or(number % self.urls.len(), |places| places[number % places.len()])
@@ -115,7 +115,7 @@ impl Scene {
         load.wait_for(|load| *load != Load::Held).await.is_ok_and(|load| *load == Load::Going)
     }
 
-    /// The name of the node that runs at this position at the start; it is used for any later node there.
+    /// The name under which the node at this index is recorded. A replacement node inherits the name.
     pub fn node(place: usize) -> String {
         format!("node-{}", place + 1)
     }

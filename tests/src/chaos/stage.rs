@@ -24,7 +24,7 @@ const ELECTIONS_MAX: u64 = 3;
 /// Everything that a fault needs.
 pub struct Stage<'a> {
     pub cluster: &'a mut Cluster,
-    /// Has the clock.
+    /// Provides the shared clock and controls the load.
     pub scene: &'a Scene,
     pub rng: Rng,
     /// The file `injections.jsonl`.
@@ -104,7 +104,7 @@ impl Stage<'_> {
         }
     }
 
-    /// A random duration, in milliseconds.
+    /// A random duration from a range of milliseconds.
     pub(super) fn between(&mut self, milliseconds: Range<u64>) -> Duration {
         Duration::from_millis(self.rng.u64(milliseconds))
     }

@@ -1,5 +1,5 @@
-//! Clients that start runs and tasks. Each start has its own idempotency key, is sent several times through
-//! several nodes, and is repeated if its outcome is unknown.
+//! Clients that start runs and tasks. Each start has its own idempotency key and may be sent through several
+//! nodes at once. It is retried if its outcome is unknown.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::load::three_echo_steps;
 
 const PAUSE: Duration = Duration::from_millis(50);
 const BEFORE_AGAIN: Duration = Duration::from_millis(100);
-/// The most repetitions of a start with an unknown outcome.
+/// The maximum number of retries for a start with an unknown outcome.
 const AGAIN_MAX: u32 = 10;
 /// The limit for failed and for lost attempts, higher than the tests ever reach.
 const ATTEMPTS_MAX: u64 = 100;
@@ -36,7 +36,7 @@ enum Work {
     Echo,
     /// A run of two steps for the unreliable components in `workers`.
     Judged,
-    /// A separate task for those components.
+    /// A standalone task for the unreliable components.
     Task,
 }
 
@@ -78,7 +78,7 @@ fn two_judged_steps() -> Value {
     json!({"name": WORKFLOW, "steps": [step("one"), step("two")]})
 }
 
-/// The needs of the steps, which the checker cannot learn from events.
+/// The dependencies of the steps, which the checker cannot learn from events.
 pub fn plans() -> Plans {
     let step = |needs: &[&str]| StepPlan {
         needs: needs.iter().map(|need| (*need).to_owned()).collect(),
@@ -89,7 +89,7 @@ pub fn plans() -> Plans {
     [(WORKFLOW.to_owned(), steps.into())].into()
 }
 
-/// Starts one after another until the load ends.
+/// Starts runs and tasks until the load ends.
 pub async fn work(scene: Arc<Scene>, name: String, mut rng: Rng) -> Result<()> {
     let askers: Vec<PlainHttpClient> = (0..3).map(|_| PlainHttpClient::new()).collect::<Result<_>>()?;
     let (mut number, mut op) = (0u64, 0);

@@ -1,6 +1,6 @@
-//! Clients that start runs with a delay and measure it with the monotonic clock of this program, which no
-//! fault affects. A delay must not end too early, nor much later than writes are possible again. All nodes
-//! are asked for the end at once, so that a disconnected node does not distort the result.
+//! Clients that start runs with a delay step and measure how long the delay takes. They use this program's
+//! monotonic clock, which no fault affects. A delay must never end early, and only a write outage may make it
+//! very late. All nodes are polled at once, so a disconnected node does not distort the result.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use super::{outages::Outages, scene::Scene};
 const PAUSE: Duration = Duration::from_millis(100);
 /// If the start is not answered within this time, the run is not measured.
 const TO_START: Duration = Duration::from_secs(20);
-/// Longer than any delay and any time without a leader.
+/// The time limit for a run. It exceeds any delay and any leaderless period.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Clocks may differ by one part in this many, because NTP adjusts them.
+/// The tolerated clock drift is one part in this number, because NTP adjusts clock rates.
 const EXACT: u32 = 500;
-/// How late a delay may end, in addition to the time without writes.
+/// How late a delay may end, not counting write outages.
 const LATE_MAX: Duration = Duration::from_secs(2);
 /// Shorter gaps between writes do not count as an outage, because clients pause between calls.
 const OUTAGE_MIN: Duration = Duration::from_millis(250);
@@ -67,12 +67,12 @@ impl Timers {
         self.delays.len()
     }
 
-    /// The longest time by which a delay ended too late.
+    /// The largest amount by which a delay ended late.
     pub fn latest(&self) -> Duration {
         self.delays.iter().map(Delay::late).max().unwrap_or_default()
     }
 
-    /// The same, without the time in which no writes were possible.
+    /// The largest amount by which a delay ended late, not counting write outages.
     pub fn latest_beyond(&self, outages: &Outages) -> Duration {
         self.delays.iter().map(|delay| beyond(delay, outages)).max().unwrap_or_default()
     }
@@ -96,8 +96,7 @@ impl Timers {
     }
 }
 
-/// How late a delay ended, without the time in which there was no leader. The rest is the fault of the
-/// cluster.
+/// How late a delay ended, not counting write outages.
 fn beyond(delay: &Delay, outages: &Outages) -> Duration {
     delay.late().saturating_sub(outages.within((delay.begun, delay.ended), OUTAGE_MIN))
 }

@@ -32,8 +32,8 @@ impl Stage<'_> {
         Ok(self.cluster.ids())
     }
 
-    /// Restarts every node with the new program, and then raises the version of the rules, which must fail
-    /// before.
+    /// Restarts every node with the new program, and then raises the rules version. Checks that the version
+    /// cannot be raised before the restarts.
     pub(super) async fn upgrade_for_good(&mut self) -> Result<()> {
         let client = self.cluster.client()?;
         let early = client.cluster().upgrade().await;

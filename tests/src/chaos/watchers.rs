@@ -1,5 +1,5 @@
-//! Clients that follow the changes of keys and record them, until the last change arrives. Each connection
-//! goes to another node.
+//! Clients that watch keys and record the changes until the last change arrives. Each connection goes to a
+//! random node.
 
 use std::{fs::File, io::Write as _, sync::Arc};
 
@@ -42,8 +42,8 @@ impl Watcher {
         Ok(Watcher { scene, record, http, rng, home, last: 0, has_ended: false })
     }
 
-    /// Follows the changes until the last one arrives. At the end each watcher uses a different node, so that
-    /// every node must deliver it.
+    /// Follows the changes until the last one arrives. At the end each watcher uses a different node, so the
+    /// last change is checked on several nodes.
     pub async fn work(mut self) -> Result<()> {
         let mut deadline = None;
         while !self.has_ended {
@@ -70,8 +70,8 @@ impl Watcher {
         Ok(())
     }
 
-    /// Reads a connection until it breaks, is silent for too long, or `until` is reached. A connection from
-    /// before the end is closed when the scene is closed.
+    /// Reads from a connection until it breaks, is silent for too long, or `until` is reached. Unless
+    /// `in_the_end` is set, reading also stops when the harness is closed.
     async fn read(&mut self, response: Response, (until, in_the_end): (Instant, bool)) -> Result<()> {
         let (mut body, mut text) = (response.bytes_stream(), String::new());
         let scene = self.scene.clone();
@@ -109,7 +109,7 @@ impl Watcher {
     }
 }
 
-/// Parses an event of the stream; none if it has no content.
+/// Parses a server-sent event. Returns `None` if the event has neither data nor an id.
 fn line_of(event: &str) -> Result<Option<Line>> {
     let field = |name: &str| event.lines().find_map(|line| line.strip_prefix(name));
     Ok(match (field("event: "), field("data: "), field("id: ")) {

@@ -1,6 +1,6 @@
-//! Components that execute attempts over plain HTTP and misbehave: they report some results too late, twice,
-//! with a wrong token, or never, and sometimes deregister with all of their attempts. Everything they receive
-//! and report is recorded.
+//! Unreliable components that execute attempts over plain HTTP. They report some results late, twice, with a
+//! wrong token, or never. Sometimes they deregister while attempts are running. Everything they receive and
+//! report is recorded.
 
 use std::{sync::Arc, time::Duration};
 
@@ -50,12 +50,12 @@ enum Polled {
 }
 
 impl Component {
-    /// The component is not registered yet.
+    /// Creates a component without registering it.
     pub fn new(scene: Arc<Scene>, name: String, rng: Rng) -> Result<Self> {
         Ok(Component { scene, name, asker: PlainHttpClient::new()?, rng, given: 0 })
     }
 
-    /// Executes attempts until the scene is closed, and finishes those it has then.
+    /// Executes attempts until the harness is closed, and then finishes the running attempts.
     pub async fn work(mut self) -> Result<()> {
         let (mut registered, mut place) = (false, 0);
         let mut attempts: JoinSet<Result<()>> = JoinSet::new();
@@ -153,7 +153,7 @@ struct Attempt {
     scene: Arc<Scene>,
     asker: PlainHttpClient,
     rng: Rng,
-    /// Identifies the attempt, and is the mark of its result.
+    /// A unique name for the attempt, which is also reported as its result.
     name: String,
     task: String,
     token: u64,

@@ -1,4 +1,5 @@
-//! A time without any worker: tasks are accepted, wait, and are executed when workers return.
+//! A fault that disconnects all workers. The cluster must queue tasks and execute them when the workers
+//! return.
 
 use anyhow::{Result, ensure};
 use orc_client::wire::TasksQuery;
@@ -9,7 +10,7 @@ use super::stage::Stage;
 /// The workers of a round, and the slots of each.
 pub const WORKERS: [&str; 2] = ["w-1", "w-2"];
 pub const SLOTS: u32 = 32;
-/// The least number of queued tasks before the workers return.
+/// The minimum number of tasks that must be queued before the workers return.
 const WAITING_MIN: u32 = 100;
 
 impl Stage<'_> {

@@ -1,5 +1,5 @@
-//! Creates calls that stay unanswered for a long time: slightly more than one component and one connection
-//! accept.
+//! Creates calls that stay unanswered for a long time. Their number slightly exceeds the limits per component
+//! and per connection.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,8 +10,8 @@ use tokio::{task::JoinSet, time::sleep};
 
 use super::scene::{Scene, refusal};
 
-/// Components that receive messages and never reply. The first gets more messages than its limit, the others
-/// fill a connection.
+/// Components that receive messages and never reply. The first exceeds its queue limit. Calls to the others
+/// exhaust the limit of one connection.
 const MUTE: [&str; 6] = ["mute", "mute-1", "mute-2", "mute-3", "mute-4", "mute-5"];
 /// Slightly more than `components.maxQueueSize`.
 const MESSAGES: usize = 1_000 + 8;
@@ -21,7 +21,7 @@ const CALLS: usize = 4_096 + 8;
 const WAITS: std::ops::Range<u64> = 100..290;
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// The limits of this module, with the expected answers.
+/// The limits that this module exceeds, with the expected answers.
 pub const EXPECTED: [(&str, &str); 2] =
     [("messages without a reply", "429 QUEUE_FULL"), ("calls of a channel", "429 OVERLOADED")];
 
@@ -55,7 +55,7 @@ pub async fn hold(scene: &Arc<Scene>, tasks: &mut JoinSet<()>) -> Result<()> {
     Ok(())
 }
 
-/// Sends messages again and again, and counts the rejections. A missing reply does not count.
+/// Sends messages repeatedly, and counts the rejections. A missing reply does not count.
 async fn send(scene: Arc<Scene>, client: Client, mute: &'static str, limit: &'static str) {
     loop {
         let patience = Duration::from_secs(fastrand::u64(WAITS));

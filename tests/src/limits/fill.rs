@@ -21,7 +21,7 @@ use super::scene::{Scene, refusal};
 
 /// A component that is never connected.
 pub const INBOX: &str = "inbox";
-/// The action of tasks that wait until the pressure has ended.
+/// The action of tasks that stay queued until the overload has ended.
 pub const LATER: &str = "later";
 /// More than any limit of a cluster.
 const ENOUGH: u64 = 1_000_000;

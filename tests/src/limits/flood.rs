@@ -1,5 +1,5 @@
-//! Creates bursts of connections beyond a node's total limit, sends too many headers, and writes the values
-//! that the readers of streams receive.
+//! Opens bursts of connections beyond a node's limit, and sends requests with too many headers. Also writes
+//! values to keep the watch streams busy.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,7 +14,7 @@ use super::{
     sockets::{self, connect},
 };
 
-/// The connections of one burst, more than are left for it.
+/// The number of connections in a burst. It exceeds the node's remaining capacity.
 const BURST: usize = 90;
 const BETWEEN_BURSTS: Duration = Duration::from_secs(10);
 const PEER: u8 = 13;
@@ -24,7 +24,7 @@ const VALUE: usize = 1_040_000;
 const BETWEEN_BIG: Duration = Duration::from_secs(15);
 const BETWEEN_SMALL: Duration = Duration::from_millis(500);
 
-/// The limits of this module, with the expected answers.
+/// The limits that this module exceeds, with the expected answers.
 pub const EXPECTED: [(&str, &str); 2] = [("connections in all", "503 OVERLOADED"), ("headers", "431")];
 
 /// Repeatedly opens many connections at once, to one node after another.

@@ -1,5 +1,5 @@
-//! Clients that hold connections: readers that stall, are slow or keep up, incomplete requests, and answers
-//! that are never read. A client that loses its connection opens another one, so the limits stay reached.
+//! Clients that occupy connections. They read streams at various speeds, send incomplete requests, or never
+//! read their answers. A client that loses its connection opens another, so the node stays at its limits.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -16,22 +16,23 @@ use super::{
     sockets::{self, connect},
 };
 
-/// Client addresses with their number of connections. The first exceeds the limit for one address; the second
-/// takes most of the rest. At any time, about a quarter of the clients is between two connections.
+/// Client addresses, each with its number of connections. The first address exceeds the per-address limit,
+/// and the second uses most of the remaining capacity. At any time, about a quarter of the clients are
+/// waiting to reconnect.
 const PEERS: [(u8, usize); 2] = [(11, 720), (12, 600)];
 /// The pause after a connection was closed or rejected.
 const PAUSE: Duration = Duration::from_secs(2);
-/// The same for clients that send a lot of data.
+/// The pause before reconnecting, for clients that send a lot of data.
 const LONG_PAUSE: Duration = Duration::from_secs(20);
 /// The size of the receive buffer of a slow reader, in bytes.
 const SMALL: u32 = 4 << 10;
 /// How long a stalled reader reads nothing, in seconds. Nodes close such connections after 30 s.
 const STALLS: std::ops::Range<u64> = 45..95;
-/// More than the system buffers for one connection.
+/// More bytes than the kernel can buffer for one connection.
 const KEPT_MAX: usize = 1 << 20;
-/// A stream without even a heartbeat for this time is broken.
+/// A stream counts as broken if not even a heartbeat arrives within this time.
 const SILENT_MAX: Duration = Duration::from_secs(40);
-/// The longest time that a client holds one connection, so that all kinds are repeated.
+/// The longest time that a client holds one connection before it starts over.
 const HOLD: Duration = Duration::from_secs(100);
 
 /// The prefix of keys with values of nearly the maximum size.
@@ -39,7 +40,7 @@ pub const BIG: &str = "big";
 /// The prefix of keys with small values.
 pub const SMALL_KEYS: &str = "small";
 
-/// The limits of this module, with the expected answers.
+/// The limits that this module exceeds, with the expected answers.
 pub const EXPECTED: [(&str, &str); 5] = [
     ("connections of an address", "503 OVERLOADED"),
     ("headers that trickle", "closed"),
@@ -162,7 +163,7 @@ async fn slow_body(url: &str, peer: IpAddr) -> Held {
     trickle(&mut stream, b"1", Duration::from_secs(5)).await
 }
 
-/// Sends a few bytes again and again, until there is an answer or the connection is closed.
+/// Sends a few bytes repeatedly, until there is an answer or the connection is closed.
 async fn trickle(stream: &mut TcpStream, little: &[u8], pause: Duration) -> Held {
     let deadline = Instant::now() + HOLD;
     while Instant::now() < deadline {
@@ -176,7 +177,7 @@ async fn trickle(stream: &mut TcpStream, little: &[u8], pause: Duration) -> Held
     Ok("held".to_owned())
 }
 
-/// Requests a large value again and again without reading the answers.
+/// Requests a large value repeatedly without reading the answers.
 async fn take_nothing(url: &str, peer: IpAddr) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
     match ask(&mut stream, &format!("/state/keys/{BIG}.0")).await? {

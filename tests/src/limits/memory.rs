@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 
-/// In bytes.
+/// The memory use of a process, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
     /// The current resident memory.

@@ -1,6 +1,5 @@
-//! Keeps a cluster at all of its limits at once and measures ordinary calls meanwhile.
-//! Queues, tables and connections are kept full at a modest rate, so that the cluster is measured and not the
-//! load generator.
+//! Holds a cluster at all of its limits at once and measures ordinary calls meanwhile. Queues, tables and
+//! connections are refilled at a modest rate, so the load generator does not distort the measurement.
 
 mod calls;
 mod fill;

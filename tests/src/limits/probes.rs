@@ -23,7 +23,7 @@ use crate::chaos::figures::Times;
 /// The interval between two calls of one kind.
 const EACH: Duration = Duration::from_millis(50);
 const WRITE: &str = "write of a key";
-/// Accepted only if a run has ended since the queue was full.
+/// Once the queue is full, a start is accepted only after another run has ended.
 const START: &str = "start of a run";
 /// The key that is written and read.
 pub const KEY: &str = "probe";

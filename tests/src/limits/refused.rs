@@ -1,4 +1,4 @@
-//! Calls that exceed one limit each and must be rejected, repeated again and again.
+//! Calls that exceed one limit each and must be rejected, sent repeatedly.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ pub struct Beyond {
     call: fn(&Scene, usize) -> Option<RequestBuilder>,
 }
 
-/// Each limit that a single call can exceed, and those that [`super::fill`] has reached.
+/// One call for each limit on a single request, and one for each limit that [`super::fill`] has reached.
 pub const BEYOND: [Beyond; 19] = [
     Beyond { limit: "live runs", expected: "429 LIMIT_EXCEEDED", call: start },
     Beyond { limit: "live tasks", expected: "429 LIMIT_EXCEEDED", call: task },

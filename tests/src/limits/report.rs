@@ -1,4 +1,4 @@
-//! The results of the pressure, and the list of broken promises.
+//! The results of the overload test, including the broken promises.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,9 +10,9 @@ use super::{
 
 /// The memory limit of a node, in bytes.
 pub const MEMORY_MAX: u64 = 1 << 30;
-/// The highest permitted ratio between latencies with and without pressure.
+/// The highest permitted ratio of the latency under overload to the baseline latency.
 const TIMES_MAX: f64 = 5.0;
-/// With fewer calls of a kind, the comparison proves nothing.
+/// The minimum number of calls of each kind for a meaningful comparison.
 const CALLS_MIN: usize = 100;
 
 pub struct Report {
@@ -20,9 +20,9 @@ pub struct Report {
     pub peaks: Vec<u64>,
     /// The number of rejections, by limit and answer.
     pub answers: BTreeMap<(&'static str, String), u64>,
-    /// Accepted calls without pressure.
+    /// The latencies of accepted calls before the overload.
     pub calm: Taken,
-    /// Accepted calls with pressure.
+    /// The latencies of accepted calls during the overload.
     pub pressed: Taken,
     /// The error of the final check, if accepted work was missing.
     pub lost: Option<anyhow::Error>,

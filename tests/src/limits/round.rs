@@ -1,5 +1,5 @@
-//! The whole test: starts a cluster, measures ordinary calls without pressure, fills all queues, applies the
-//! pressure, and finally checks that no accepted work was lost.
+//! Runs the overload test. It starts a cluster, measures baseline latencies, fills all queues, and applies
+//! the overload. Finally it checks that no accepted work was lost.
 
 use std::{path::PathBuf, sync::Arc, sync::atomic::Ordering, time::Duration};
 
@@ -27,25 +27,25 @@ use crate::{
 
 /// The interval between two lines of progress.
 const LINE: Duration = Duration::from_secs(10);
-/// The time that the pressure needs to build up.
+/// The time that the overload needs to build up.
 const RAMP: Duration = Duration::from_secs(15);
-/// The time within which accepted work must end after the pressure.
+/// Accepted work must end within this time after the overload.
 const END_WITHIN: Duration = Duration::from_secs(600);
 
 /// The number of clients that start runs, which keeps the queue full.
 const REFILL: usize = 10;
 
-/// The duration of each part.
+/// The settings of the test.
 pub struct Plan {
-    /// Without pressure.
+    /// The duration of the baseline measurement.
     pub calm: Duration,
-    /// With pressure.
+    /// The duration of the overload.
     pub pressed: Duration,
     /// The folder for the nodes' logs.
     pub out: PathBuf,
 }
 
-/// Runs the whole test. The pressure runs on the separate runtime `pressing`.
+/// Runs the whole test. The load generators run on the separate runtime `load_runtime`.
 pub async fn run(plan: &Plan, pressing: &Handle) -> Result<Report> {
     let settings = ["events.count=200000", "events.age=5m"];
     let arguments = settings.iter().map(|setting| format!("--set={setting}")).collect();

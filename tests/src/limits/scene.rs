@@ -1,4 +1,4 @@
-//! The shared state of the pressure: the nodes, the counted rejections, and the accepted work.
+//! The shared state of the overload test: node addresses, rejection counts, and accepted work.
 
 use std::{
     net::IpAddr,
@@ -44,7 +44,7 @@ impl Accepted {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The most recent one.
+    /// The most recently accepted id.
     pub fn last(&self) -> Option<String> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).last().cloned()
     }
@@ -57,12 +57,12 @@ impl Scene {
         Ok(Scene { urls, tally: Tally::default(), runs, tasks, messages, queued: OnceLock::new(), http })
     }
 
-    /// The node for this turn; turns alternate between the nodes.
+    /// Picks a node in round-robin order and returns its address.
     pub fn url(&self, turn: usize) -> &str {
         &self.urls[turn % self.urls.len()]
     }
 
-    /// A request to a path below `/api/v1` of the node for this turn.
+    /// Builds a request for a path below `/api/v1`. `turn` selects the node.
     pub fn request(&self, method: Method, turn: usize, path: &str) -> RequestBuilder {
         self.http.request(method, format!("{}/api/v1{path}", self.url(turn)))
     }
@@ -90,7 +90,7 @@ pub async fn answer(request: RequestBuilder) -> (String, Value) {
     }
 }
 
-/// The same for a failed call of the client library.
+/// The status and error code of a failed call through the client library.
 pub fn refusal(error: &orc_client::Error) -> String {
     match error.problem() {
         Some(problem) => format!("{} {}", problem.status, problem.code),

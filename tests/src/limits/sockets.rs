@@ -59,7 +59,7 @@ pub async fn answer(stream: &mut TcpStream) -> Result<String> {
     }
 }
 
-/// Reads `bytes` bytes; returns false if the connection was closed before.
+/// Reads `bytes` bytes. Returns false if the connection closes first.
 pub async fn take(stream: &mut TcpStream, bytes: usize) -> Result<bool> {
     let mut piece = vec![0; bytes.min(64 << 10)];
     let mut left = bytes;

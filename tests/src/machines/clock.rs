@@ -1,5 +1,5 @@
-//! Clocks that a test can set for each node, with libfaketime: a program reads the file of its clock whenever
-//! it asks for the time.
+//! Per-node clocks that a test can set, based on libfaketime. A program reads its clock offset from a file
+//! whenever it asks for the time.
 
 use std::{
     fs,
@@ -12,16 +12,16 @@ use anyhow::{Context, Result};
 /// The clocks of a node that can be set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Clocks {
-    /// None; the node uses the clocks of the machine that runs the tests.
+    /// The node uses the real clocks, which cannot be set.
     #[default]
     Real,
     /// The wall clock.
     Wall,
-    /// Also the monotonic clock, which must never be set back.
+    /// The wall clock and the monotonic clock. The monotonic clock must never be set back.
     All,
 }
 
-/// Lets a command use this clock.
+/// Makes a command use this clock.
 pub fn use_clock(command: &mut Command, clock: &Path, clocks: Clocks) -> Result<()> {
     if !clock.exists() {
         set(clock, 0)?;
@@ -32,7 +32,7 @@ pub fn use_clock(command: &mut Command, clock: &Path, clocks: Clocks) -> Result<
     Ok(())
 }
 
-/// Whether a running program uses its own clock. If the library cannot be loaded, there is no other error.
+/// Whether a running program has loaded libfaketime. A failure to load it would otherwise go unnoticed.
 pub fn uses_own_clock(pid: u32) -> Result<bool> {
     Ok(fs::read_to_string(format!("/proc/{pid}/maps"))?.contains("libfaketime"))
 }

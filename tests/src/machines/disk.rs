@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::run;
 
-/// Both have their default options.
+/// The file system of a disk, used with its default options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileSystem {
     Ext4,
@@ -75,8 +75,8 @@ impl Disk {
         run("umount", &[text(&self.mount)?]).map(drop)
     }
 
-    /// Blocks all writes until the result is dropped. This also happens if a test fails, because processes
-    /// that wait for the disk must exit before it can be unmounted.
+    /// Blocks all writes until the returned guard is dropped. The guard thaws the disk even if a test fails.
+    /// Otherwise blocked processes could not exit, and the disk could not be unmounted.
     pub fn freeze(&self) -> Result<Frozen<'_>> {
         run("fsfreeze", &["-f", text(&self.mount)?])?;
         Ok(Frozen(self))

@@ -13,7 +13,7 @@ const GROUPS: &str = "/sys/fs/cgroup";
 const PERIOD_US: u32 = 100_000;
 const MEMORY_MAX: &str = "memory.limit_in_bytes";
 
-/// Processes with a common limit, which ends when this is dropped.
+/// A control group of processes that share a limit. Dropping the group lifts the limit.
 #[must_use = "dropping this value ends the limit"]
 pub struct Group {
     controller: PathBuf,

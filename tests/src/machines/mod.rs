@@ -29,7 +29,7 @@ const INSIDE: &str = "ORC_MACHINES";
 /// The outer process forwards SIGTERM and exits with the same code. Needs root.
 ///
 /// # Errors
-/// If the namespaces cannot be created.
+/// Fails if the namespaces cannot be created.
 pub fn enter() -> Result<()> {
     if std::env::var_os(INSIDE).is_some() {
         return Ok(());
@@ -71,7 +71,7 @@ fn signal_first_process(maker: Option<u32>, signal: &str) -> Result<()> {
 /// handles them.
 ///
 /// # Errors
-/// If the handlers cannot be installed.
+/// Fails if the handlers cannot be installed.
 pub async fn termination_requested() -> Result<()> {
     let (mut term, mut int) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     tokio::select! {
@@ -88,7 +88,8 @@ pub struct Machines {
 }
 
 impl Machines {
-    /// Creates the machines. The two file systems alternate between the disks, which have this size in MiB.
+    /// Creates the machines. Their disks have `mebibytes` MiB each and alternate between the two file
+    /// systems.
     pub fn new(folder: &Path, count: u64, (turn, mebibytes): ([FileSystem; 2], u64)) -> Result<Self> {
         let network = Network::new(count)?;
         let disk = |(id, file_system)| Disk::new(folder, &format!("disk-{id}"), file_system, mebibytes);

@@ -27,7 +27,8 @@ pub enum FileDamage {
 pub const FILE_DAMAGES: [FileDamage; 3] = [FileDamage::Flip, FileDamage::Cut, FileDamage::Zeros];
 
 impl FileDamage {
-    /// Damages the file at a random place within these tenths of it. Returns whether the content has changed.
+    /// Damages the file at a random offset. `tenths` limits the offset, in tenths of the file's length.
+    /// Returns whether the content has changed.
     pub fn happen(self, path: &Path, tenths: Range<usize>, rng: &mut Rng) -> Result<bool> {
         let before = fs::read(path)?;
         let (first, end) = (before.len() * tenths.start / 10, before.len() * tenths.end / 10);
@@ -57,7 +58,7 @@ impl FileDamage {
 /// Appends the beginning of an incomplete record to a log file of RocksDB.
 pub fn tear(path: &Path, rng: &mut Rng) -> Result<()> {
     let mut torn: Vec<u8> = (0..rng.usize(1..200)).map(|_| rng.u8(..)).collect();
-    // Set a length greater than the remaining data, and the type of a complete record.
+    // Make the header announce a complete record that is longer than the remaining data.
     for (place, byte) in [(4, 0), (5, 2), (6, 1)] {
         if let Some(found) = torn.get_mut(place) {
             *found = byte;

@@ -1,4 +1,4 @@
-//! Lets a sync of one thread fail, with strace.
+//! Uses strace to make one sync of a thread fail.
 
 use std::{
     fs,
@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::process::send;
 
-/// Lets the next sync of a thread fail. Dropping it detaches strace from the thread.
+/// Makes the next sync of a thread fail. Dropping it detaches strace from the thread.
 #[must_use = "dropping this value ends the fault"]
 pub struct FailingSync {
     strace: Child,
@@ -19,7 +19,7 @@ pub struct FailingSync {
 }
 
 impl FailingSync {
-    /// Attaches to the thread with this name. `told` is the file for the output of strace.
+    /// Attaches strace to the thread with this name, and writes the trace to the file `trace`.
     pub fn of(pid: u32, thread: &str, told: PathBuf) -> Result<Self> {
         let mut command = Command::new("strace");
         command.args(["-p", &thread_of(pid, thread)?, "-e", "trace=fdatasync,fsync"]);

@@ -295,7 +295,7 @@ async fn enable_backup_makes_one_on_every_node_each_backup_interval(scene: &Scen
                     Ok((!first.is_empty() && now.iter().flatten().all(is_new)).then_some(()))
                 })
                 .await?;
-                // There may briefly be one more, because a new backup is written before an old one is
+                // There may briefly be an extra backup, because a new one is written before the oldest is
                 // deleted.
                 let most = (1..=3).map(|id| backups(id).len()).max();
                 ensure!(most <= Some(3), "{most:?} are kept");

@@ -23,7 +23,7 @@ async fn health_is_checked_as_the_seed_says() -> Result<()> {
 async fn on_health_check_passed_is_told_by_every_node_each_interval(scene: &mut Scene) -> Result<()> {
     for node in ["node-1", "node-2", "node-3"] {
         let times = Cell::new(0);
-        // The third event of this node, two intervals after its first.
+        // Wait for the third event from this node, which comes two intervals after the first.
         let is_third = |data: &Value| {
             times.set(times.get() + u32::from(data["node"] == node));
             times.get() == 3

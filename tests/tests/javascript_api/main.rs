@@ -1,6 +1,7 @@
-//! The JavaScript API that `orc` covers, part by part, over real nodes. Each function named in
-//! `docs/internals/javascript-api.md` tests one part. The tests of a topic share a cluster of three nodes, since a start takes
-//! longer than most of them; those that change its settings restore them.
+//! Tests on real nodes that `orc` covers the JavaScript orchestrator API. The page
+//! `docs/internals/javascript-api.md` names the test for each part of the API. The tests of a topic share a
+//! three-node cluster, because starting a cluster takes longer than most tests. A test that changes settings
+//! restores them afterwards.
 
 #[macro_use]
 mod scene;

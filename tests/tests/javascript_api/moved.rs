@@ -1,5 +1,5 @@
-//! Tests that a component keeps its running attempt, and a watch misses no change, when they move to another
-//! node.
+//! Tests reconnection to another node. A component must keep its running attempt, and a watch must miss no
+//! change.
 
 use anyhow::{Context, Result, ensure};
 use futures::StreamExt;

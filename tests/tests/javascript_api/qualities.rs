@@ -1,5 +1,5 @@
-//! The performance targets of the JavaScript API, each measured in a small and bounded way over three nodes of a debug build.
-//! `docs/benchmarks.md` has the figures of a release build.
+//! Checks the performance targets of the JavaScript API with short measurements on three nodes of a debug
+//! build. `docs/benchmarks.md` has the figures of a release build.
 
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ async fn more_than_99_9_percent_of_calls_are_answered_though_the_leader_is_kille
     scene.cluster.leader().await?;
     scene.cluster.start_node(leader)?;
     scene.cluster.ready(leader).await?;
-    // Wait for enough calls to distinguish 99.9 % from all.
+    // Wait for enough calls to distinguish 99.9 % from 100 %.
     sleep(Duration::from_secs(10).saturating_sub(begun.elapsed())).await;
     let report = load.finish().await?;
     let (answered, lost) = (report.accepted.len(), report.failed.len());

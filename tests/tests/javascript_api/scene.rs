@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-/// Longer than any condition in these tests takes.
+/// A generous time limit for any condition that these tests wait for.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Runs all tests of a topic one after another, and reports those that failed.

@@ -45,14 +45,14 @@ impl Figures {
     /// Prints the document to stdout.
     ///
     /// # Errors
-    /// If a value cannot be written as JSON.
+    /// Fails if a value cannot be written as JSON.
     pub fn print(&self) -> Result<()> {
         println!("{}", serde_json::to_string(self)?);
         Ok(())
     }
 }
 
-/// The latency that this part of the sorted ones does not exceed, in milliseconds.
+/// The quantile `part` of the sorted latencies, in milliseconds.
 fn at(sorted: &[Duration], part: f64) -> f64 {
     let index = (sorted.len() as f64 * part).ceil() as usize;
     sorted[index.clamp(1, sorted.len()) - 1].as_secs_f64() * 1e3

@@ -24,17 +24,17 @@ use tokio::{
 pub use figures::Figures;
 pub use stamps::Stamps;
 
-/// How long an operation may take after the measured time before its caller is aborted.
+/// How long to wait for pending operations after the measurement, before their callers are aborted.
 const GRACE: Duration = Duration::from_secs(10);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(5);
 
 /// The load of a closed loop.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Load {
-    /// Callers; each has one operation in flight.
+    /// The number of callers. Each has one operation in flight.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub clients: u32,
-    /// How long is measured, in seconds.
+    /// The duration of the measurement, in seconds.
     #[arg(long, default_value_t = 5.0)]
     pub seconds: f64,
     /// How long the load runs before it is measured, in seconds.
@@ -48,11 +48,12 @@ pub fn on_one_thread(driver: impl Future<Output = Result<()>>) -> Result<()> {
     runtime.context("cannot start the runtime")?.block_on(driver)
 }
 
-/// Each caller starts an operation, waits for its end, and repeats this. Operations that end within the
-/// measured time count. `operation` receives the number of its caller and its own number.
+/// Runs a closed loop, in which each caller starts its next operation when the previous one ends. Only
+/// operations that end within the measured time count. `operation` receives the caller's number and a
+/// sequence number.
 ///
 /// # Errors
-/// If no operation succeeded within the measured time. The message contains the first error.
+/// Fails if no operation succeeded within the measured time. The message contains the first error.
 pub async fn closed_loop<F, W, E>(load: &Load, operation: F) -> Result<Figures>
 where
     F: Fn(usize, u64) -> W + Clone + Send + 'static,
@@ -96,7 +97,7 @@ where
 /// Starts `rate` operations per second without waiting for their answers, and returns the number of failures.
 ///
 /// # Errors
-/// If an operation panicked, or did not end within 10 s after the last start.
+/// Fails if an operation panicked, or did not end within 10 s after the last start.
 pub async fn paced<F, W, E>(rate: f64, seconds: f64, operation: F) -> Result<u64>
 where
     F: Fn(u64) -> W,

@@ -1,4 +1,4 @@
-//! Values that measure the time between being sent and being received elsewhere.
+//! Numbered values for measuring the latency from a sender to a receiver.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -25,17 +25,17 @@ struct Stamp {
 }
 
 impl Stamps {
-    /// Returns the next value and starts its time.
+    /// Returns the next value and records when it was sent.
     pub fn send(&self) -> String {
         let mut stamps = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         stamps.push(Stamp { sent: Instant::now(), took: None });
         format!("{:0DIGITS$}{}", stamps.len() - 1, "v".repeat(SIZE - DIGITS))
     }
 
-    /// Stops the time of a received value.
+    /// Records the latency of a received value.
     ///
     /// # Errors
-    /// If the value was not created here.
+    /// Fails if the value did not come from [`Stamps::send`].
     pub fn see(&self, value: &[u8]) -> Result<()> {
         let now = Instant::now();
         let digits = value.get(..DIGITS).and_then(|digits| std::str::from_utf8(digits).ok());
@@ -50,7 +50,7 @@ impl Stamps {
     /// The latencies after the warm-up. Values that were not received count as errors.
     ///
     /// # Errors
-    /// If no value was received.
+    /// Fails if no value was received.
     pub fn figures(&self, seconds: f64) -> Result<Figures> {
         let stamps = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let errors = stamps.iter().filter(|stamp| stamp.took.is_none()).count() as u64;

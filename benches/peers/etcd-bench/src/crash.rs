@@ -22,25 +22,25 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// Puts are counted in short bins. The rate is computed over this many bins, as in `orc bench`.
 const BIN: Duration = Duration::from_millis(100);
 const BINS: u32 = 3;
-/// The rate counts as recovered at this part of the rate before the kill.
+/// The rate counts as recovered when it reaches this fraction of the rate before the kill.
 const BACK: f64 = 0.8;
 
-/// The load, and the kill of the leader.
+/// The options of the crash benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Crash {
     /// The pid of each node's server, in the order of the endpoints.
     #[arg(long, value_delimiter = ',', required = true)]
     pids: Vec<i32>,
-    /// Callers; each has one put in flight.
+    /// The number of callers. Each has one put in flight.
     #[arg(long, default_value_t = 64)]
     clients: usize,
     /// How long the load runs before the kill, in seconds.
     #[arg(long, default_value_t = 5.0)]
     before: f64,
-    /// How long it runs after the kill, in seconds.
+    /// How long the load runs after the kill, in seconds.
     #[arg(long, default_value_t = 10.0)]
     after: f64,
-    /// When a caller gives up a put and goes to the next node, in milliseconds.
+    /// The timeout of a put, in milliseconds. After a timeout, the caller tries the next node.
     #[arg(long, default_value_t = 250)]
     timeout_ms: u64,
 }

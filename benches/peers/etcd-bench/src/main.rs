@@ -30,16 +30,16 @@ enum Mode {
     Put(Load),
     /// Linearizable gets in a closed loop; all keys are put first.
     Get(Load),
-    /// From before a put to its event on another node, at a steady rate.
+    /// Measures the latency from a put to its watch event on another node, at a steady rate.
     Watch {
-        /// Puts a second.
+        /// The number of puts per second.
         #[arg(long, default_value_t = 200.0)]
         rate: f64,
-        /// How long, in seconds.
+        /// The duration of the measurement, in seconds.
         #[arg(long, default_value_t = 5.0)]
         seconds: f64,
     },
-    /// Puts in a closed loop, the leader killed meanwhile.
+    /// Puts keys in a closed loop while the leader is killed.
     Crash(crash::Crash),
 }
 

@@ -31,18 +31,18 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Mode {
-    /// Answers requests until it is ended.
+    /// Answers requests until the process is stopped.
     Answer,
-    /// Requests of 100 bytes in a closed loop; needs an `answer` elsewhere.
+    /// Sends requests of 100 bytes in a closed loop. Another process must run in `answer` mode.
     Request(Load),
     /// Puts of 256 bytes over 10,000 keys in a closed loop.
     Put(Load),
-    /// From before a put to its event on another node, at a steady rate.
+    /// Measures the latency from a put to its watch event on another node, at a steady rate.
     Watch {
-        /// Puts a second.
+        /// The number of puts per second.
         #[arg(long, default_value_t = 200.0)]
         rate: f64,
-        /// How long, in seconds.
+        /// The duration of the measurement, in seconds.
         #[arg(long, default_value_t = 5.0)]
         seconds: f64,
     },

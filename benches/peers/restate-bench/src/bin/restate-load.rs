@@ -20,7 +20,7 @@ struct Arguments {
     /// The nodes' ingress addresses, host:port.
     #[arg(long, value_delimiter = ',', required = true)]
     nodes: Vec<String>,
-    /// What is called.
+    /// The path to call.
     #[arg(long, default_value = "/Workflow/run")]
     path: String,
     #[command(flatten)]
@@ -76,7 +76,7 @@ async fn connect(node: &str) -> Result<Sender> {
     let stream = TcpStream::connect(node).await.with_context(|| format!("cannot connect to {node}"))?;
     stream.set_nodelay(true)?;
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // The task ends with its sender, which also receives its errors.
+    // The connection task ends when `sender` is dropped. Its errors are reported through `sender`.
     tokio::spawn(connection);
     Ok(sender)
 }
