@@ -1,4 +1,4 @@
-//! Approvals, as requests and answers: steps that wait for the decision of a person.
+//! Requests and answers for approvals. An approval is a step that waits for a person's decision.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,8 @@ use super::{Raw, RunStatus, Timestamp};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ApprovalView {
-    /// The id of the approval: `appr_`, the 26 characters of the run's id, and the position of the step.
+    /// The id of the approval. It consists of `appr_`, the 26 characters of the run's id, and the position of
+    /// the step.
     pub id: String,
     /// The run that waits.
     pub run_id: String,
@@ -16,29 +17,30 @@ pub struct ApprovalView {
     pub workflow: String,
     /// The id of the step that waits.
     pub step: String,
-    /// The name of the step that waits, for people.
+    /// The display name of the step that waits.
     pub step_name: String,
-    /// The question for the approvers: `prompt`, and `form` as a JSON schema for [`Decide::data`].
+    /// The question for the approvers. Its `prompt` field has the text, and its `form` field is a JSON Schema
+    /// for [`Decide::data`].
     pub request: Raw,
-    /// The users who may decide; empty: every user.
+    /// The users who may decide. If the list is empty, any user may decide.
     #[serde(default)]
     pub approvers: Vec<String>,
-    /// The time since which the step has been waiting.
+    /// The time at which the step started waiting.
     #[serde(default)]
     pub since: Option<Timestamp>,
-    /// The time at which the approval times out; absent: never.
+    /// The time at which the approval times out. Absent if the approval has no timeout.
     #[serde(default)]
     pub until: Option<Timestamp>,
 }
 
-/// The body of `POST /approvals/{id}/approve|reject`; it may be empty.
+/// The body of `POST /approvals/{id}/approve|reject`. It may be empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Decide {
-    /// The user who decides; absent: the one in the header `Orc-User`.
+    /// The user who decides. Defaults to the user in the `Orc-User` header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
-    /// The reason for the decision, for people; at most 4096 bytes.
+    /// A comment on the decision, at most 4096 bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
     /// The answers to the form of the approval.
@@ -52,7 +54,7 @@ pub struct Decide {
 pub struct Decided {
     /// The id of the approval.
     pub id: String,
-    /// `true` if it was approved, `false` if it was rejected.
+    /// `true` if the user approved, `false` if the user rejected.
     pub approved: bool,
     /// The user who decided.
     pub by: String,

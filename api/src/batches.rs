@@ -1,4 +1,4 @@
-//! Batches, as requests and answers: one action on every run that matches a filter, executed in the
+//! Requests and answers for batches. A batch applies one action to every run that matches a filter, in the
 //! background.
 
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ open_enum! {
         Running => "running",
         /// The action has been tried on every run.
         Completed => "completed",
-        /// The batch was cancelled by a request; runs that it had already changed stay changed.
+        /// The batch was cancelled. Changes that it has already made are not undone.
         Cancelled => "cancelled",
     }
 }
@@ -41,12 +41,12 @@ open_enum! {
 pub struct StartBatch {
     /// The action to apply to each run.
     pub action: BatchAction,
-    /// The runs to apply it to. At least one field of the filter must be set.
+    /// Selects the runs that the action applies to. At least one field of the filter must be set.
     pub filter: RunFilter,
     /// Whether to report only how many runs match, without changing them.
     #[serde(default)]
     pub dry_run: bool,
-    /// The reason for the request, for people.
+    /// The human-readable reason for the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -55,17 +55,18 @@ pub struct StartBatch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchStarted {
-    /// The id of the batch; absent for a dry run.
+    /// The id of the batch. Absent for a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// The number of runs that match the filter and have a status in which the action is possible.
     pub matched: u64,
-    /// Whether more runs match than one batch takes (100,000). Start another batch once this one has ended.
+    /// Whether more runs match than fit in one batch (100,000). If so, start another batch after this batch
+    /// has ended.
     #[serde(default)]
     pub more: bool,
 }
 
-/// A batch: `GET /batches/{id}`.
+/// A batch, as returned by `GET /batches/{id}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchView {
@@ -77,7 +78,7 @@ pub struct BatchView {
     pub status: BatchStatus,
     /// The filter that selected the runs.
     pub filter: RunFilter,
-    /// The reason that was given in the request, for people.
+    /// The human-readable reason that was given in the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The number of runs that the filter selected.

@@ -1,25 +1,24 @@
-//! The messages of a call channel, see `docs/reference/http-api.md`: many HTTP calls share one WebSocket, and
-//! answers come in any order. A message is a head (one line of JSON), and after the first line break the body
-//! as HTTP would carry it.
+//! The messages of a call channel (see `docs/reference/http-api.md`). A call channel carries many HTTP calls
+//! over one WebSocket, and the answers can arrive in any order. The first line of a message is its head, in
+//! JSON. The rest of the message is the HTTP body.
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The number of calls of one channel that a node works on at the same time. It refuses further ones with
-/// `OVERLOADED`.
+/// The maximum number of concurrent calls on one channel. The node rejects further calls with `OVERLOADED`.
 pub const CALLS_MAX: usize = 4_096;
-/// The longest message in bytes: a body of 1 MiB, and 64 KiB for the head.
+/// The maximum size of a message in bytes. It allows 1 MiB for the body and 64 KiB for the head.
 pub const MESSAGE_MAX: usize = (1 << 20) + (64 << 10);
 
 /// Header names in lower case, with their values.
 pub type Headers<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
 
-/// The head of a call. If the call has a body, that is JSON unless a `content-type` header says otherwise.
+/// The head of a call. The body of a call is JSON unless a `content-type` header says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallHead<'a> {
-    /// The number that the caller gives to the call; the answer repeats it.
+    /// An id chosen by the caller. The answer carries the same id.
     pub id: u64,
     /// The HTTP method, such as `GET` or `POST`.
     pub method: Cow<'a, str>,
@@ -33,7 +32,7 @@ pub struct CallHead<'a> {
 /// The head of an answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnswerHead<'a> {
-    /// The number of the call that this answers.
+    /// The id of the call that is being answered.
     pub id: u64,
     /// The HTTP status.
     pub status: u16,

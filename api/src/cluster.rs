@@ -1,4 +1,4 @@
-//! The cluster, its nodes and the status of the system, as requests and answers.
+//! Requests and answers for the cluster, its nodes and the system status.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -8,7 +8,7 @@ use super::HealthStatus;
 open_enum! {
     /// The role of a node in the cluster.
     NodeRole {
-        /// The leader: it decides the order of the log.
+        /// The node that decides the order of log entries.
         Leader => "leader",
         /// A voter that follows the leader.
         Follower => "follower",
@@ -21,14 +21,14 @@ open_enum! {
     }
 }
 
-/// The cluster as one node sees it: `GET /cluster`.
+/// The cluster as one node sees it, as returned by `GET /cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
     /// The id of the cluster.
     #[serde(default)]
     pub cluster_id: String,
-    /// The current leader; absent if none is known.
+    /// The current leader. Absent if none is known.
     #[serde(default)]
     pub leader: Option<String>,
     /// The current Raft term.
@@ -43,8 +43,8 @@ pub struct ClusterStatus {
     /// The version of the state machine's rules that all nodes apply.
     #[serde(default)]
     pub rules: u32,
-    /// The newest rules version that the reporting node supports. If it is higher than `rules`,
-    /// `POST /cluster/upgrade` can activate it once all nodes support it.
+    /// The newest rules version that the reporting node supports. Once all nodes support a version above
+    /// `rules`, `POST /cluster/upgrade` can activate that version.
     #[serde(default)]
     pub rules_known: u32,
 }
@@ -73,7 +73,7 @@ pub struct ClusterNode {
     /// The last log index that the node has stored.
     #[serde(default)]
     pub last_log: Option<u64>,
-    /// A hash of the node's state at `applied`. It is equal on all nodes at the same index.
+    /// A hash of the node's state at the log index `applied`. Nodes at the same index have the same hash.
     #[serde(default)]
     pub state_hash: Option<String>,
     /// The log index of the node's newest snapshot.
@@ -91,7 +91,7 @@ pub struct ClusterNode {
     /// The version of the node's program.
     #[serde(default)]
     pub version: Option<String>,
-    /// The number of log entries that the node is behind the leader.
+    /// How far the node is behind the leader, in log entries.
     #[serde(default)]
     pub lag: Option<u64>,
 }
@@ -121,7 +121,7 @@ pub struct Membership {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct TransferLeadership {
-    /// The id of the new leader, such as `node-2`; absent: the voter with the longest log.
+    /// The id of the new leader, such as `node-2`. Defaults to the voter with the longest log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }
@@ -140,8 +140,8 @@ pub struct SnapshotMade {
     pub snapshot: u64,
 }
 
-/// The status of the system: `GET /status`. Its shape is that of `getStatus()` in the JavaScript orchestrator
-/// API.
+/// The answer to `GET /status`. It has the same shape as the result of `getStatus()` in the JavaScript
+/// orchestrator API.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SystemStatus {
@@ -151,32 +151,32 @@ pub struct SystemStatus {
     pub healthy: bool,
     /// The time since the node started, in milliseconds.
     pub uptime: u64,
-    /// Numbers of runs, tasks, components and state keys.
+    /// Counts of runs, tasks, components and state keys.
     pub components: StatusComponents,
-    /// The latest health checks of the node that answers.
+    /// The latest health checks of the responding node.
     pub health: HealthStatus,
-    /// The switches of the cluster's configuration that are off, such as `enableMonitoring`.
+    /// The features that are switched off in the cluster's configuration, such as `enableMonitoring`.
     #[serde(default)]
     pub disabled: Vec<String>,
     /// The status of the cluster, with the fields of [`ClusterStatus`].
     pub cluster: Value,
 }
 
-/// The parts of a [`SystemStatus`], under the names of the JavaScript orchestrator API.
+/// The sections of a [`SystemStatus`], named as in the JavaScript orchestrator API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StatusComponents {
-    /// Numbers of runs.
+    /// Counts of runs.
     pub workflow_manager: WorkflowManagerStatus,
-    /// Numbers of tasks.
+    /// Counts of tasks.
     pub task_scheduler: TaskSchedulerStatus,
-    /// Numbers of components.
+    /// Counts of components.
     pub component_coordinator: ComponentCoordinatorStatus,
-    /// Numbers of state keys and events.
+    /// Counts of state keys and events.
     pub state_manager: StateManagerStatus,
 }
 
-/// Numbers of runs in a [`SystemStatus`].
+/// Counts of runs in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WorkflowManagerStatus {
@@ -189,7 +189,7 @@ pub struct WorkflowManagerStatus {
     pub waiting_workflows: u64,
 }
 
-/// Numbers of tasks in a [`SystemStatus`].
+/// Counts of tasks in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TaskSchedulerStatus {
@@ -203,12 +203,12 @@ pub struct TaskSchedulerStatus {
     pub dead_tasks_overflowed: u64,
     /// Paused actions, whose tasks are not assigned to workers.
     pub paused_actions: Vec<String>,
-    /// Tasks and runs that nothing can wake, according to the leader's latest check. A healthy cluster has
-    /// none.
+    /// The tasks and runs that can never continue, according to the leader's latest check. The list is empty
+    /// in a healthy cluster.
     pub deadlocks: Vec<String>,
 }
 
-/// Numbers of components in a [`SystemStatus`].
+/// Counts of components in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ComponentCoordinatorStatus {
@@ -218,18 +218,19 @@ pub struct ComponentCoordinatorStatus {
     pub registered_components: u64,
     /// The number of tasks that connected workers could take now.
     pub free_slots: u64,
-    /// Messages that wait for a reply from components connected to the node that answers.
+    /// The number of messages that await a reply. Only components connected to the responding node are
+    /// counted.
     pub messages_waiting: u64,
 }
 
-/// Numbers of state keys and events in a [`SystemStatus`].
+/// Counts of state keys and events in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StateManagerStatus {
     /// State keys, including deleted ones whose versions are still stored.
     pub keys: u64,
-    /// The number (`seq`) of the newest event.
+    /// The sequence number (`seq`) of the newest event.
     pub last_event: u64,
-    /// The log index up to which this answer is current.
+    /// The log index of the state that this answer reflects.
     pub rev: u64,
 }

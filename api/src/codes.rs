@@ -1,5 +1,5 @@
-//! The codes of problems and errors: stable words that programs can compare. The `type` of a problem names
-//! the page that explains its code.
+//! Error codes. They are stable, so programs can match on them. The `type` field of a [`super::Problem`]
+//! links to the page that explains the code.
 
 macro_rules! codes {
     ($($name:ident $status:literal)+) => {
@@ -8,7 +8,7 @@ macro_rules! codes {
         /// Every code with an HTTP status.
         pub const ALL: &[&str] = &[$(stringify!($name)),+];
 
-        /// The HTTP status that belongs to a code of this list; `None` for other codes.
+        /// Returns the HTTP status for a code, or `None` if the code is not in [`ALL`].
         #[must_use]
         pub fn status(code: &str) -> Option<u16> {
             match code {

@@ -1,5 +1,5 @@
-//! Components, their long polls and their messages, as requests and answers. [`super::session`] has the
-//! messages of WebSocket sessions.
+//! Requests and answers for components, long polls and messages. The messages of WebSocket sessions are in
+//! [`super::session`].
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,17 @@ use super::{ErrorBody, Millis, Raw, Timestamp};
 open_enum! {
     /// The status of a component.
     ComponentStatus {
-        /// Registered, but not connected so far. Nodes report [`Self::Disconnected`] instead.
+        /// The component is registered but has never connected. Nodes do not send this status and report
+        /// [`Self::Disconnected`] instead.
         Registered => "registered",
-        /// Has a session.
+        /// The component has a session.
         Connected => "connected",
-        /// Its connection broke. If it reconnects within the grace time, it keeps its attempts.
+        /// The component's connection broke. The component keeps its attempts if it reconnects within the
+        /// grace period.
         Lost => "lost",
-        /// Has a session and receives no new tasks.
+        /// The component has a session but receives no new tasks.
         Draining => "draining",
-        /// Has no session.
+        /// The component has no session.
         Disconnected => "disconnected",
     }
 }
@@ -28,7 +30,7 @@ open_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RegisterComponent {
-    /// A name for people.
+    /// A display name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The kind of program, such as `worker` or `linear-integration`.
@@ -40,25 +42,26 @@ pub struct RegisterComponent {
     /// The actions that the component offers, at most 1000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub capabilities: Vec<String>,
-    /// Labels of the component; tasks can require them.
+    /// The labels of the component. A task can require its worker to have certain labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// The number of tasks that the component executes at the same time; 0 for a component that is not a
-    /// worker.
+    /// The maximum number of tasks that the component executes concurrently. A component that is not a worker
+    /// has 0 slots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<u32>,
-    /// How long the component stays registered after its last session; absent: until it is removed.
+    /// How long the component stays registered after its last session ends. By default it stays registered
+    /// until it is removed explicitly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Millis>,
 }
 
-/// A component: `GET /components/{id}`, and the answer to `PUT`.
+/// A component, as returned by `GET` and `PUT /components/{id}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ComponentView {
     /// The id of the component.
     pub id: String,
-    /// The name of the component, for people.
+    /// The display name of the component.
     #[serde(default)]
     pub name: String,
     /// The kind of program, such as `worker`.
@@ -81,10 +84,10 @@ pub struct ComponentView {
     pub running: u32,
     /// The current status of the component.
     pub status: ComponentStatus,
-    /// The node that the component is connected to; absent without a session.
+    /// The node that the component is connected to. Absent if the component has no session.
     #[serde(default)]
     pub node: Option<String>,
-    /// The time at which the session started; absent without a session.
+    /// The time at which the session started. Absent if the component has no session.
     #[serde(default)]
     pub connected_at: Option<Timestamp>,
 }
@@ -93,8 +96,8 @@ pub struct ComponentView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DrainComponent {
-    /// How long running attempts may take to end. Then they are taken from the component and tried on another
-    /// one. Absent: without a limit.
+    /// How long running attempts may take to finish. After that time, their tasks are reassigned to other
+    /// components. By default there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Millis>,
 }
@@ -103,10 +106,10 @@ pub struct DrainComponent {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Poll {
-    /// The largest number of tasks in the answer; absent: the number of free slots.
+    /// The maximum number of tasks in the answer. Defaults to the number of free slots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max: Option<u32>,
-    /// How long the node may wait for work before it sends an empty answer; absent: 30 s.
+    /// How long the node may wait for work before it sends an empty answer. Defaults to 30 s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<Millis>,
 }
@@ -114,7 +117,7 @@ pub struct Poll {
 /// The answer to a [`Poll`]. Times are milliseconds since 1970, as in a session.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Polled {
-    /// The current time of the cluster. Deadlines are relative to it, not to the clock of the component.
+    /// The current cluster time. Compare deadlines with this time, not with the component's own clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<u64>,
     /// Attempts to start.
@@ -126,7 +129,7 @@ pub struct Polled {
     /// Attempts to stop.
     #[serde(default)]
     pub cancels: Vec<CancelOrder>,
-    /// Durable messages to handle in this order and to acknowledge.
+    /// Durable messages. The component must handle them in this order and acknowledge each message.
     #[serde(default)]
     pub durable: Vec<DurableOrder>,
 }
@@ -135,10 +138,10 @@ pub struct Polled {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SendMessage {
-    /// The type of the message, by which the component selects its handler.
+    /// The type of the message. The component uses the type to select a handler.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The content of the message, any JSON.
+    /// The content of the message, as any JSON value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload: Option<Raw>,
     /// Whether the message is stored in the component's queue until the component acknowledges it. The sender

@@ -1,4 +1,4 @@
-//! Events and event streams, as requests and answers.
+//! Requests and answers for events and event streams.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use super::{Raw, Timestamp};
 /// A recorded fact. Events are numbered without gaps and are the same on every node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Event {
-    /// The number of the event.
+    /// The sequence number of the event.
     pub seq: u64,
     /// The log index at which the event was recorded.
     pub rev: u64,
@@ -20,7 +20,7 @@ pub struct Event {
     /// The object that the event is about: the id of a run, a task or a component, or a state key.
     #[serde(default)]
     pub subject: String,
-    /// The details of the event; their shape depends on the type.
+    /// The details of the event. Their shape depends on the type.
     pub data: Raw,
 }
 
@@ -34,28 +34,28 @@ impl Event {
     }
 }
 
-/// A page of events after `since`, the oldest first: `GET /events`.
+/// The answer to `GET /events`: a page of the events after `since`, oldest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EventPage {
     /// The events of this page.
     pub items: Vec<Event>,
-    /// The number of the oldest stored event; 0 if there is none.
+    /// The sequence number of the oldest stored event, or 0 if there are no events.
     pub first_seq: u64,
-    /// The number of the newest event, whether or not it matches the filter; 0 if there is none. A stream of
-    /// new events begins after it.
+    /// The sequence number of the newest event regardless of the filter, or 0 if there are no events. A
+    /// stream of new events starts after this number.
     pub last_seq: u64,
 }
 
-/// The name of the stream event that reports a gap: older events were deleted, and the stream continues with
-/// [`StreamReset::first_seq`].
+/// The name of the event that reports a gap in a stream because older events were deleted. The stream
+/// continues at [`StreamReset::first_seq`].
 pub const STREAM_EVENT_RESET: &str = "reset";
 
 /// The data of a `reset` event in an event stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StreamReset {
-    /// The number of the oldest stored event, with which the stream continues.
+    /// The sequence number of the oldest stored event. The stream continues with that event.
     pub first_seq: u64,
 }
 
@@ -63,15 +63,16 @@ pub struct StreamReset {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PostEvent {
-    /// The type of the event: dotted words. The first word must not be one that built-in events use.
+    /// The type of the event, as words separated by dots. The first word must differ from the prefixes of
+    /// built-in events.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The details of the event, any JSON.
+    /// The details of the event, as any JSON value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Raw>,
 }
 
-/// The answer to `POST /events`; the HTTP status is 202.
+/// The answer to `POST /events`. The HTTP status is 202.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventPosted {
     /// The log index at which the event was recorded.

@@ -1,11 +1,10 @@
-//! Relations between runs, as requests and answers: parents and children, items of a `foreach`, handlers, and
-//! runs that repeat earlier runs.
+//! Requests and answers for related runs: parents, children, `foreach` items, handlers, retries and reruns.
 
 use serde::{Deserialize, Serialize};
 
 use super::{ErrorBody, Raw, RunSummary, StepStatus};
 
-/// The parent of a run, and the role of the run in it.
+/// The parent of a child run, and the role of the child.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ParentView {
@@ -20,26 +19,27 @@ pub struct ParentView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleView {
-    /// The id of the parent's step that started the run, or that a `compensate` handler undoes; absent for
-    /// other handlers.
+    /// The id of the step in the parent run that started this run. For a `compensate` handler, it is the step
+    /// being undone. Absent for other handlers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// The position of the item that the run works on, from 0; absent unless the step is a `foreach`.
+    /// The position of the item that the run works on, starting at 0. Absent unless the step is a `foreach`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u32>,
-    /// The kind of handler: `onFailure`, `onCancel`, `finally` or `compensate`; absent if the run is no
+    /// The kind of handler: `onFailure`, `onCancel`, `finally` or `compensate`. Absent if the run is not a
     /// handler.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handler: Option<String>,
 }
 
-/// The earlier run that a run repeats, or that started it without waiting for it.
+/// The run that a retry, a rerun or a detached run originates from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OriginView {
     /// The id of the earlier run.
     pub run_id: String,
-    /// `retry`, `rerun`, or `detached` if a step of the earlier run started this run without waiting for it.
+    /// How this run was created: `retry`, `rerun` or `detached`. A run is detached if the step that started
+    /// it does not wait for its result.
     pub how: String,
 }
 
@@ -49,7 +49,7 @@ pub struct OriginView {
 pub struct HandlerView {
     /// The kind of handler: `onFailure`, `onCancel`, `finally` or `compensate`.
     pub kind: String,
-    /// The id of the step that a `compensate` handler undoes; absent for other handlers.
+    /// The id of the step that a `compensate` handler undoes. Absent for other handlers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
     /// The id of the run that executes the handler.
@@ -65,7 +65,7 @@ pub struct ItemCounts {
     pub running: u32,
     /// Items that have ended, with any result.
     pub ended: u32,
-    /// Items that failed, without those that were cancelled.
+    /// Items that failed. Cancelled items are not included.
     pub failed: u32,
     /// Items that were cancelled, for example because another item failed.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -76,15 +76,15 @@ fn is_zero(count: &u32) -> bool {
     *count == 0
 }
 
-/// An item of a `foreach` step: `GET /runs/{id}/steps/{step}/items`.
+/// An item of a `foreach` step, as returned by `GET /runs/{id}/steps/{step}/items`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ItemView {
-    /// The position of the item in the list, from 0.
+    /// The position of the item in the list, starting at 0.
     pub index: u32,
     /// The current status of the item.
     pub status: StepStatus,
-    /// The key that identifies the item in a retry or rerun; absent if the step has no `key`.
+    /// The key that identifies the item in a retry or rerun. Absent if the step has no `key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// The value of the item.
@@ -95,13 +95,13 @@ pub struct ItemView {
     /// The reason why the item failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
-    /// The run that works on the item; absent if the item has not started, or if its output was taken over
-    /// from an earlier run.
+    /// The run that processes the item. Absent if the item has not started, or if its output was reused from
+    /// an earlier run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_id: Option<String>,
 }
 
-/// A child of a run: `GET /runs/{id}/children`.
+/// A child of a run, as returned by `GET /runs/{id}/children`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ChildView {
@@ -113,33 +113,34 @@ pub struct ChildView {
     pub role: RoleView,
 }
 
-/// The body of `POST /runs/{id}/retry`; an empty body stands for the defaults.
+/// The body of `POST /runs/{id}/retry`. An empty body selects the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RetryRun {
-    /// Whether the new run takes over the completed steps (the default); `false` executes all steps again.
+    /// Whether the new run reuses the results of completed steps. Defaults to `true`. With `false`, all steps
+    /// are executed again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_only: Option<bool>,
 }
 
-/// The body of `POST /runs/{id}/rerun`; an empty body repeats the whole run.
+/// The body of `POST /runs/{id}/rerun`. An empty body repeats the whole run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RerunRun {
-    /// The step to start from, or one item of a `foreach` step, such as `evaluate[7]`. Completed steps before
-    /// it are taken over. Absent: all steps are executed again.
+    /// The step to start from, or one item of a `foreach` step, such as `evaluate[7]`. The results of earlier
+    /// completed steps are reused. By default all steps are executed again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_step: Option<String>,
-    /// Inputs that replace the earlier run's inputs of the same names.
+    /// Inputs that override the earlier run's inputs with the same names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inputs: Option<Raw>,
-    /// The input that the component receives for the step `fromStep`, instead of the step's `config`; the
-    /// step must be a task.
+    /// Replaces the `config` of the step named by `fromStep` as the input for the worker. That step must be a
+    /// task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_input: Option<Raw>,
 }
 
-/// The graph of a run: `GET /runs/{id}/graph`.
+/// The graph of a run, as returned by `GET /runs/{id}/graph`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunGraph {
     /// The steps of the run.
@@ -153,7 +154,7 @@ pub struct RunGraph {
 pub struct GraphNode {
     /// The id of the step within the run.
     pub id: String,
-    /// The name of the step, for people.
+    /// The display name of the step.
     pub name: String,
     /// The type of the step: `task`, `condition`, ...
     #[serde(rename = "type")]
@@ -167,6 +168,6 @@ pub struct GraphNode {
 pub struct GraphEdge {
     /// The id of the step that ends first.
     pub from: String,
-    /// The id of the step that depends on it.
+    /// The id of the dependent step.
     pub to: String,
 }

@@ -9,18 +9,18 @@ open_enum! {
     HealthState {
         /// The measurement is within its limit.
         Ok => "ok",
-        /// The measurement is beyond its limit, or failed.
+        /// The measured value is outside its limit, or the measurement failed.
         Unhealthy => "unhealthy",
     }
 }
 
-/// The latest health checks of the node that answers.
+/// The latest health checks of the responding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HealthStatus {
     /// Whether all checks passed.
     pub healthy: bool,
-    /// The time of the checks; absent before the first ones.
+    /// The time at which the checks last ran. Absent if they have not run yet.
     pub checked_at: Option<Timestamp>,
     /// The result of each check.
     pub checks: Vec<HealthCheck>,
@@ -36,16 +36,16 @@ pub struct HealthCheck {
     pub name: String,
     /// Whether the check passed.
     pub status: HealthState,
-    /// The measured value; absent if the measurement failed.
+    /// The measured value. Absent if the measurement failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured: Option<u64>,
-    /// The largest healthy value; for `diskSpace` the smallest.
+    /// The maximum healthy value. For `diskSpace`, this is the minimum healthy value.
     #[serde(default)]
     pub limit: u64,
     /// The unit of `measured` and `limit`: `ms`, `us`, `entries`, `bytes`, `components` or `nodes`.
     #[serde(default)]
     pub unit: String,
-    /// The result in one sentence, for people.
+    /// A one-sentence description of the result.
     #[serde(default)]
     pub message: String,
 }

@@ -1,6 +1,6 @@
-//! The types of the HTTP API: paths, headers and bodies, and the messages of component sessions and call
-//! channels. The server and the client both use them, so the two always agree. Request bodies refuse unknown
-//! fields, which reveals misspelt ones; answers may have fields that the client does not know.
+//! The types of the HTTP API: paths, headers, bodies, and the messages of component sessions and call
+//! channels. The server and the client share these types, so they always agree. Unknown fields in a request
+//! are rejected in order to catch typos. An answer may contain fields that the client does not know.
 
 #![warn(missing_docs)]
 
@@ -126,13 +126,13 @@ pub fn raw_null() -> Raw {
 pub struct Page<T> {
     /// The items of this page, in the order of the list.
     pub items: Vec<T>,
-    /// The cursor of the next page; absent on the last page.
+    /// The cursor of the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
-    /// The number of items on all pages; absent if they were not counted.
+    /// The number of items on all pages. Absent if they were not counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<u64>,
-    /// Whether `total` is known; absent on lists that never count all items.
+    /// Whether `total` is known. Absent on lists that never count all items.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_is_exact: Option<bool>,
 }
@@ -141,11 +141,11 @@ pub struct Page<T> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ErrorBody {
-    /// A stable code in capitals for programs to compare, such as `DEPENDENCY_FAILED`.
+    /// A stable upper-case code that programs can match on, such as `DEPENDENCY_FAILED`.
     pub code: String,
-    /// An explanation for people.
+    /// A human-readable explanation.
     pub message: String,
-    /// Whether another attempt may succeed; absent if this is not known.
+    /// Whether another attempt may succeed. Absent if this is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retryable: Option<bool>,
 }
@@ -157,21 +157,21 @@ impl ErrorBody {
     }
 }
 
-/// The reason why a run, a step or a task makes no progress, and what would let it continue.
+/// Describes what a blocked run, step or task is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WaitingFor {
     /// The kind of obstacle: `dependencies`, `limit`, `component`, `slot`, `timer`, `approval`, `signal`,
     /// `pause`, ...
     pub reason: String,
-    /// An explanation for people.
+    /// A human-readable explanation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// The ids or names of what it waits for, such as tasks, steps, approvers, or the runs that use up a
-    /// limit.
+    /// The ids or names of the things being waited for. Examples are tasks, steps, approvers, and the runs
+    /// that have used up a limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub on: Vec<String>,
-    /// The time at which a timer ends the wait; absent without a timer.
+    /// The time at which a timer ends the wait. Absent if no timer is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
 }

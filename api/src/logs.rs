@@ -1,10 +1,10 @@
-//! The logs of tasks, as requests and answers.
+//! Requests and answers for the logs of tasks.
 
 use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
 
-/// The longest stored line in bytes; the rest of a longer line is cut off.
+/// The maximum length of a stored line in bytes. Longer lines are truncated.
 pub const LOG_LINE_BYTES_MAX: usize = 16 * 1024;
 
 open_enum! {
@@ -19,7 +19,7 @@ open_enum! {
     }
 }
 
-/// Cuts a line that is longer than [`LOG_LINE_BYTES_MAX`] and marks the cut with an ellipsis.
+/// Truncates a line that is longer than [`LOG_LINE_BYTES_MAX`] and appends an ellipsis.
 pub fn cut_log_line(text: &mut String) {
     if text.len() > LOG_LINE_BYTES_MAX {
         text.truncate(text.floor_char_boundary(LOG_LINE_BYTES_MAX));
@@ -27,7 +27,7 @@ pub fn cut_log_line(text: &mut String) {
     }
 }
 
-/// The text of the line that stands in the place of dropped lines.
+/// Returns the notice that appears in a log where lines were dropped.
 #[must_use]
 pub fn dropped_log_lines(count: u64, why: &str) -> String {
     let (lines, were) = if count == 1 { ("line", "was") } else { ("lines", "were") };
@@ -40,15 +40,15 @@ pub fn dropped_log_lines(count: u64, why: &str) -> String {
 pub struct LogEntry {
     /// The text of the line, without its line break.
     pub text: String,
-    /// The stream that the line was written to; absent: the standard output.
+    /// The stream that the line was written to. Defaults to the standard output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<LogStream>,
-    /// The time at which the line was written; absent: the time of the request.
+    /// The time at which the line was written. Defaults to the time of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Timestamp>,
 }
 
-/// Query of `POST /tasks/{id}/logs`.
+/// The query parameters of `POST /tasks/{id}/logs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogToken {
@@ -64,7 +64,7 @@ pub struct LogLine {
     pub at: Timestamp,
     /// The node that stores the line.
     pub node: String,
-    /// The task that logged the line; absent if the line is about the whole log of a run.
+    /// The task that logged the line. Absent if the line is a notice about the run's log as a whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task_id: Option<String>,
     /// The run that the task belongs to.
@@ -73,11 +73,11 @@ pub struct LogLine {
     /// The step that the task belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_id: Option<String>,
-    /// The part of a step with several tasks, such as the item `evaluate[7]`, or `evaluate[7].score` for a
-    /// step inside it; absent for other steps.
+    /// Identifies the task within a step that has several tasks. For example, `evaluate[7]` is an item, and
+    /// `evaluate[7].score` is a step inside that item. Absent for other steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
-    /// The number of the attempt, from 1; 0 for a line about the log itself.
+    /// The number of the attempt, starting at 1. It is 0 for a line about the log itself.
     #[serde(default)]
     pub attempt: u32,
     /// The stream that the line was written to.
@@ -86,14 +86,14 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// Lines from all nodes in the order of their times: the answer to `GET …/logs`, and each event of
-/// `GET …/logs/stream`.
+/// A page of log lines from all nodes, ordered by time. `GET …/logs` returns one page, and
+/// `GET …/logs/stream` sends one page per event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LogPage {
     /// The lines of this page.
     pub items: Vec<LogLine>,
-    /// The position after these lines, to be sent as `from` or `Last-Event-ID`; it is valid on every node.
+    /// The cursor for the next page. Send it as `from` or `Last-Event-ID` to any node.
     #[serde(default)]
     pub next: String,
     /// Whether more lines were available when the page was read.
@@ -102,32 +102,33 @@ pub struct LogPage {
     /// Whether the run or task has ended and these are its last lines.
     #[serde(default)]
     pub ended: bool,
-    /// The nodes that did not answer, so that their lines are missing from this page.
+    /// The nodes that did not answer. Their lines are missing from this page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
 }
 
-/// Query of `GET /runs/{id}/logs`, `GET /tasks/{id}/logs` and their streams.
+/// The query parameters of `GET /runs/{id}/logs`, `GET /tasks/{id}/logs` and their streams.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogsQuery {
-    /// Only lines of this step, such as `evaluate`, or of one item of it, such as `evaluate[7]`; only for
-    /// runs.
+    /// Only lines of this step (such as `evaluate`) or item (such as `evaluate[7]`). This filter applies only
+    /// to the logs of runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// Only lines of steps that failed; only for runs, and not for streams.
+    /// Only lines of steps that failed. This filter applies only to the logs of runs, and streams do not
+    /// support it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<bool>,
     /// Only lines that contain this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
-    /// The `next` of the previous page; absent: the oldest stored lines.
+    /// The `next` cursor of the previous page. By default the page starts at the oldest stored line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The number of lines at the end of the log to begin with; not together with `from`.
+    /// Starts this many lines before the end of the log. Cannot be combined with `from`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<u32>,
-    /// Lines per page, 1 to 5000; 500 by default. Not for streams.
+    /// The number of lines per page, from 1 to 5000. Defaults to 500. Does not apply to streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
 }

@@ -1,5 +1,5 @@
-//! Durable messages, as requests and answers. [`super::session`] has the form in which components receive
-//! them.
+//! Requests and answers for durable messages. Components receive these messages in the format defined in
+//! [`super::session`].
 
 use serde::{Deserialize, Serialize};
 
@@ -8,16 +8,16 @@ use super::{ErrorBody, Millis, Raw, Timestamp};
 open_enum! {
     /// The status of a durable message.
     MessageStatus {
-        /// Waits in the queue of its component.
+        /// The message is waiting in its component's queue.
         Queued => "queued",
-        /// Was delivered to its component, which has not acknowledged it yet.
+        /// The message was delivered, but the component has not acknowledged it yet.
         Delivered => "delivered",
-        /// Is on the dead-letter list: it is no longer delivered.
+        /// The message is on the dead-letter list and is no longer delivered.
         Dead => "dead",
     }
 }
 
-/// A durable message: `GET /messages/{id}`.
+/// A durable message, as returned by `GET /messages/{id}`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DurableMessage {
@@ -25,21 +25,21 @@ pub struct DurableMessage {
     pub id: String,
     /// The component that receives the message.
     pub component_id: String,
-    /// The type of the message, by which the component selects its handler.
+    /// The type of the message. The component uses the type to select a handler.
     #[serde(rename = "type", default)]
     pub kind: String,
-    /// The content of the message, any JSON.
+    /// The content of the message, as any JSON value.
     pub payload: Raw,
     /// The current status of the message.
     pub status: MessageStatus,
-    /// The position in the order of delivery: a component receives its messages by ascending number.
+    /// The sequence number of the message. A component receives its messages in ascending order.
     pub number: u64,
     /// The time at which the message was sent.
     pub sent_at: Timestamp,
     /// The number of deliveries so far.
     #[serde(default)]
     pub deliveries: u32,
-    /// The earliest time of the next delivery; absent: as soon as possible.
+    /// The earliest time of the next delivery. Absent if the message is delivered as soon as possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_at: Option<Timestamp>,
     /// The reason why the last delivery failed, or why the message is on the dead-letter list.
@@ -50,7 +50,7 @@ pub struct DurableMessage {
     pub dead_at: Option<Timestamp>,
 }
 
-/// The answer to a durable message; the HTTP status is 202.
+/// The answer to a durable message. The HTTP status is 202.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MessageAccepted {
@@ -63,7 +63,7 @@ pub struct MessageAccepted {
     pub rev: u64,
 }
 
-/// The answer to a durable broadcast; the HTTP status is 202.
+/// The answer to a durable broadcast. The HTTP status is 202.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BroadcastAccepted {
     /// One message for each registered component.
@@ -86,7 +86,7 @@ pub struct NackMessage {
     pub token: u64,
     /// The reason why the component could not handle the message.
     pub error: ErrorBody,
-    /// The pause before the next delivery; absent: the cluster's `components.redeliveryDelay`.
+    /// The delay before the next delivery. Defaults to the cluster's `components.redeliveryDelay`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<Millis>,
 }
@@ -120,10 +120,10 @@ pub struct MessagesQuery {
     /// Only messages for this component.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub component: Option<String>,
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }

@@ -10,9 +10,9 @@ pub const CALLS: &str = "/api/v1/calls";
 
 /// `POST` starts a run, `GET` lists runs.
 pub const RUNS: &str = "/api/v1/runs";
-/// `GET` reads a run, `DELETE` deletes it after its end.
+/// `GET` reads a run, `DELETE` deletes a run that has ended.
 pub const RUN: &str = "/api/v1/runs/{id}";
-/// `GET` waits for the end of a run. After `timeout` it answers with the run as it is then.
+/// `GET` waits for a run to end. If `timeout` expires first, the answer is the current state of the run.
 pub const RUN_WAIT: &str = "/api/v1/runs/{id}/wait";
 /// `POST` cancels a run.
 pub const RUN_CANCEL: &str = "/api/v1/runs/{id}/cancel";
@@ -20,9 +20,9 @@ pub const RUN_CANCEL: &str = "/api/v1/runs/{id}/cancel";
 pub const RUN_PAUSE: &str = "/api/v1/runs/{id}/pause";
 /// `POST` resumes a paused run.
 pub const RUN_RESUME: &str = "/api/v1/runs/{id}/resume";
-/// `POST` ends a run and its children at once, without their handlers.
+/// `POST` ends a run and its children immediately, without running their handlers.
 pub const RUN_TERMINATE: &str = "/api/v1/runs/{id}/terminate";
-/// `POST` sends a signal to a run. It is stored until a step waits for it.
+/// `POST` sends a signal to a run. The signal is stored until a step consumes it.
 pub const RUN_SIGNAL: &str = "/api/v1/runs/{id}/signals/{name}";
 /// `POST` starts a new run that continues an ended run from its failed steps.
 pub const RUN_RETRY: &str = "/api/v1/runs/{id}/retry";
@@ -37,15 +37,15 @@ pub const RUN_STEP: &str = "/api/v1/runs/{id}/steps/{step}";
 /// `GET` lists the items of a `foreach` step.
 pub const RUN_ITEMS: &str = "/api/v1/runs/{id}/steps/{step}/items";
 
-/// `GET` lists the approvals that wait for a decision, of all runs.
+/// `GET` lists the pending approvals of all runs.
 pub const APPROVALS: &str = "/api/v1/approvals";
-/// `POST` approves.
+/// `POST` grants a pending approval.
 pub const APPROVAL_APPROVE: &str = "/api/v1/approvals/{id}/approve";
-/// `POST` rejects.
+/// `POST` rejects a pending approval.
 pub const APPROVAL_REJECT: &str = "/api/v1/approvals/{id}/reject";
 /// `GET` reads a page of the lines that the tasks of a run have logged, from all nodes.
 pub const RUN_LOGS: &str = "/api/v1/runs/{id}/logs";
-/// `GET` reads the same lines as an event stream that ends with the run.
+/// `GET` streams the log lines of a run until the run ends.
 pub const RUN_LOGS_STREAM: &str = "/api/v1/runs/{id}/logs/stream";
 /// `GET` explains why a run waits, or how it ended.
 pub const RUN_EXPLAIN: &str = "/api/v1/runs/{id}/explain";
@@ -64,7 +64,7 @@ pub const WORKFLOW_VERSION: &str = "/api/v1/workflows/{name}/versions/{version}"
 pub const WORKFLOW_DIFF: &str = "/api/v1/workflows/{name}/versions/{version}/diff/{other}";
 /// `GET` reads the steps of a workflow and their dependencies as a graph.
 pub const WORKFLOW_GRAPH: &str = "/api/v1/workflows/{name}/graph";
-/// `POST` pauses a workflow: it starts no new runs by name, schedule, webhook or event.
+/// `POST` pauses a workflow. A paused workflow cannot be started by name, schedule, webhook or event.
 pub const WORKFLOW_PAUSE: &str = "/api/v1/workflows/{name}/pause";
 /// `POST` resumes a paused workflow.
 pub const WORKFLOW_RESUME: &str = "/api/v1/workflows/{name}/resume";
@@ -75,7 +75,7 @@ pub const WORKFLOW_SCHEMA: &str = "/api/v1/schemas/workflow.json";
 pub const SCHEDULES: &str = "/api/v1/schedules";
 /// `GET` reads a schedule, `PUT` creates or changes it, `DELETE` deletes it.
 pub const SCHEDULE: &str = "/api/v1/schedules/{id}";
-/// `POST` pauses a schedule: it starts no runs.
+/// `POST` pauses a schedule. A paused schedule starts no runs.
 pub const SCHEDULE_PAUSE: &str = "/api/v1/schedules/{id}/pause";
 /// `POST` resumes a paused schedule.
 pub const SCHEDULE_RESUME: &str = "/api/v1/schedules/{id}/resume";
@@ -84,12 +84,12 @@ pub const SCHEDULE_TRIGGER: &str = "/api/v1/schedules/{id}/trigger";
 /// `GET` lists the next times at which a schedule starts runs.
 pub const SCHEDULE_NEXT: &str = "/api/v1/schedules/{id}/next";
 
-/// `POST` is for signed calls of other systems (webhooks), which may start a run.
+/// `POST` receives a signed webhook request from another system. The request may start a run.
 pub const HOOK: &str = "/api/v1/hooks/{workflow}/{hook}";
 
-/// `POST` starts a batch, `GET` lists the batches of the node that answers.
+/// `POST` starts a batch, `GET` lists the batches of the responding node.
 pub const BATCHES: &str = "/api/v1/batches";
-/// `GET` reads a batch. Only the node that executes the batch knows it.
+/// `GET` reads a batch. The request must go to the node that executes the batch.
 pub const BATCH: &str = "/api/v1/batches/{id}";
 /// `POST` cancels a batch.
 pub const BATCH_CANCEL: &str = "/api/v1/batches/{id}/cancel";
@@ -98,7 +98,7 @@ pub const BATCH_CANCEL: &str = "/api/v1/batches/{id}/cancel";
 pub const TASKS: &str = "/api/v1/tasks";
 /// `GET` reads a task, `PATCH` changes its priority.
 pub const TASK: &str = "/api/v1/tasks/{id}";
-/// `GET` waits for the end of a task. After `timeout` it answers with the task as it is then.
+/// `GET` waits for a task to end. If `timeout` expires first, the answer is the current state of the task.
 pub const TASK_WAIT: &str = "/api/v1/tasks/{id}/wait";
 /// `POST` cancels a task.
 pub const TASK_CANCEL: &str = "/api/v1/tasks/{id}/cancel";
@@ -124,9 +124,9 @@ pub const TASK_COMPLETE: &str = "/api/v1/tasks/{id}/complete";
 pub const TASK_FAIL: &str = "/api/v1/tasks/{id}/fail";
 /// `POST` reports that an attempt is alive.
 pub const TASK_HEARTBEAT: &str = "/api/v1/tasks/{id}/heartbeat";
-/// `POST` sends lines that an attempt has logged, `GET` reads a page of the lines of its task.
+/// `POST` uploads log lines of an attempt, `GET` reads a page of the task's log.
 pub const TASK_LOGS: &str = "/api/v1/tasks/{id}/logs";
-/// `GET` reads the same lines as an event stream that ends with the task.
+/// `GET` streams the log lines of a task until the task ends.
 pub const TASK_LOGS_STREAM: &str = "/api/v1/tasks/{id}/logs/stream";
 
 /// `GET` lists components.
@@ -141,8 +141,8 @@ pub const COMPONENT_POLL: &str = "/api/v1/components/{id}/poll";
 pub const COMPONENT_HEARTBEAT: &str = "/api/v1/components/{id}/heartbeat";
 /// `POST` drains a component: it receives no new tasks.
 pub const COMPONENT_DRAIN: &str = "/api/v1/components/{id}/drain";
-/// `POST` sends a message to a component and waits for the reply; `GET` lists the durable messages in its
-/// queue.
+/// `POST` sends a message to a component and waits for the reply. `GET` lists the durable messages in the
+/// component's queue.
 pub const COMPONENT_MESSAGES: &str = "/api/v1/components/{id}/messages";
 /// `POST` sends a message to all connected components.
 pub const COMPONENTS_BROADCAST: &str = "/api/v1/components/broadcast";
@@ -152,7 +152,7 @@ pub const MESSAGE_REPLY: &str = "/api/v1/messages/{id}/reply";
 pub const MESSAGE: &str = "/api/v1/messages/{id}";
 /// `POST` acknowledges a durable message that was handled.
 pub const MESSAGE_ACK: &str = "/api/v1/messages/{id}/ack";
-/// `POST` reports that a durable message could not be handled, so that it is delivered again.
+/// `POST` reports that a durable message could not be handled. The message is then delivered again.
 pub const MESSAGE_NACK: &str = "/api/v1/messages/{id}/nack";
 /// `GET` lists the dead-lettered messages.
 pub const MESSAGES_DEAD: &str = "/api/v1/messages/dead";
@@ -179,7 +179,7 @@ pub const STATE_RESTORE: &str = "/api/v1/state/keys/{key}/versions/{version}/res
 pub const STATE_DIFF: &str = "/api/v1/state/keys/{key}/diff";
 /// `GET` lists the snapshots of the state keys, `POST` creates one.
 pub const SNAPSHOTS: &str = "/api/v1/state/snapshots";
-/// `GET` reads a snapshot, `DELETE` deletes it. `{id}` is its id or its name.
+/// `GET` reads a snapshot, `DELETE` deletes it. `{id}` is the id or the name of the snapshot.
 pub const SNAPSHOT: &str = "/api/v1/state/snapshots/{id}";
 /// `GET` lists the keys of a snapshot.
 pub const SNAPSHOT_KEYS: &str = "/api/v1/state/snapshots/{id}/keys";
@@ -188,7 +188,7 @@ pub const SNAPSHOT_DIFF: &str = "/api/v1/state/snapshots/{id}/diff";
 /// `POST` restores the keys of a snapshot.
 pub const SNAPSHOT_RESTORE: &str = "/api/v1/state/snapshots/{id}/restore";
 
-/// `GET` reads a page of events, `POST` records an event of the caller.
+/// `GET` reads a page of events, `POST` publishes a custom event.
 pub const EVENTS: &str = "/api/v1/events";
 /// `GET` reads events as an event stream.
 pub const EVENTS_STREAM: &str = "/api/v1/events/stream";
@@ -197,7 +197,7 @@ pub const EVENT: &str = "/api/v1/events/{seq}";
 /// `GET` reads a page of the events of a run.
 pub const RUN_EVENTS: &str = "/api/v1/runs/{id}/events";
 
-/// `GET` reads the status of the cluster as the node that answers sees it.
+/// `GET` reads the status of the cluster as seen by the responding node.
 pub const CLUSTER: &str = "/api/v1/cluster";
 /// `POST` adds a node as a learner.
 pub const CLUSTER_NODES: &str = "/api/v1/cluster/nodes";
@@ -209,9 +209,9 @@ pub const CLUSTER_PROMOTE: &str = "/api/v1/cluster/nodes/{id}/promote";
 pub const CLUSTER_CONFIG: &str = "/api/v1/cluster/config";
 /// `POST` transfers the leadership to another node.
 pub const CLUSTER_TRANSFER: &str = "/api/v1/cluster/transfer-leadership";
-/// `POST` makes the node that answers take a snapshot of its state.
+/// `POST` makes the responding node take a snapshot of its state.
 pub const CLUSTER_SNAPSHOT: &str = "/api/v1/cluster/snapshot";
-/// `POST` completes an upgrade: all nodes apply the newest version of the rules that they support.
+/// `POST` completes an upgrade by switching the cluster to the newest rules version that all nodes support.
 pub const CLUSTER_UPGRADE: &str = "/api/v1/cluster/upgrade";
 /// `GET` downloads a backup of the state as one file.
 pub const CLUSTER_BACKUP: &str = "/api/v1/cluster/backup";
@@ -238,7 +238,7 @@ pub fn fill(template: &str, value: &str) -> String {
     }
 }
 
-/// Decodes a path segment that [`fill`] has encoded; `None` if it is not UTF-8.
+/// Decodes a path segment that [`fill`] has encoded. Returns `None` if the result is not UTF-8.
 #[must_use]
 pub fn decode(segment: &str) -> Option<Cow<'_, str>> {
     percent_decode_str(segment).decode_utf8().ok()

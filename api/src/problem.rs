@@ -9,12 +9,12 @@ pub struct Problem {
     /// The page that explains the code, such as `/docs/problems/state-version-conflict`.
     #[serde(rename = "type", default)]
     pub kind: String,
-    /// The code in words, such as `State version conflict`.
+    /// The code in human-readable form, such as `State version conflict`.
     #[serde(default)]
     pub title: String,
     /// The HTTP status.
     pub status: u16,
-    /// A stable code for programs to compare, from [`super::codes`].
+    /// A stable code that programs can match on, from [`super::codes`].
     #[serde(default)]
     pub code: String,
     /// An explanation of this failure in one sentence.
@@ -23,42 +23,42 @@ pub struct Problem {
     /// The path of the request.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub instance: String,
-    /// The id of the request, as in the logs of the node.
+    /// The id of the request, as it appears in the logs of the node.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request_id: String,
     /// Whether the same request, with the same idempotency key, may succeed later.
     #[serde(default)]
     pub retryable: bool,
-    /// A suggestion for the next step.
+    /// A suggestion for what to do next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
-    /// `false` if the request had no effect. Absent if it may have had one.
+    /// `false` if the request had no effect. Absent if the request may have taken effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub executed: Option<bool>,
-    /// The mistakes in the body of the request.
+    /// The validation errors in the body of the request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<ProblemError>,
 }
 
-/// A mistake in the body of a request.
+/// A validation error in the body of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProblemError {
-    /// The place of the mistake, as a JSON pointer (RFC 6901) into the body.
+    /// The location of the error, as a JSON pointer (RFC 6901) into the body.
     pub pointer: String,
-    /// The line of the mistake in the text of the request, from 1; absent if it is not known.
+    /// The line of the error in the text of the request, starting at 1. Absent if it is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<u32>,
-    /// The column of the mistake in the text of the request, from 1; absent if it is not known.
+    /// The column of the error in the text of the request, starting at 1. Absent if it is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub column: Option<u32>,
-    /// An explanation of the mistake in one sentence.
+    /// An explanation of the error in one sentence.
     #[serde(default)]
     pub detail: String,
 }
 
 impl Problem {
-    /// Creates a problem from a code. The page, the title and the HTTP status follow from the code; a code
-    /// that is not in [`super::codes`] has the status 500.
+    /// Creates a problem whose `type`, title and HTTP status are derived from `code`. A code that is not in
+    /// [`super::codes`] gets the status 500.
     pub fn new(code: &str, detail: impl Into<String>) -> Self {
         let lower = code.to_ascii_lowercase();
         let mut title = lower.replace('_', " ");

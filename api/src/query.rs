@@ -1,5 +1,5 @@
-//! The query strings of lists, waits and streams, one struct each. Unknown parameters are refused, because a
-//! misspelt filter would otherwise match everything.
+//! The query parameters of the API, with one struct per kind of request. Unknown parameters are rejected,
+//! because a misspelt filter would otherwise match everything.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ pub fn write_query<Q: Serialize>(query: &Q) -> String {
 /// Reads a query string without its `?`.
 ///
 /// # Errors
-/// A sentence that names the unknown or invalid parameter.
+/// Returns a message that names the unknown or invalid parameter.
 pub fn parse_query<Q: DeserializeOwned>(text: &str) -> Result<Q, String> {
     let mut pairs: Vec<(String, String)> =
         serde_urlencoded::from_str(text).map_err(|error| error.to_string())?;
@@ -25,12 +25,12 @@ pub fn parse_query<Q: DeserializeOwned>(text: &str) -> Result<Q, String> {
     serde_urlencoded::from_str(&merged).map_err(|error| error.to_string())
 }
 
-/// Filters that a query string may repeat, each with the separator that joins the values. Several labels must
-/// all match; of the others, one value is enough.
+/// The filters that may be repeated in a query string, and the separator that joins the values of each
+/// filter. Repeated `label` filters must all match. For the other filters, one matching value is enough.
 const REPEATABLE: [(&str, char); 5] =
     [("status", ','), ("workflow", ','), ("action", ','), ("fields", ','), ("label", ';')];
 
-/// Joins the values of repeated parameters. Returns whether there were any.
+/// Joins the values of repeated parameters. Returns whether any values were joined.
 fn merge(pairs: &mut Vec<(String, String)>) -> bool {
     let before = pairs.len();
     for (name, separator) in REPEATABLE {
@@ -49,7 +49,7 @@ fn merge(pairs: &mut Vec<(String, String)>) -> bool {
     pairs.len() < before
 }
 
-/// Query of `GET /runs`.
+/// The query parameters of `GET /runs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RunsQuery {
@@ -59,29 +59,29 @@ pub struct RunsQuery {
     /// Only runs of these workflows, separated by commas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow: Option<String>,
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
-    /// Only runs with one of these labels, written `name:value` and separated by commas. Of several lists
-    /// separated by `;`, each must match.
+    /// Only runs that have at least one label from this comma-separated list of `name:value` pairs. If
+    /// several lists are separated by `;`, a run must match every list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Only runs created at or after this time: a time, or a duration before now such as `24h`.
+    /// Only runs created at or after this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// Only runs created before this time: a time, or a duration before now.
+    /// Only runs created before this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Only runs whose id or workflow contains this text, in any letter case.
+    /// Only runs whose id or workflow contains this text, ignoring case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
     /// The order: `-createdAt` (newest first, the default), `createdAt`, `-endedAt` or `endedAt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sort: Option<String>,
-    /// Only these fields of each item, separated by commas; absent: all fields.
+    /// The fields to return for each item, separated by commas. Defaults to all fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fields: Option<String>,
 }
@@ -110,82 +110,82 @@ pub struct RunFilter {
     pub q: Option<String>,
 }
 
-/// Query of `GET /approvals` and `GET /runs/{id}/children`.
+/// The query parameters of `GET /approvals` and `GET /runs/{id}/children`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct PageQuery {
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }
 
-/// Query of `GET /runs/{id}/steps/{step}/items`.
+/// The query parameters of `GET /runs/{id}/steps/{step}/items`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ItemsQuery {
     /// Only items with one of these statuses, separated by commas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }
 
-/// Query of `GET /workflows` and `GET /workflows/{name}/versions`.
+/// The query parameters of `GET /workflows` and `GET /workflows/{name}/versions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct WorkflowsQuery {
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }
 
-/// Query of `GET /workflows/{name}/graph`.
+/// The query parameters of `GET /workflows/{name}/graph`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct GraphQuery {
     /// The format of the answer: `json` (the default), `mermaid`, `dot` or `text`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<String>,
-    /// The version of the workflow; absent: the latest one.
+    /// The version of the workflow. Defaults to the latest version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
 }
 
-/// Query of `GET /schedules`.
+/// The query parameters of `GET /schedules`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct SchedulesQuery {
     /// Only schedules of this workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow: Option<String>,
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }
 
-/// Query of `GET /schedules/{id}/next`.
+/// The query parameters of `GET /schedules/{id}/next`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NextQuery {
-    /// The number of scheduled times, 1 to 100; 5 by default.
+    /// How many scheduled times to return, from 1 to 100. Defaults to 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub n: Option<u32>,
 }
 
-/// Query of `GET /tasks`.
+/// The query parameters of `GET /tasks`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct TasksQuery {
@@ -198,92 +198,93 @@ pub struct TasksQuery {
     /// Only tasks of this run. The parameter may also be called `run`.
     #[serde(default, alias = "run", skip_serializing_if = "Option::is_none")]
     pub run_id: Option<String>,
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
-    /// Only tasks with one of these labels, written `name:value` and separated by commas. Of several lists
-    /// separated by `;`, each must match.
+    /// Only tasks that have at least one label from this comma-separated list of `name:value` pairs. If
+    /// several lists are separated by `;`, a task must match every list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Only tasks created at or after this time: a time, or a duration before now such as `24h`.
+    /// Only tasks created at or after this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// Only tasks created before this time: a time, or a duration before now.
+    /// Only tasks created before this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Only tasks whose id, name or action contains this text, in any letter case.
+    /// Only tasks whose id, name or action contains this text, ignoring case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
     /// The order: `-createdAt` (newest first, the default), `createdAt`, `-endedAt` or `endedAt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sort: Option<String>,
-    /// Only these fields of each item, separated by commas; absent: all fields.
+    /// The fields to return for each item, separated by commas. Defaults to all fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fields: Option<String>,
 }
 
-/// Query of `GET /tasks/dead`.
+/// The query parameters of `GET /tasks/dead`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeadQuery {
     /// Only tasks of this action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<String>,
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }
 
-/// Query of `GET /state/keys`.
+/// The query parameters of `GET /state/keys`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct KeysQuery {
     /// Only keys that begin with this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }
 
-/// Query of `POST /runs`.
+/// The query parameters of `POST /runs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StartQuery {
-    /// The time to wait for the end of the run, in milliseconds. The answer is then the run as it is, and not
-    /// [`super::RunStarted`]. Absent: the answer does not wait.
+    /// How long to wait for the run to end, in milliseconds. If this is set, the answer is the state of the
+    /// run instead of [`super::RunStarted`]. By default the request does not wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<u64>,
 }
 
-/// Query of `GET /runs/{id}/wait`, `GET /tasks/{id}/wait`, `POST /components/{id}/messages` and
-/// `POST /components/broadcast`.
+/// The query parameters of `GET /runs/{id}/wait`, `GET /tasks/{id}/wait`, `POST /components/{id}/messages`
+/// and `POST /components/broadcast`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WaitQuery {
-    /// The longest time to wait for the answer, in milliseconds, at most 300,000; absent: 30,000.
+    /// The maximum time to wait for the answer, in milliseconds, at most 300,000. Defaults to 30,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<u64>,
 }
 
-/// Query of `GET /events` and `GET /events/stream`.
+/// The query parameters of `GET /events` and `GET /events/stream`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EventsQuery {
-    /// Only events with a `seq` above this one. Absent: a page begins with the oldest stored event, and a
-    /// stream with the next new one. The header `Last-Event-ID` has precedence.
+    /// Only events whose `seq` is greater than this value. By default, a page starts at the oldest stored
+    /// event and a stream delivers only new events. The `Last-Event-ID` header takes precedence over this
+    /// parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
-    /// Only events of these types, separated by commas; globs such as `workflow.*` are allowed.
+    /// Only events of these types, separated by commas. Globs such as `workflow.*` are allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub types: Option<String>,
     /// Only events of this run.
@@ -295,15 +296,15 @@ pub struct EventsQuery {
     /// Only events of this component.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub component: Option<String>,
-    /// Items per page, 1 to 500; 50 by default. Not for streams.
+    /// The number of items per page, from 1 to 500. Defaults to 50. Does not apply to streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The order: `seq` (the default) or `-seq`, the newest first. Not for streams.
+    /// The sort order: `seq` (oldest first, the default) or `-seq` (newest first). Does not apply to streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sort: Option<String>,
 }
 
-/// Query of `GET /components`. A component must match all fields that are set.
+/// The query parameters of `GET /components`. A component must match all fields that are set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ComponentsQuery {
@@ -319,17 +320,17 @@ pub struct ComponentsQuery {
     pub status: Option<String>,
 }
 
-/// Query of `GET /state/watch`.
+/// The query parameters of `GET /state/watch`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WatchQuery {
     /// An exact key or a glob, such as `app.*` or `**`.
     pub pattern: String,
-    /// Only changes with a `seq` above this one; not together with `rev`.
+    /// Only changes whose `seq` is greater than this value. Cannot be combined with `rev`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
-    /// Only changes with a `rev` above this one. The request fails with 410 `EVENTS_COMPACTED` if some of
-    /// these changes are no longer stored.
+    /// Only changes whose `rev` is greater than this value. The request fails with 410 `EVENTS_COMPACTED` if
+    /// some of these changes are no longer stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rev: Option<u64>,
 }

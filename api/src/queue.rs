@@ -8,7 +8,7 @@ use super::{AttemptView, ErrorBody, Priority, TaskStatus, Timestamp, WaitingFor}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeTask {
-    /// The new urgency of the task.
+    /// The new priority of the task.
     pub priority: Priority,
 }
 
@@ -20,20 +20,20 @@ pub struct ActionBacklog {
     pub action: String,
     /// Tasks that wait for a worker.
     pub queued: u32,
-    /// Those of the queued tasks whose run is paused.
+    /// Queued tasks whose run is paused. They are also counted in `queued`.
     pub held: u32,
     /// Attempts that are being executed.
     pub running: u32,
     /// Tasks that wait for other tasks or for their start time.
     pub blocked: u32,
-    /// Tasks that wait for the next attempt after a failed one.
+    /// Tasks that are waiting to be retried after a failed attempt.
     pub retrying: u32,
-    /// Whether the action is paused: its tasks are then not assigned to workers.
+    /// Whether the action is paused. Tasks of a paused action are not assigned to workers.
     pub paused: bool,
-    /// The time since which the oldest queued task has been waiting, without the tasks of paused runs.
+    /// The time at which the oldest queued task started waiting. Tasks of paused runs are ignored.
     #[serde(default)]
     pub oldest_at: Option<Timestamp>,
-    /// The age of that task in milliseconds.
+    /// The age of the oldest queued task in milliseconds.
     #[serde(default)]
     pub oldest_age_ms: Option<u64>,
     /// Free slots of the connected workers that offer the action.
@@ -45,7 +45,7 @@ pub struct ActionBacklog {
 pub struct ActionChanged {
     /// The name of the action.
     pub action: String,
-    /// Whether the action is paused: its tasks are then not assigned to workers.
+    /// Whether the action is paused. Tasks of a paused action are not assigned to workers.
     pub paused: bool,
 }
 
@@ -53,7 +53,7 @@ pub struct ActionChanged {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SelectDead {
-    /// The ids of 1 to 500 tasks, all of which must be on the dead-letter list.
+    /// The ids of 1 to 500 tasks. Every task must be on the dead-letter list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ids: Option<Vec<String>>,
     /// Selects all dead-lettered tasks of this action.
@@ -64,7 +64,7 @@ pub struct SelectDead {
     pub all: bool,
 }
 
-/// A new task that replaces a dead-lettered one; the answer to `POST /tasks/{id}/retry` (201).
+/// A new task that replaces a dead-lettered task. `POST /tasks/{id}/retry` returns it with HTTP status 201.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TaskRequeued {
@@ -80,7 +80,7 @@ pub struct TaskRequeued {
 /// The answer to `POST /tasks/dead/requeue`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TasksRequeued {
-    /// The new tasks; those that replace the oldest tasks come first.
+    /// The new tasks, in the order of the tasks that they replace, oldest first.
     pub tasks: Vec<TaskRequeued>,
     /// The number of selected tasks that are still on the dead-letter list. One call replaces a limited
     /// number of tasks.
@@ -94,33 +94,33 @@ pub struct TasksDropped {
     pub dropped: u64,
 }
 
-/// The reason why a task or run waits, or how it ended: `GET /tasks/{id}/explain` and
+/// The reason why a task or run waits, or how it ended, as returned by `GET /tasks/{id}/explain` and
 /// `GET /runs/{id}/explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
     /// The id of the task, the run or the step.
     pub id: String,
-    /// The name of the task, the run or the step, for people.
+    /// The display name of the task, the run or the step.
     #[serde(default)]
     pub name: String,
     /// The current status.
     pub status: String,
     /// The explanation in one sentence.
     pub summary: String,
-    /// The reason why there is no progress; absent if there is some.
+    /// What the task, run or step is waiting for. Absent if it is not waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<WaitingFor>,
-    /// The reason for the failure, or for the failure of the last attempt.
+    /// The error of the task, run or step, or the error of its last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
-    /// Actions that would let it continue, one sentence each.
+    /// Suggestions for unblocking the task, run or step. Each suggestion is one sentence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unblock: Vec<String>,
-    /// The latest attempts that have ended, the oldest first.
+    /// The latest attempts that have ended, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<AttemptView>,
-    /// The explanations of the tasks or steps that cause this.
+    /// Explanations for the tasks or steps that caused the wait or the outcome.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub because: Vec<Explanation>,
 }

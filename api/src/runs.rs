@@ -1,4 +1,4 @@
-//! Runs and their steps, as requests and answers.
+//! Requests and answers for runs and their steps.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,16 @@ use super::{
 open_enum! {
     /// The status of a run.
     RunStatus {
-        /// Waits because a limit on active runs is reached, such as that of its concurrency group.
+        /// The run is waiting because a limit on active runs has been reached, for example in its concurrency
+        /// group.
         Queued => "queued",
         /// At least one step is active.
         Running => "running",
-        /// Paused by a request; no further steps start.
+        /// The run was paused. No further steps start.
         Paused => "paused",
         /// No step is active: the run waits for a timer, an event, a signal or an approval.
         Waiting => "waiting",
-        /// Was cancelled; its active attempts and its handlers have not ended yet.
+        /// The run was cancelled, but its active attempts and its handlers have not ended yet.
         Cancelling => "cancelling",
         /// Terminal: the run has completed.
         Completed => "completed",
@@ -34,7 +35,7 @@ open_enum! {
 }
 
 impl RunStatus {
-    /// Whether the run has ended, so that the status never changes again.
+    /// Whether the run has ended. A terminal status never changes.
     #[must_use]
     pub fn is_terminal(&self) -> bool {
         matches!(self, Self::Completed | Self::Failed | Self::Cancelled | Self::TimedOut)
@@ -44,17 +45,17 @@ impl RunStatus {
 open_enum! {
     /// The status of a step.
     StepStatus {
-        /// Waits for the steps that it depends on.
+        /// The step is waiting for its dependencies.
         Pending => "pending",
-        /// Can start; its task waits for a worker.
+        /// The step can start, and its task is waiting for a worker.
         Ready => "ready",
-        /// One of its expressions is being evaluated.
+        /// An expression of the step is being evaluated.
         Evaluating => "evaluating",
         /// The step is being executed.
         Running => "running",
-        /// Waits for a timer, an event, a signal or an approval.
+        /// The step is waiting for a timer, an event, a signal or an approval.
         Waiting => "waiting",
-        /// Waits for the next attempt after a failed one.
+        /// The step is waiting to be retried after a failed attempt.
         Retrying => "retrying",
         /// Terminal: the step has completed.
         Completed => "completed",
@@ -70,7 +71,7 @@ open_enum! {
 }
 
 impl StepStatus {
-    /// Whether the step has ended, so that the status never changes again.
+    /// Whether the step has ended. A terminal status never changes.
     #[must_use]
     pub fn is_terminal(&self) -> bool {
         matches!(self, Self::Completed | Self::Failed | Self::Skipped | Self::Cancelled | Self::TimedOut)
@@ -87,30 +88,30 @@ pub struct StartRun {
     /// The name of a stored workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow: Option<String>,
-    /// The version of the stored workflow; absent: the latest one.
+    /// The version of the stored workflow. Defaults to the latest version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
     /// The inputs of the run, a JSON object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inputs: Option<Raw>,
-    /// Labels of the run; lists can be filtered by them.
+    /// The labels of the run. Lists of runs can be filtered by label.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// The urgency of the run; absent: what the workflow says.
+    /// The priority of the run. Defaults to the priority of the workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<Priority>,
     /// The kind of client that starts the run: `api` (the default) or `cli`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_by: Option<String>,
-    /// A deduplication key of the caller's choice. While a run of the same workflow with this key is active,
-    /// the answer names that run and no new run starts.
+    /// A deduplication key chosen by the caller. If the workflow already has an active run with this key, the
+    /// request returns that run and does not start another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dedupe: Option<String>,
-    /// The name of the run's concurrency group, instead of the workflow's `concurrency.group`.
+    /// The name of the run's concurrency group. Overrides the workflow's `concurrency.group`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrency_key: Option<String>,
-    /// The object that expressions of the run see as `trigger`, such as `{"body": …}`; for trying out a
-    /// workflow that a hook or an event starts.
+    /// The value of `trigger` in the run's expressions, such as `{"body": …}`. Use it to test a workflow that
+    /// is normally started by a webhook or an event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Raw>,
 }
@@ -122,30 +123,30 @@ pub struct StartRun {
 pub struct RunStarted {
     /// The id of the run.
     pub run_id: String,
-    /// The same id again, under the name that clients of the JavaScript orchestrator API expect.
+    /// A copy of `run_id`, under the name that clients of the JavaScript orchestrator API expect.
     pub workflow_id: String,
     /// The current status of the run.
     pub status: RunStatus,
-    /// Whether this is a run with the same `dedupe` key that was active already, and no new run was started.
+    /// Whether the request returned an active run with the same `dedupe` key instead of starting a new run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deduplicated: bool,
-    /// The earlier run that this run repeats; absent if it repeats none.
+    /// The earlier run that this run originates from, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginView>,
 }
 
 impl RunStarted {
-    /// The answer for a new run that repeats no earlier run.
+    /// Creates the answer for a new run that is not a retry or a rerun.
     pub fn of(id: String, status: RunStatus) -> RunStarted {
         RunStarted { run_id: id.clone(), workflow_id: id, status, deduplicated: false, origin: None }
     }
 }
 
-/// The body of `POST /runs/{id}/cancel|pause|resume` and `POST /tasks/{id}/cancel`; it may be empty.
+/// The body of `POST /runs/{id}/cancel|pause|resume` and `POST /tasks/{id}/cancel`. It may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Reason {
-    /// The reason for the request, for people.
+    /// The human-readable reason for the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -159,7 +160,7 @@ pub struct RunChanged {
     pub status: RunStatus,
 }
 
-/// A run with its steps: `GET /runs/{id}`.
+/// A run with its steps, as returned by `GET /runs/{id}`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RunView {
@@ -167,13 +168,14 @@ pub struct RunView {
     pub id: String,
     /// The name of the workflow.
     pub workflow: String,
-    /// The title that tells this run from others of the workflow; absent if the workflow defines no `title`.
+    /// A title that distinguishes this run from other runs of the workflow. Absent if the workflow defines no
+    /// `title`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// The current status of the run.
     pub status: RunStatus,
-    /// The result in more detail than the status: `success`, `gated` (a condition was false), `failure`,
-    /// `cancelled` or `timed_out`; absent before the end.
+    /// The detailed outcome of the run: `success`, `gated` (a condition was false), `failure`, `cancelled` or
+    /// `timed_out`. Absent until the run has ended.
     #[serde(default)]
     pub conclusion: Option<String>,
     /// The inputs of the run.
@@ -185,7 +187,7 @@ pub struct RunView {
     /// The reason why the run failed.
     #[serde(default)]
     pub error: Option<ErrorBody>,
-    /// The urgency of the run.
+    /// The priority of the run.
     #[serde(default)]
     pub priority: Priority,
     /// The labels of the run.
@@ -193,38 +195,38 @@ pub struct RunView {
     pub labels: BTreeMap<String, String>,
     /// The time at which the run was created.
     pub created_at: Timestamp,
-    /// The time at which the run left the queue; absent if it is still queued.
+    /// The time at which the run left the queue. Absent if it is still queued.
     #[serde(default)]
     pub started_at: Option<Timestamp>,
     /// The time at which the run ended.
     #[serde(default)]
     pub ended_at: Option<Timestamp>,
-    /// The time from start to end, or from start until now, in milliseconds.
+    /// The duration of the run in milliseconds. For an active run, this is the time elapsed so far.
     #[serde(default)]
     pub duration_ms: Option<u64>,
-    /// The reason why the run makes no progress; absent if it does.
+    /// What the run is waiting for. Absent if it is not waiting.
     #[serde(default)]
     pub waiting_for: Option<WaitingFor>,
     /// The log index at which the run was created.
     #[serde(default)]
     pub rev: u64,
-    /// The name and version of the stored workflow, such as `train@3`; absent if the request contained the
+    /// The name and version of the stored workflow, such as `train@3`. Absent if the request contained the
     /// definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow_version: Option<String>,
     /// What started the run: `api`, `cli`, `cron`, `webhook`, ...
     #[serde(default)]
     pub started_by: String,
-    /// The data that expressions of the run see as `trigger`; absent if no trigger started it.
+    /// The value of `trigger` in the run's expressions. Absent if the run was not started by a trigger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Raw>,
     /// The steps of the run, in the order of the definition.
     #[serde(default)]
     pub steps: Vec<StepView>,
-    /// The parent of the run; absent if it has none.
+    /// The parent of the run, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<ParentView>,
-    /// The earlier run that this run repeats; absent if it repeats none.
+    /// The earlier run that this run originates from, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginView>,
     /// The handlers that the run has started, in the order of their start.
@@ -233,10 +235,11 @@ pub struct RunView {
     /// The number of received signals that no step has consumed yet.
     #[serde(default)]
     pub signals: usize,
-    /// The name of the run's concurrency group; absent if it has none.
+    /// The name of the run's concurrency group, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// The deduplication key of the run: while the run is active, a start with the same key returns this run.
+    /// The deduplication key of the run. While the run is active, a start request with the same key returns
+    /// this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dedupe: Option<String>,
 }
@@ -247,7 +250,7 @@ pub struct RunView {
 pub struct StepView {
     /// The id of the step within the run.
     pub id: String,
-    /// The name of the step, for people.
+    /// The display name of the step.
     #[serde(default)]
     pub name: String,
     /// The type of the step: `task`, `condition`, `parallel`, `delay`, ...
@@ -258,13 +261,13 @@ pub struct StepView {
     /// The output of the step, once it has completed.
     #[serde(default)]
     pub output: Option<Raw>,
-    /// The reason why the step failed, or why its last attempt did.
+    /// The error of the step or of its last attempt.
     #[serde(default)]
     pub error: Option<ErrorBody>,
     /// The number of attempts that have started.
     #[serde(default)]
     pub attempts: u32,
-    /// The component that works on the step; absent if none does.
+    /// The component that works on the step, if any.
     #[serde(default)]
     pub component: Option<String>,
     /// The time at which the first attempt started.
@@ -273,10 +276,10 @@ pub struct StepView {
     /// The time at which the step ended.
     #[serde(default)]
     pub ended_at: Option<Timestamp>,
-    /// The time from start to end, or from start until now, in milliseconds.
+    /// The duration of the step in milliseconds. For an active step, this is the time elapsed so far.
     #[serde(default)]
     pub duration_ms: Option<u64>,
-    /// The reason why the step makes no progress; absent if it does.
+    /// What the step is waiting for. Absent if it is not waiting.
     #[serde(default)]
     pub waiting_for: Option<WaitingFor>,
     /// The value of the step's condition, once it has been evaluated.
@@ -285,13 +288,13 @@ pub struct StepView {
     /// The latest progress report of the attempt. Always absent: nodes do not store progress reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Raw>,
-    /// The progress of a `foreach` step; absent for other steps.
+    /// The progress of a `foreach` step. Absent for other steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub items: Option<ItemCounts>,
-    /// The run that executes the step, if it is a called workflow.
+    /// The child run, if the step calls another workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_run_id: Option<String>,
-    /// The earlier run whose output the step reused, as its `cache` allows.
+    /// The earlier run whose cached output the step reused because of its `cache` setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cached_from: Option<String>,
     /// The name of the signal that the step waits for.
@@ -306,7 +309,7 @@ pub struct StepView {
     /// The question that the approvers are asked, with its form.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<Raw>,
-    /// The latest attempts that have ended, the oldest first.
+    /// The latest attempts that have ended, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<AttemptView>,
 }
@@ -319,15 +322,16 @@ pub struct RunSummary {
     pub id: String,
     /// The name of the workflow.
     pub workflow: String,
-    /// The title that tells this run from others of the workflow; absent if the workflow defines no `title`.
+    /// A title that distinguishes this run from other runs of the workflow. Absent if the workflow defines no
+    /// `title`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// The current status of the run.
     pub status: RunStatus,
-    /// The result in more detail than the status, such as `gated`; absent before the end.
+    /// The detailed outcome of the run, such as `gated`. Absent until the run has ended.
     #[serde(default)]
     pub conclusion: Option<String>,
-    /// The urgency of the run.
+    /// The priority of the run.
     #[serde(default)]
     pub priority: Priority,
     /// The labels of the run.
@@ -341,19 +345,19 @@ pub struct RunSummary {
     pub steps_done: u32,
     /// The time at which the run was created.
     pub created_at: Timestamp,
-    /// The time at which the run left the queue; absent if it is still queued.
+    /// The time at which the run left the queue. Absent if it is still queued.
     #[serde(default)]
     pub started_at: Option<Timestamp>,
     /// The time at which the run ended.
     #[serde(default)]
     pub ended_at: Option<Timestamp>,
-    /// The time from start to end, or from start until now, in milliseconds.
+    /// The duration of the run in milliseconds. For an active run, this is the time elapsed so far.
     #[serde(default)]
     pub duration_ms: Option<u64>,
     /// The log index at which the run was created.
     #[serde(default)]
     pub rev: u64,
-    /// The name and version of the stored workflow, such as `train@3`; absent if the request contained the
+    /// The name and version of the stored workflow, such as `train@3`. Absent if the request contained the
     /// definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow_version: Option<String>,

@@ -92,8 +92,8 @@ impl<'de> Deserialize<'de> for Timestamp {
     }
 }
 
-/// A duration. In JSON it is a number of milliseconds; text with a unit is read, too (`"250ms"`, `"30s"`,
-/// `"20m"`, `"1h"`, `"2d"`).
+/// A duration. It is serialized as a number of milliseconds. Deserialization also accepts text with a unit
+/// (`"250ms"`, `"30s"`, `"20m"`, `"1h"`, `"2d"`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Millis(
     /// The number of milliseconds.
@@ -162,12 +162,12 @@ impl Visitor<'_> for MillisVisitor {
     }
 }
 
-/// The time at which something may happen: a point in time, or a duration from now.
+/// A point in time, given either as a timestamp or as a delay from now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
     /// At this point in time.
     At(Timestamp),
-    /// This long after the node receives the request.
+    /// After this delay, counted from when the node receives the request.
     In(Millis),
 }
 
@@ -215,7 +215,8 @@ impl Visitor<'_> for WhenVisitor {
     }
 }
 
-/// The urgency of a run or a task. In JSON it is a level from 1 to 5; a word is read, too (`"HIGH"`).
+/// The priority of a run or a task. It is serialized as a level from 1 to 5. Deserialization also accepts a
+/// name such as `"HIGH"`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Priority {
@@ -247,7 +248,7 @@ impl Priority {
         self as u8
     }
 
-    /// The priority of a level; `None` unless the level is 1 to 5.
+    /// Returns the priority for a level from 1 to 5, or `None` for any other number.
     #[must_use]
     pub fn from_level(level: u64) -> Option<Self> {
         Self::ALL
@@ -260,7 +261,7 @@ impl Priority {
 impl std::str::FromStr for Priority {
     type Err = &'static str;
 
-    /// Reads a level (`3`) or a word in any letter case (`high`).
+    /// Parses a level (`3`) or a case-insensitive name (`high`).
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let word = Self::ALL.into_iter().find(|(_, word)| word.eq_ignore_ascii_case(text));
         let level = || text.parse().ok().and_then(Self::from_level);

@@ -1,4 +1,4 @@
-//! Schedules, as requests and answers, and the answer to webhooks.
+//! Requests and answers for schedules and webhooks.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,26 +8,26 @@ use super::{Millis, Raw, Timestamp};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct SetSchedule {
-    /// The name of the schedule. `POST` needs it; `PUT` has it in the path.
+    /// The name of the schedule. Required for `POST`. `PUT` takes the name from the path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// The name of the workflow whose latest version the schedule starts.
     pub workflow: String,
     /// The cron expression with five fields: minute, hour, day of month, month, day of week.
     pub cron: String,
-    /// The time zone of the cron expression, such as `Europe/Berlin`; absent: UTC.
+    /// The time zone of the cron expression, such as `Europe/Berlin`. Defaults to UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timezone: Option<String>,
-    /// The action at a scheduled time while an earlier run of the schedule is active: `skip` (the default),
+    /// What to do if a run is due while an earlier run of the schedule is still active: `skip` (the default),
     /// `queue`, `allow` or `cancelRunning`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap: Option<String>,
-    /// How late a run may start after its scheduled time, for example after a downtime; absent: 10 minutes.
-    /// Later runs are skipped.
+    /// How late a run may start, for example after downtime. A run that would start even later is skipped.
+    /// Defaults to 10 minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<Millis>,
-    /// The largest random delay after each scheduled time. The delay of one scheduled time is the same on
-    /// every node.
+    /// The maximum random delay added to each scheduled time. All nodes compute the same delay for a given
+    /// scheduled time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Millis>,
     /// The inputs of the runs, a JSON object.
@@ -35,7 +35,8 @@ pub struct SetSchedule {
     pub inputs: Option<Raw>,
 }
 
-/// A schedule: `GET /schedules/{id}`, an item of the list, and the answer to every change.
+/// A schedule, as returned by `GET /schedules/{id}`, by the list of schedules and by requests that change a
+/// schedule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScheduleView {
@@ -43,30 +44,31 @@ pub struct ScheduleView {
     pub id: String,
     /// The name of the workflow that the schedule starts.
     pub workflow: String,
-    /// Whether the schedule is defined in the workflow's file; it then changes only with that file.
+    /// Whether the schedule is defined in a workflow file. Such a schedule can only be changed through that
+    /// file.
     #[serde(default)]
     pub of_file: bool,
     /// The cron expression with five fields: minute, hour, day of month, month, day of week.
     pub cron: String,
     /// The time zone of the cron expression.
     pub timezone: String,
-    /// The action at a scheduled time while an earlier run of the schedule is active: `skip`, `queue`,
+    /// What happens if a run is due while an earlier run of the schedule is still active: `skip`, `queue`,
     /// `allow` or `cancelRunning`.
     pub overlap: String,
     /// How late a run may start after its scheduled time.
     pub catch_up: Millis,
-    /// The largest random delay after each scheduled time.
+    /// The maximum random delay after each scheduled time.
     pub jitter: Millis,
     /// The inputs that were given for the runs.
     #[serde(default)]
     pub inputs: Option<Raw>,
     /// Whether the schedule is paused and starts no runs.
     pub paused: bool,
-    /// The version of the schedule. Each change, also a pause, raises it by one.
+    /// The version of the schedule. Every change increments it, including a pause.
     pub version: u64,
     /// The time at which the schedule was created.
     pub created_at: Timestamp,
-    /// The next scheduled time; absent until it has been computed.
+    /// The next scheduled time. Absent until it has been computed.
     #[serde(default)]
     pub next: Option<Timestamp>,
     /// The latest run that the schedule started.
@@ -75,16 +77,16 @@ pub struct ScheduleView {
     /// The ids of the schedule's active runs.
     #[serde(default)]
     pub running: Vec<String>,
-    /// The number of scheduled times that wait for those runs to end.
+    /// The number of due runs that are waiting for the schedule's active runs to end.
     #[serde(default)]
     pub waiting: u64,
     /// The number of runs that the schedule has started.
     #[serde(default)]
     pub started: u64,
-    /// The number of scheduled times without a run because of an active run, a pause or a limit.
+    /// The number of runs that were skipped because of an active run, a pause or a limit.
     #[serde(default)]
     pub skipped: u64,
-    /// The number of scheduled times without a run because they were later than `catchUp` allows.
+    /// The number of runs that were missed because they would have started later than `catchUp` allows.
     #[serde(default)]
     pub missed: u64,
 }
@@ -115,7 +117,7 @@ pub struct NextInstants {
 pub struct HookAnswered {
     /// Whether a run was started.
     pub started: bool,
-    /// The id of the run; absent if none was started.
+    /// The id of the run. Absent if none was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_id: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Named snapshots of the state keys, as requests and answers.
+//! Requests and answers for named snapshots of the state keys.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,13 +8,13 @@ use super::{Raw, Timestamp};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreateSnapshot {
-    /// A unique name for the snapshot, 1 to 128 bytes; absent: the snapshot has only its id.
+    /// An optional, unique name for the snapshot, 1 to 128 bytes long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// A JSON object of at most 16 KiB, such as `{"description": "…"}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Raw>,
-    /// A short way to set `metadata.description`.
+    /// A shorthand for `metadata.description`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
@@ -25,13 +25,13 @@ pub struct CreateSnapshot {
 pub struct SnapshotView {
     /// The id of the snapshot.
     pub id: String,
-    /// The name of the snapshot; absent if it has none.
+    /// The name of the snapshot, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The JSON object that was given when the snapshot was created.
     pub metadata: Raw,
-    /// Whether the cluster made the snapshot by itself, at its `state.snapshotInterval`. It keeps only the
-    /// latest of these.
+    /// Whether the cluster created the snapshot automatically, as it does every `state.snapshotInterval`.
+    /// Older automatic snapshots are deleted.
     #[serde(default)]
     pub automatic: bool,
     /// The number of keys that had a value.
@@ -40,7 +40,8 @@ pub struct SnapshotView {
     pub rev: u64,
     /// The time at which the snapshot was made.
     pub created_at: Timestamp,
-    /// Warnings in the answer to its creation, for example that the limit on snapshots is nearly reached.
+    /// Warnings returned when the snapshot is created, for example that the limit on snapshots is nearly
+    /// reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -49,10 +50,10 @@ pub struct SnapshotView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RestoreSnapshot {
-    /// Restores only keys that begin with this text; absent: all keys.
+    /// Restores only keys that begin with this text. Defaults to all keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// Whether keys that had no value in the snapshot keep their current value; by default they are deleted.
+    /// Whether to keep keys that have no value in the snapshot. By default the restore deletes such keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_new: bool,
     /// Whether to report only what would change, without changing anything.
@@ -69,12 +70,12 @@ pub struct SnapshotRestored {
     /// Whether this was a dry run, which changes nothing.
     #[serde(default)]
     pub dry_run: bool,
-    /// The number of keys that were changed, or would be.
+    /// The number of keys that were changed, or that would be changed if this is a dry run.
     pub keys: u64,
-    /// The log index of the restore; absent for a dry run.
+    /// The log index of the restore. Absent for a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rev: Option<u64>,
-    /// The first changes that a restore would make; only for a dry run.
+    /// The first changes that the restore would make. Only a dry run fills this list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<KeyDifference>,
 }
@@ -86,10 +87,10 @@ pub struct KeyDifference {
     pub key: String,
     /// The kind of difference: `added`, `removed` or `changed`.
     pub change: String,
-    /// The older version and value; absent if the key was added.
+    /// The older version and value. Absent if the key was added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<KeyAt>,
-    /// The newer version and value; absent if the key was removed.
+    /// The newer version and value. Absent if the key was removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<KeyAt>,
 }
@@ -103,32 +104,32 @@ pub struct KeyAt {
     pub value: Raw,
 }
 
-/// Query of a list of keys in a snapshot, or of a comparison with another state.
+/// The query for listing the keys of a snapshot or for comparing snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SnapshotQuery {
-    /// The newer snapshot of a comparison; absent: the current state.
+    /// The newer snapshot to compare with. Defaults to the current state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     /// Only keys that begin with this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// Items per page, 1 to 500; 50 by default.
+    /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `nextCursor` of the previous page; absent for the first page.
+    /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }
 
-/// Query of `GET /state/export`.
+/// The query parameters of `GET /state/export`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExportQuery {
     /// Only keys that begin with this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// Exports the keys as they are in this snapshot, given by id or name; absent: the current state.
+    /// Exports the keys as they are in this snapshot, given by id or name. Defaults to the current state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
 }

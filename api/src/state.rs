@@ -1,4 +1,4 @@
-//! State keys and their versions, as requests and answers.
+//! Requests and answers for state keys and their versions.
 
 use std::collections::BTreeMap;
 
@@ -6,19 +6,19 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Millis, Raw, Timestamp};
 
-/// The body of `PUT /state/keys/{key}`. With the header `If-Match: "n"` the key must be at version `n`; with
+/// The body of `PUT /state/keys/{key}`. With the header `If-Match: "n"` the key must be at version `n`. With
 /// `If-None-Match: *` it must not exist.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetState {
-    /// The new value, any JSON including `null`.
+    /// The new value, which can be any JSON value including `null`.
     pub value: Raw,
-    /// The time after which the key is deleted automatically; absent: never.
+    /// How long the key lives before it is deleted automatically. By default the key does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Millis>,
 }
 
-/// A key with its value: `GET /state/keys/{key}`, the answer to `PUT`, and an item of the list.
+/// A key with its value, as returned by `GET` and `PUT /state/keys/{key}` and by the list of keys.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StateEntry {
@@ -26,12 +26,12 @@ pub struct StateEntry {
     pub key: String,
     /// The value of the key.
     pub value: Raw,
-    /// The version of the value. Each write of the key raises it by one.
+    /// The version of the value. Each write of the key increments the version.
     pub version: u64,
     /// The log index of the last write.
     #[serde(default)]
     pub rev: u64,
-    /// The time at which the key is deleted automatically; absent: never.
+    /// The time at which the key is deleted automatically. Absent if the key does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Timestamp>,
 }
@@ -52,9 +52,9 @@ pub struct StateDeleted {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StateVersion {
-    /// The number of the version, from 1.
+    /// The number of the version, starting at 1.
     pub version: u64,
-    /// The value, which may be `null`; absent if this version is a deletion.
+    /// The value, which may be `null`. Absent if this version is a deletion.
     #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub value: Option<Raw>,
     /// The log index of the write.
@@ -62,12 +62,12 @@ pub struct StateVersion {
     pub rev: u64,
     /// The time of the write.
     pub at: Timestamp,
-    /// The version or snapshot from which the value was restored; absent for other writes.
+    /// The version or snapshot from which the value was restored. Absent for other writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<String>,
 }
 
-/// The stored versions of a key, the newest first: `GET /state/keys/{key}/versions`.
+/// The stored versions of a key, newest first, as returned by `GET /state/keys/{key}/versions`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StateVersions {
     /// The versions.
@@ -80,15 +80,15 @@ pub struct StateVersions {
 pub struct StateChanged {
     /// The name of the key.
     pub key: String,
-    /// The value before the change, which may be `null`; absent if the key had none.
+    /// The value before the change, which may be `null`. Absent if the key had none.
     #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub old_value: Option<Raw>,
-    /// The value after the change, which may be `null`; absent after a deletion.
+    /// The value after the change, which may be `null`. Absent after a deletion.
     #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub new_value: Option<Raw>,
     /// The version of the key after the change.
     pub version: u64,
-    /// The time at which the key is deleted automatically; absent: never.
+    /// The time at which the key is deleted automatically. Absent if the key does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<String>,
     /// Whether the key was deleted because its time to live ended.
@@ -100,7 +100,7 @@ pub struct StateChanged {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StateTransaction {
-    /// The conditions, all of which must hold; otherwise nothing is written.
+    /// The preconditions of the transaction. If any condition is false, nothing is written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compare: Vec<StateCondition>,
     /// The writes. Each key may occur once.
@@ -129,10 +129,10 @@ pub struct StateOperation {
     pub op: StateOp,
     /// The name of the key.
     pub key: String,
-    /// The new value, any JSON including `null`; only for `set`.
+    /// The new value, which can be any JSON value including `null`. Only `set` uses this field.
     #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub value: Option<Raw>,
-    /// The time after which the key is deleted automatically; only for `set`.
+    /// The time after which the key is deleted automatically. Only `set` uses this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Millis>,
 }
@@ -157,7 +157,7 @@ pub struct StateWritten {
     pub rev: u64,
 }
 
-/// Query of `GET /state/keys/{key}/diff`.
+/// The query parameters of `GET /state/keys/{key}/diff`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VersionsDiffQuery {
@@ -182,7 +182,8 @@ pub struct StateDiff {
     pub diff: String,
 }
 
-/// Reads a field that is present. Its value may be `null`, which serde would treat like an absent field.
+/// Deserializes a present field as `Some`, even if its value is `null`. By default, serde treats `null` like
+/// an absent field.
 fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Raw>, D::Error> {
     Raw::deserialize(deserializer).map(Some)
 }

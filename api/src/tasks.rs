@@ -1,4 +1,4 @@
-//! Tasks and the results of their attempts, as requests and answers.
+//! Requests and answers for tasks and the results of their attempts.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,13 +12,13 @@ use super::{ErrorBody, Millis, Priority, Raw, Timestamp, WaitingFor, When};
 open_enum! {
     /// The status of a task.
     TaskStatus {
-        /// Waits for another task to complete, or for its start time.
+        /// The task is waiting for another task to complete, or for its start time.
         Blocked => "blocked",
-        /// Waits for a worker.
+        /// The task is waiting for a worker.
         Queued => "queued",
-        /// A worker executes it.
+        /// A worker is executing the task.
         Running => "running",
-        /// Waits for the next attempt after a failed one.
+        /// The task is waiting to be retried after a failed attempt.
         Retrying => "retrying",
         /// Terminal: the task has completed.
         Completed => "completed",
@@ -32,7 +32,7 @@ open_enum! {
 }
 
 impl TaskStatus {
-    /// Whether the task has ended, so that the status never changes again.
+    /// Whether the task has ended. A terminal status never changes.
     #[must_use]
     pub fn is_terminal(&self) -> bool {
         matches!(self, Self::Completed | Self::Failed | Self::Cancelled | Self::TimedOut)
@@ -43,74 +43,77 @@ impl TaskStatus {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ScheduleTask {
-    /// A name for people, 1 to 256 bytes.
+    /// A display name, 1 to 256 bytes.
     pub name: String,
-    /// The action that a worker must offer; absent: `echo`, which returns the payload. Also read from the
-    /// field `type`.
+    /// The action that a worker must offer. Defaults to `echo`, which returns the payload. In JSON, `type` is
+    /// an alias for this field.
     #[serde(default, alias = "type", skip_serializing_if = "Option::is_none")]
     pub action: Option<String>,
-    /// The urgency of the task; absent: [`Priority::Normal`].
+    /// The priority of the task. Defaults to [`Priority::Normal`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<Priority>,
-    /// The input of the handler, any JSON; absent: `null`.
+    /// The input of the handler, as any JSON value. Defaults to `null`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload: Option<Raw>,
-    /// The ids of tasks that must complete first. In a batch also the `ref` of another task of the batch.
+    /// The ids of tasks that must complete first. In a batch, an entry can also be the `ref` of another task
+    /// in the batch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependencies: Vec<String>,
-    /// The time limit of one attempt; absent: the cluster's `tasks.taskTimeout`.
+    /// The time limit of one attempt. Defaults to the cluster's `tasks.taskTimeout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Millis>,
-    /// How long the task may wait for a worker; absent: without a limit.
+    /// How long the task may wait for a worker. By default there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_timeout: Option<Millis>,
-    /// The rules for further attempts after a failure; absent: those of the cluster.
+    /// The retry policy. Defaults to the cluster's policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry: Option<Retry>,
     /// Labels that a worker must have to receive the task.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// In a batch: a name by which other tasks of the batch can depend on this one.
+    /// A name that other tasks in the same batch can use to depend on this task.
     #[serde(default, rename = "ref", skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
-    /// The earliest start: a point in time, or a duration from now; absent: as soon as possible.
+    /// The earliest start, as a timestamp or a delay from now. By default the task starts as soon as
+    /// possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_at: Option<When>,
-    /// The time limit from the creation of the task to its end, over all attempts; absent: without a limit.
+    /// The time limit from the creation of the task to its end, over all attempts. By default there is no
+    /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_timeout: Option<Millis>,
-    /// The longest time between two heartbeats of an attempt; absent: the attempt needs none.
+    /// The maximum interval between two heartbeats of an attempt. By default no heartbeats are required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat_timeout: Option<Millis>,
 }
 
-/// The rules for further attempts after a failure. Absent fields take the values of the cluster's
-/// configuration.
+/// The retry policy of a task. Absent fields default to the cluster's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Retry {
-    /// The number of attempts in all, 1 to 1000.
+    /// The maximum number of attempts including the first, from 1 to 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The pause before the second attempt.
+    /// The delay before the second attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Millis>,
-    /// The factor by which each pause is longer than the one before, 1 to 100.
+    /// The factor by which the delay grows after each attempt, from 1 to 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backoff: Option<f64>,
-    /// The longest pause between two attempts.
+    /// The maximum delay between two attempts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_delay: Option<Millis>,
-    /// Whether the pauses vary at random.
+    /// Whether the delays are randomized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jitter: Option<bool>,
-    /// Error codes after which the task is not tried again.
+    /// The error codes that prevent a retry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub non_retryable: Vec<String>,
-    /// The number of attempts that may be lost with their worker; lost attempts do not count towards `limit`.
+    /// How many attempts may be lost because their worker disappeared. Lost attempts do not count towards
+    /// `limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_lost: Option<u32>,
-    /// The error codes after which the task is tried again; empty: all except those in `nonRetryable`.
+    /// The error codes that allow a retry. An empty list allows all codes except those in `nonRetryable`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub on: Vec<String>,
 }
@@ -139,8 +142,8 @@ impl<'de> Deserialize<'de> for ScheduleTasks {
     }
 }
 
-/// Reads either an object or an array. A serde enum with `untagged` would buffer the value, which raw JSON
-/// does not support.
+/// Reads either an object or an array. An `untagged` serde enum would buffer the value, and buffering does
+/// not work with raw JSON.
 struct TaskOrBatchVisitor;
 
 impl<'de> Visitor<'de> for TaskOrBatchVisitor {
@@ -160,7 +163,7 @@ impl<'de> Visitor<'de> for TaskOrBatchVisitor {
     }
 }
 
-/// The answer to `POST /tasks` with one task; the HTTP status is 201.
+/// The answer to `POST /tasks` with one task. The HTTP status is 201.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TaskScheduled {
@@ -170,7 +173,7 @@ pub struct TaskScheduled {
     pub status: TaskStatus,
 }
 
-/// The answer to `POST /tasks` with a list; the HTTP status is 201.
+/// The answer to `POST /tasks` with a list. The HTTP status is 201.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TasksScheduled {
     /// The new tasks, in the order of the request.
@@ -186,28 +189,28 @@ pub struct TaskChanged {
     pub status: TaskStatus,
 }
 
-/// A task: `GET /tasks/{id}`. In a list it has no `payload` and no `output`.
+/// A task, as returned by `GET /tasks/{id}`. Lists of tasks omit `payload` and `output`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TaskView {
     /// The id of the task.
     pub id: String,
-    /// The name of the task, for people.
+    /// The display name of the task.
     pub name: String,
     /// The action that a worker must offer.
     pub action: String,
     /// The current status of the task.
     pub status: TaskStatus,
-    /// The urgency of the task.
+    /// The priority of the task.
     #[serde(default)]
     pub priority: Priority,
-    /// The input of the handler; absent in lists.
+    /// The input of the handler. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload: Option<Raw>,
-    /// The output of the handler, once the task has completed; absent in lists.
+    /// The output of the handler, once the task has completed. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Raw>,
-    /// The reason why the task failed, or why its last attempt did.
+    /// The error of the task or of its last attempt.
     #[serde(default)]
     pub error: Option<ErrorBody>,
     /// The number of attempts that have started.
@@ -216,13 +219,13 @@ pub struct TaskView {
     /// The number of attempts that were lost because their worker disconnected.
     #[serde(default)]
     pub lost: u32,
-    /// The component that executes the task; absent if none does.
+    /// The component that executes the task, if any.
     #[serde(default)]
     pub component: Option<String>,
-    /// The fencing token of the active attempt; absent if there is none.
+    /// The fencing token of the active attempt, if any.
     #[serde(default)]
     pub token: Option<u64>,
-    /// The reason why the task makes no progress; absent if it does.
+    /// What the task is waiting for. Absent if it is not waiting.
     #[serde(default)]
     pub waiting_for: Option<WaitingFor>,
     /// The time at which the task was created.
@@ -236,25 +239,25 @@ pub struct TaskView {
     /// The ids of the tasks that must complete first.
     #[serde(default)]
     pub dependencies: Vec<String>,
-    /// The run that the task belongs to; absent if it was scheduled without a run.
+    /// The run that the task belongs to. Absent for a standalone task.
     #[serde(default)]
     pub run_id: Option<String>,
-    /// The step that the task belongs to; absent if it was scheduled without a run.
+    /// The step that the task belongs to. Absent for a standalone task.
     #[serde(default)]
     pub step_id: Option<String>,
     /// Labels that a worker must have to receive the task.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// The earliest start of the task; absent if none was given.
+    /// The earliest start of the task. Absent if none was given.
     #[serde(default)]
     pub run_at: Option<Timestamp>,
-    /// The latest attempts that have ended, the oldest first; empty in lists.
+    /// The latest attempts that have ended, oldest first. Empty in lists.
     #[serde(default)]
     pub history: Vec<AttemptView>,
-    /// The dead-lettered task that this task replaces; absent if it replaces none.
+    /// The dead-lettered task that this task replaces, if any.
     #[serde(default)]
     pub requeued_from: Option<String>,
-    /// The time at which the task entered the dead-letter list; only in that list.
+    /// The time at which the task was dead-lettered. Only set in the dead-letter list.
     #[serde(default)]
     pub dead_at: Option<Timestamp>,
 }
@@ -271,7 +274,7 @@ pub struct AttemptView {
     pub started_at: Timestamp,
     /// The time at which the attempt ended.
     pub ended_at: Timestamp,
-    /// The reason why the attempt failed; absent if it completed.
+    /// The reason why the attempt failed. Absent if it completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
     /// Whether the attempt was lost because its component disconnected.
@@ -285,7 +288,7 @@ pub struct AttemptView {
 pub struct CompleteAttempt {
     /// The fencing token of the attempt.
     pub token: u64,
-    /// The output of the attempt, any JSON; absent: `null`.
+    /// The output of the attempt, as any JSON value. Defaults to `null`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Raw>,
 }
@@ -298,12 +301,12 @@ pub struct FailAttempt {
     pub token: u64,
     /// The reason why the attempt failed.
     pub error: ErrorBody,
-    /// The pause before the next attempt, instead of the pause in the task's retry rules.
+    /// The delay before the next attempt. Overrides the task's retry policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<Millis>,
 }
 
-/// The body of `POST /tasks/{id}/fail` for an attempt that failed and still has an output.
+/// The body of `POST /tasks/{id}/fail` for a failed attempt that produced an output.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct FailAttemptLeaving {
@@ -311,11 +314,10 @@ pub struct FailAttemptLeaving {
     pub token: u64,
     /// The reason why the attempt failed.
     pub error: ErrorBody,
-    /// The pause before the next attempt, instead of the pause in the task's retry rules.
+    /// The delay before the next attempt. Overrides the task's retry policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<Millis>,
-    /// The output that the failed attempt leaves. If it was the last attempt, this becomes the output of the
-    /// step.
+    /// The output of the failed attempt. The output of the last attempt becomes the output of the step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Raw>,
 }
@@ -326,7 +328,7 @@ pub struct FailAttemptLeaving {
 pub struct AttemptHeartbeat {
     /// The fencing token of the attempt.
     pub token: u64,
-    /// The progress of the attempt, any JSON. Nodes accept it and do not store it.
+    /// The progress of the attempt, as any JSON value. Nodes accept this field but do not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Raw>,
 }

@@ -1,4 +1,4 @@
-//! Stored workflows, as requests and answers.
+//! Requests and answers for stored workflows.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub struct WorkflowApplied {
 pub struct WorkflowValidated {
     /// Whether the workflow can be stored and run.
     pub valid: bool,
-    /// All mistakes, each with its place in the definition.
+    /// All validation errors, each with its location in the definition.
     #[serde(default)]
     pub errors: Vec<ProblemError>,
     /// Hints about parts of the definition that are valid but may not do what the author wants.
@@ -41,20 +41,21 @@ pub struct WorkflowValidated {
     pub missing_secrets: Vec<String>,
 }
 
-/// A stored workflow: `GET /workflows/{name}`, and an item of the list.
+/// A stored workflow, as returned by `GET /workflows/{name}` and by the list of workflows.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkflowView {
     /// The name under which the workflow is stored.
     pub name: String,
-    /// The `name` in the definition, for people.
+    /// The display name, taken from the `name` field of the definition.
     #[serde(default)]
     pub title: String,
     /// The latest version.
     pub version: u64,
     /// A hash of the latest version's content.
     pub digest: String,
-    /// Whether the workflow is paused: it starts no new runs by name, schedule, webhook or event.
+    /// Whether the workflow is paused. A paused workflow cannot be started by name, schedule, webhook or
+    /// event.
     pub paused: bool,
     /// The number of steps in the latest version.
     #[serde(default)]
@@ -66,19 +67,20 @@ pub struct WorkflowView {
     /// The log index of the last change.
     #[serde(default)]
     pub rev: u64,
-    /// The paths of the workflow's webhooks; absent in lists.
+    /// The paths of the workflow's webhooks. Absent in lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hooks: Vec<String>,
-    /// The definition in its latest version; absent in lists.
+    /// The definition in its latest version. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<Raw>,
 }
 
-/// One version of a stored workflow: `GET /workflows/{name}/versions/{version}`, and an item of the list.
+/// One version of a stored workflow, as returned by `GET /workflows/{name}/versions/{version}` and by the
+/// list of versions.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkflowVersionView {
-    /// The number of the version, from 1.
+    /// The number of the version, starting at 1.
     pub version: u64,
     /// A hash of the version's content.
     pub digest: String,
@@ -87,12 +89,13 @@ pub struct WorkflowVersionView {
     /// The log index at which the version was stored.
     #[serde(default)]
     pub rev: u64,
-    /// The definition in this version; absent in lists.
+    /// The definition in this version. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<Raw>,
 }
 
-/// The difference between two versions: `GET /workflows/{name}/versions/{version}/diff/{other}`.
+/// The difference between two versions, as returned by
+/// `GET /workflows/{name}/versions/{version}/diff/{other}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkflowDiff {
@@ -104,11 +107,11 @@ pub struct WorkflowDiff {
     pub to: u64,
     /// Whether both versions have the same content.
     pub same: bool,
-    /// A unified diff of the definitions as YAML with sorted fields; empty if they are the same.
+    /// A unified diff of the definitions as YAML with sorted fields. Empty if they are the same.
     pub diff: String,
 }
 
-/// The steps of a stored workflow and their dependencies: `GET /workflows/{name}/graph`.
+/// The steps of a stored workflow and their dependencies, as returned by `GET /workflows/{name}/graph`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkflowGraph {
@@ -128,7 +131,7 @@ pub struct WorkflowGraph {
 pub struct WorkflowStep {
     /// The id of the step.
     pub id: String,
-    /// The name of the step, for people.
+    /// The display name of the step.
     pub name: String,
     /// The type of the step: `task`, `condition`, `parallel`, `delay`, ...
     #[serde(rename = "type")]

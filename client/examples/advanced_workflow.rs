@@ -1,8 +1,8 @@
-//! A workflow with a decision: it prepares data in parallel, trains a model, checks its accuracy, deploys it
-//! and asks for approval. A model that is not good enough stops at the condition; a rejected deployment is
-//! undone.
+//! A workflow that prepares data in parallel, trains a model, checks its accuracy, deploys the model and asks
+//! for approval. If the accuracy is too low, the run stops before the deployment. If the approval is
+//! rejected, the deployment is rolled back.
 //!
-//! Run it with `cargo run -p orc-client --example advanced_workflow`. `ORC_ADDR` names the nodes; the default
+//! Run it with `cargo run -p orc-client --example advanced_workflow`. `ORC_ADDR` names the nodes. The default
 //! is the node on this machine.
 
 use std::time::Duration;
@@ -16,8 +16,9 @@ use tokio::time::timeout;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The steps run one after another. `foreach` runs a step for each item, in parallel. In a condition, a name
-/// alone means the latest output of that name. If the run fails later, `compensate` undoes a completed step.
+/// The steps run one after another. `foreach` runs a step for each item, in parallel. In a condition, a bare
+/// name such as `accuracy` refers to the most recent step output with that name. If the run fails later,
+/// `compensate` undoes a completed step.
 fn definition() -> Value {
     json!({
         "name": "Example: model training",

@@ -1,7 +1,7 @@
 //! Quick start: checks the health of the cluster, runs a workflow with three steps and a task with a high
 //! priority, and reads their results.
 //!
-//! Run it with `cargo run -p orc-client --example basic_usage`. `ORC_ADDR` names the nodes; the default is
+//! Run it with `cargo run -p orc-client --example basic_usage`. `ORC_ADDR` names the nodes. The default is
 //! the node on this machine.
 
 use std::time::Duration;
@@ -20,8 +20,8 @@ async fn main() -> Result<()> {
     println!("System healthy: {}", status.healthy);
     ensure!(status.initialized, "the node that answered has started");
 
-    // Workers execute the tasks. This one is a part of the program. In production, workers are separate
-    // programs, any number of them, connected to any node. A step or task without an action has the action
+    // Workers execute the tasks. Here the worker runs inside the example. In production, any number of
+    // workers run as separate programs and connect to any node. A step or task that names no action uses
     // `echo`.
     let worker = Worker::new(orc.clone()).name("Quick start").slots(2).task_fn("echo", echo);
     let worker = worker.start().connected().await?;
@@ -48,7 +48,8 @@ async fn main() -> Result<()> {
     println!("Running tasks: {}", status.task_scheduler.running_tasks);
     println!("Connected components: {}", status.component_coordinator.connected_components);
 
-    // Both complete, whichever node their worker is connected to, and also if the leader changes.
+    // The run and the task complete even if the leader changes. It does not matter which node the worker is
+    // connected to.
     let result = run.wait().timeout(PATIENCE).await?;
     for step in result.steps() {
         println!("  {}: {} after {} ms", step.name, step.status, step.duration_ms.unwrap_or(0));

@@ -1,7 +1,7 @@
-//! Messages between components: to one component, to all of them, and durable messages, which a disconnected
-//! component receives in order when it reconnects.
+//! Shows direct messages, broadcasts and durable messages between components. A disconnected component
+//! receives its durable messages in order when it reconnects.
 //!
-//! Run it with `cargo run -p orc-client --example component_communication`. `ORC_ADDR` names the nodes; the
+//! Run it with `cargo run -p orc-client --example component_communication`. `ORC_ADDR` names the nodes. The
 //! default is the node on this machine.
 
 use std::time::Duration;
@@ -37,7 +37,7 @@ async fn main() -> Result<()> {
     let processor = processor(&orc).start().connected().await?;
     let notifier = notifier(&orc, noted.clone()).start().connected().await?;
 
-    // A message to one component. The reply arrives whichever node the component is connected to.
+    // Send a message to one component. The component may be connected to any node.
     let question = json!({ "data": [3, 1, 2], "operation": "normalize" });
     let answer = orc.components().send(PROCESSOR, "process", question).timeout(PATIENCE).await?;
     println!("{PROCESSOR} answers {answer}");
@@ -49,7 +49,7 @@ async fn main() -> Result<()> {
     println!("{PROCESSOR} refuses: {refused}");
     ensure!(refused.code() == "UNKNOWN_OPERATION", "the sender receives the code of the component");
 
-    // A broadcast to all connected components. The result has one entry each, with a reply or an error.
+    // Broadcast to all connected components. The result has a reply or an error for each component.
     let news = json!({ "version": "2.0.0" });
     let replies = orc.components().broadcast("system-update", news, PATIENCE).await?;
     for reply in &replies {

@@ -1,8 +1,8 @@
-//! Failures and recovery: attempts that are tried again, tasks that fail for good, components that do not
-//! reply, and workflows that fail and are retried from the failed step. All failures are also events, which
-//! any client can follow.
+//! Shows how to handle failures: retried attempts, tasks that fail permanently, components that do not reply,
+//! and runs that are retried from the failed step. Every failure is also published as an event that any
+//! client can subscribe to.
 //!
-//! Run it with `cargo run -p orc-client --example error_handling`. `ORC_ADDR` names the nodes; the default is
+//! Run it with `cargo run -p orc-client --example error_handling`. `ORC_ADDR` names the nodes. The default is
 //! the node on this machine.
 
 use std::sync::Arc;
@@ -65,7 +65,7 @@ async fn main() -> Result<()> {
     let error = told(&mut troubles, "error", run.id()).await?;
     println!("Workflow {} failed: {}", error["workflowId"], error["message"]);
 
-    // Once the cause is repaired, a retry starts a new run, which takes over the completed steps.
+    // After the cause is fixed, a retry starts a new run that reuses the results of completed steps.
     repaired.store(true, Ordering::Relaxed);
     let retried = run.retry(&RetryRun::default()).await?;
     let result = orc.runs().handle(&retried.run_id).wait().timeout(PATIENCE).await?;

@@ -1,7 +1,7 @@
 //! Monitoring: measures how long it takes to create workflows and to get replies from components, counts
 //! recovered errors, and reads the status, the backlog and the metrics of the system.
 //!
-//! Run it with `cargo run -p orc-client --example performance_monitoring`. `ORC_ADDR` names the nodes; the
+//! Run it with `cargo run -p orc-client --example performance_monitoring`. `ORC_ADDR` names the nodes. The
 //! default is the node on this machine.
 
 use std::time::{Duration, Instant};
@@ -45,8 +45,8 @@ async fn main() -> Result<()> {
     println!("Error recovery:          {recovered} of {SAMPLES}");
     ensure!(recovered * 100 > SAMPLES * 95, "more than 95 % of all errors are recovered from");
 
-    // The status, without its health checks, is the same on every node. The metrics are those of the node
-    // that answers.
+    // Apart from the health checks, the status is the same on every node. The metrics describe only the
+    // responding node.
     let status = orc.status().await?;
     println!("Healthy: {}, up for {} ms", status.healthy, status.uptime);
     println!("Queued tasks: {}", status.components.task_scheduler.queued_tasks);

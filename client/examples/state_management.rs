@@ -1,7 +1,6 @@
-//! State keys: writing, watching and restoring them, transactions, keys that expire, and snapshots of all
-//! keys.
+//! Shows how to write, watch and restore state keys, and how to use transactions, expiry and snapshots.
 //!
-//! Run it with `cargo run -p orc-client --example state_management`. `ORC_ADDR` names the nodes; the default
+//! Run it with `cargo run -p orc-client --example state_management`. `ORC_ADDR` names the nodes. The default
 //! is the node on this machine.
 
 use std::time::Duration;
@@ -52,8 +51,7 @@ async fn main() -> Result<()> {
     ensure!(read(&orc, WORKERS).await? == json!(15), "the key has the restored value");
     next(&mut changes).await?;
 
-    // Two writers change the same key. The second one states the version that it has read, and gets a
-    // conflict.
+    // A conditional write fails with a conflict if the key has changed since the given version.
     let conflict =
         state.set(WORKERS, 99).if_version(fifteen).await.err().context("the key has a newer version")?;
     println!("A write with the old version fails: {conflict}");
@@ -70,7 +68,7 @@ async fn main() -> Result<()> {
     println!("{} keys were written at rev {}", written.versions.len(), written.rev);
     ensure!(both.iter().all(|change| change.event.rev == written.rev), "both changes have the same rev");
 
-    // A key with a time to live is deleted automatically, and a watch reports that.
+    // A key is deleted when its time to live expires, and the watch reports the deletion.
     let lock = format!("{PREFIX}lock");
     state.set(&lock, "me").ttl(Duration::from_millis(200)).await?;
     next(&mut changes).await?;

@@ -15,7 +15,7 @@ impl Approvals {
         Self { client }
     }
 
-    /// Lists the approvals that wait for a decision; those of the oldest runs come first.
+    /// Lists the pending approvals, starting with the oldest run.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -23,7 +23,8 @@ impl Approvals {
         self.client.call(Call::get(paths::APPROVALS).query(query)).await
     }
 
-    /// Approves. `words` may name the user and contain a comment and the answers to the approval's form.
+    /// Grants an approval. The `words` argument can contain the user's name, a comment and the answers to the
+    /// approval's form.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -31,7 +32,7 @@ impl Approvals {
         self.client.call(Call::post(paths::fill(paths::APPROVAL_APPROVE, id), words)?).await
     }
 
-    /// Rejects. `words` may name the user and contain a comment.
+    /// Rejects an approval. The `words` argument can contain the user's name and a comment.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -1,15 +1,15 @@
-//! Pauses between attempts: they double from 50 ms to 1 s and vary at random.
+//! Exponential backoff with jitter. The delay between attempts doubles from 50 ms up to 1 s.
 
 use std::time::Duration;
 
 use uuid::Uuid;
 
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest pause between two attempts.
+/// The maximum delay between two attempts.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The pause after a number of failures in a row, counted from 0. It is a random time between half the full
-/// pause and the full pause.
+/// Returns the delay before the next attempt. `failures` is 0 for the first retry. Jitter shortens the delay
+/// by up to half.
 pub(crate) fn pause(failures: u32) -> Duration {
     let full = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(failures.min(10))).min(PAUSE_MAX);
     let spread = u32::try_from(Uuid::now_v7().as_u128() & 0xffff).expect("16 bits fit");

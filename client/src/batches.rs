@@ -4,8 +4,8 @@ use crate::http::Call;
 use crate::wire::{BatchStarted, BatchView, Page, Reason, StartBatch, paths};
 use crate::{Client, Error};
 
-/// Calls for batches, see [`Client::batches`]. Only the node that executes a batch knows it; to follow a
-/// batch, use a client with the address of that node alone.
+/// Calls for batches, see [`Client::batches`]. A batch exists only on the node that executes it. To track a
+/// batch, use a client that has only that node's address.
 #[derive(Clone, Debug)]
 pub struct Batches {
     client: Client,
@@ -16,7 +16,7 @@ impl Batches {
         Self { client }
     }
 
-    /// Starts a batch; a dry run only counts the runs that match its filter.
+    /// Starts a batch. A dry run only counts the runs that match its filter.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -24,7 +24,7 @@ impl Batches {
         self.client.call(Call::post(paths::BATCHES, batch)?).await
     }
 
-    /// Lists the batches of the node that answers, the newest first.
+    /// Lists the batches of the responding node, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -40,7 +40,7 @@ impl Batches {
         self.client.call(Call::get(paths::fill(paths::BATCH, id))).await
     }
 
-    /// Cancels a batch. Runs that it has already changed stay changed.
+    /// Cancels a batch. Changes that the batch has already made are not undone.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -1,5 +1,5 @@
-//! A call channel: many calls share one WebSocket to a node. The channel is opened for the first call, and
-//! closed when it is idle or when the node stops answering. Waiting calls are written together.
+//! A call channel multiplexes many calls over one WebSocket to a node. The first call opens the channel. The
+//! channel closes when it is idle or when the node stops answering. Queued calls are written in batches.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,19 +23,19 @@ use crate::socket::{self, OpenError};
 use crate::wire::calls::{AnswerHead, CallHead, Headers, join, split};
 use crate::wire::{Problem, headers, paths};
 
-/// Calls that may wait for the writer; further callers wait until there is room.
+/// The maximum number of calls queued for the writer. Callers wait while the queue is full.
 const QUEUE: usize = 1_024;
-/// The largest number of calls that are written together.
+/// The maximum number of calls that are written together.
 const CALLS_PER_WRITE_MAX: usize = 256;
 const TICK: Duration = Duration::from_millis(500);
-/// How long the node may be silent while a call waits for its answer, before a ping is sent.
+/// A ping is sent if calls are pending and the node has sent nothing for this long.
 const PING_AFTER: Duration = Duration::from_secs(1);
-/// How long the node may be silent, also to pings, before the connection is considered lost.
+/// The connection is considered lost if the node has sent nothing for this long, not even a pong.
 const SILENCE_MAX: Duration = Duration::from_millis(3_500);
 /// How long a write may take before the connection is considered lost.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an unused channel stays open. This is much shorter than the node's own limit, so that no call is
-/// sent while the node closes the channel.
+/// How long an idle channel stays open. This is much shorter than the node's idle timeout, so a call never
+/// races with the node closing the channel.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// A call as it is written to a channel.
@@ -61,7 +61,7 @@ pub(crate) enum NoAnswer {
     Unreachable {
         /// The reason for the failure.
         reason: Arc<str>,
-        /// Whether nothing listens at the address, as far as the error shows.
+        /// Whether the error indicates that no server is listening at the address.
         is_refused: bool,
     },
     /// The node refused to open a channel at this time.
@@ -82,14 +82,14 @@ struct Waiting {
 /// The channel to one node.
 #[derive(Debug, Default)]
 pub(crate) struct Channel {
-    /// The queue of the task that owns the connection. That task runs in the async runtime of the first
-    /// caller; if that runtime has ended, the next call starts a new task.
+    /// The queue of the task that owns the connection. The task runs on the async runtime of the first
+    /// caller. If that runtime has shut down, the next call spawns a new task.
     driver: Mutex<Option<mpsc::Sender<Waiting>>>,
     channels_unsupported: AtomicBool,
 }
 
 impl Channel {
-    /// Whether the node does not support channels, so that calls must be HTTP requests.
+    /// Whether the node lacks support for channels. Calls to such a node use plain HTTP requests.
     pub(crate) fn is_unsupported(&self) -> bool {
         self.channels_unsupported.load(Ordering::Relaxed)
     }
@@ -139,8 +139,8 @@ async fn drive(base: String, mut waiting: mpsc::Receiver<Waiting>) {
     }
 }
 
-/// A status of 429 or above means that the node refuses the channel at this time. Any other answer comes from
-/// a server that does not support channels.
+/// Classifies a failure to open a channel. A status of 429 or above is a temporary refusal. Any other status
+/// means that the server does not support channels.
 fn no_channel(error: &OpenError) -> NoAnswer {
     match error.answer() {
         Some(response) if response.status().as_u16() >= 429 => {
@@ -171,7 +171,7 @@ impl Shared {
     fn register_call(&self, id: u64, reply: Reply) {
         let mut pending = self.pending.lock();
         if pending.is_empty() {
-            // Silence counts from here, because no answer was due before.
+            // Restart the silence timer, because the node had nothing to answer until now.
             *self.heard.lock() = Instant::now();
         }
         pending.insert(id, reply);
@@ -219,8 +219,8 @@ impl OpenChannel {
         }
     }
 
-    /// Writes calls together. It first lets other tasks run, because the answers that woke one caller often
-    /// woke others that are about to send their next calls. Calls whose callers have given up are skipped.
+    /// Writes a batch of calls and skips calls whose callers have given up. Answers often wake several
+    /// callers at once, so the writer yields first to let those callers add their next calls to the batch.
     async fn write(
         &mut self,
         together: &mut Vec<Waiting>,

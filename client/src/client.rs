@@ -17,8 +17,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The default address of a node.
 const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";
 
-/// A client of a cluster; cheap to clone. Calls go to the node that answered last, and to the other nodes if
-/// that one fails.
+/// A client of a cluster. It is cheap to clone. A call goes to the node that answered most recently, and
+/// fails over to the other nodes.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), orc_client::Error> {
@@ -41,9 +41,9 @@ pub struct Client {
 struct Inner {
     http: reqwest::Client,
     nodes: Vec<String>,
-    /// One channel for each node; empty if every call is an HTTP request of its own.
+    /// One channel per node. Empty if the client uses only plain HTTP requests.
     channels: Vec<Channel>,
-    /// The position of the node that answered last.
+    /// The index of the node that answered most recently.
     preferred: AtomicUsize,
     /// The highest log index in an answer to a write. Reads ask for at least this index, so that a client
     /// reads its own writes.
@@ -82,40 +82,40 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the time limit of one attempt (default 5 s). Calls that wait for something get that time in
-    /// addition.
+    /// Sets the timeout of one attempt (default 5 s). For long-polling calls, the wait time is added to this
+    /// timeout.
     #[must_use]
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.attempt_timeout = timeout;
         self
     }
 
-    /// Sends each call as an HTTP request of its own, instead of all calls to a node over one WebSocket. The
-    /// client does this automatically if a proxy in front of a node does not support WebSockets.
+    /// Sends each call as a separate HTTP request. By default, all calls to a node share one WebSocket. The
+    /// client falls back to plain HTTP automatically if a proxy does not support WebSockets.
     #[must_use]
     pub fn plain_http(mut self) -> Self {
         self.plain_http = true;
         self
     }
 
-    /// Returns every failure at once, instead of trying the call again. This is for callers that shed load or
-    /// retry themselves.
+    /// Disables retries, so every failure is returned immediately. Use this if the caller sheds load or has
+    /// its own retry logic.
     #[must_use]
     pub fn without_retries(mut self) -> Self {
         self.retries = false;
         self
     }
 
-    /// Returns an error at once if all nodes refuse the connection and none has answered so far. This is for
-    /// programs whose user may have mistyped an address. By default such calls are tried again until their
-    /// deadline, too.
+    /// Makes a call fail immediately if all nodes refuse the connection and no node has ever answered this
+    /// client. Use this in programs whose user may have mistyped an address. By default, refused calls are
+    /// retried until their deadline.
     #[must_use]
     pub fn give_up_when_refused(mut self) -> Self {
         self.fails_when_refused = true;
         self
     }
 
-    /// Creates the client. It connects with its first call.
+    /// Creates the client. No connection is opened until the first call.
     ///
     /// # Errors
     /// [`Error::Usage`] if there is no address, or if an address is not valid.
@@ -151,7 +151,8 @@ impl ClientBuilder {
     }
 }
 
-/// The addresses in a comma-separated list, without empty parts; the default address if there are none.
+/// Splits a comma-separated list of addresses and skips empty entries. Returns the default address if the
+/// list is empty.
 fn addresses(list: &str) -> Vec<&str> {
     let named: Vec<&str> = list.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
     if named.is_empty() { vec![DEFAULT_ADDRESS] } else { named }
@@ -170,8 +171,8 @@ fn base_url(node: &str) -> Result<String, Error> {
 }
 
 impl Client {
-    /// Creates a client with the addresses in the environment variable `ORC_ADDR`, separated by commas.
-    /// Without any, it is a client of the node at `http://127.0.0.1:7420`.
+    /// Creates a client for the comma-separated addresses in the `ORC_ADDR` environment variable. If the
+    /// variable is unset or empty, the client uses `http://127.0.0.1:7420`.
     ///
     /// # Errors
     /// [`Error::Usage`] if an address is not valid.
@@ -183,7 +184,7 @@ impl Client {
         })
     }
 
-    /// Returns the default settings of a client, to which addresses must be added.
+    /// Returns a builder with the default settings. Add at least one address with [`ClientBuilder::nodes`].
     #[must_use]
     pub fn builder() -> ClientBuilder {
         ClientBuilder {
@@ -214,13 +215,13 @@ impl Client {
         Approvals::new(self.clone())
     }
 
-    /// Calls for tasks without a run, and for the results of attempts.
+    /// Calls for standalone tasks and for reporting the results of attempts.
     #[must_use]
     pub fn tasks(&self) -> Tasks {
         Tasks::new(self.clone())
     }
 
-    /// Calls for components, and messages to them.
+    /// Calls for managing components and sending messages to them.
     #[must_use]
     pub fn components(&self) -> Components {
         Components::new(self.clone())
@@ -256,7 +257,7 @@ impl Client {
         Cluster::new(self.clone())
     }
 
-    /// Reads the status of the system: its health, and numbers of runs, tasks, components and state keys.
+    /// Reads the status of the system: its health, and counts of runs, tasks, components and state keys.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -264,7 +265,7 @@ impl Client {
         self.call(Call::get(paths::STATUS)).await
     }
 
-    /// Reads the metrics of the node that answers, in the text format of Prometheus.
+    /// Reads the metrics of the responding node, in the text format of Prometheus.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -304,17 +305,17 @@ impl Client {
         self.inner.answered.store(true, Ordering::Relaxed);
     }
 
-    /// The position of the node that answered last.
+    /// The index of the node that answered most recently.
     pub(crate) fn preferred(&self) -> usize {
         self.inner.preferred.load(Ordering::Relaxed)
     }
 
-    /// The address at a position; positions beyond the last node start again with the first one.
+    /// Returns the address of the node at `position`. The position wraps around after the last node.
     pub(crate) fn node(&self, position: usize) -> &str {
         &self.inner.nodes[position % self.inner.nodes.len()]
     }
 
-    /// The channel to the node at a position; `None` if calls to it must be plain HTTP requests.
+    /// Returns the channel to the node at `position`, or `None` if that node requires plain HTTP requests.
     pub(crate) fn channel(&self, position: usize) -> Option<&Channel> {
         let channels = &self.inner.channels;
         channels.get(position % self.inner.nodes.len()).filter(|channel| !channel.is_unsupported())

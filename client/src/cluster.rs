@@ -11,8 +11,8 @@ use crate::wire::{
 };
 use crate::{Client, Download, Error};
 
-/// Calls for the cluster, see [`Client::cluster`]. To ask a particular node, use a client with the address of
-/// that node alone.
+/// Calls for the cluster, see [`Client::cluster`]. To query a particular node, use a client that has only
+/// that node's address.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     client: Client,
@@ -23,7 +23,7 @@ impl Cluster {
         Self { client }
     }
 
-    /// Reads the status of the cluster as the node that answers sees it.
+    /// Reads the status of the cluster as seen by the responding node.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -55,8 +55,8 @@ impl Cluster {
         self.client.call(Call::mutation(Method::DELETE, paths::fill(paths::CLUSTER_NODE, id))).await
     }
 
-    /// Transfers the leadership to the voter `to`, or to the voter with the longest log. Returns the new
-    /// leader.
+    /// Transfers leadership to the voter `to` and returns the new leader. If `to` is `None`, the voter with
+    /// the longest log is chosen.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -65,12 +65,12 @@ impl Cluster {
         self.client.call(Call::post(paths::CLUSTER_TRANSFER, &wish)?).await
     }
 
-    /// Completes an upgrade: all nodes apply the newest version of the state machine's rules that every
-    /// member supports. Afterwards, nodes with an older program can no longer take part in the cluster.
+    /// Completes an upgrade by switching the state machine to the newest rules version that every member
+    /// supports. Afterwards, nodes that run an older release can no longer take part in the cluster.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. It is a conflict if a member runs an older program or does not
-    /// answer.
+    /// Returns an [`Error`] if the call fails. The call fails with a conflict if a member runs an older
+    /// release or does not answer.
     pub async fn upgrade(&self) -> Result<RulesRaised, Error> {
         self.client.call(Call::mutation(Method::POST, paths::CLUSTER_UPGRADE)).await
     }
@@ -91,7 +91,7 @@ impl Cluster {
         self.client.call(Call::mutation(Method::PUT, paths::CLUSTER_CONFIG).json(config)?).await
     }
 
-    /// Makes the node that answers take a snapshot of its state, so that it can shorten its log.
+    /// Makes the responding node take a snapshot of its state, so that it can shorten its log.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -99,8 +99,8 @@ impl Cluster {
         self.client.call(Call::mutation(Method::POST, paths::CLUSTER_SNAPSHOT)).await
     }
 
-    /// Starts to download a backup of the state, which contains every write that was acknowledged before the
-    /// call. `orc cluster restore` reads the file. The download has a connection of its own.
+    /// Starts downloading a backup over a separate connection. The backup contains every write that was
+    /// acknowledged before the call. Restore it with `orc cluster restore`.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -108,8 +108,8 @@ impl Cluster {
         Download::begin(&self.client, paths::CLUSTER_BACKUP).await
     }
 
-    /// Starts to download a backup like [`Cluster::backup`], but with the state of the node that answers,
-    /// which may be behind the leader. This also works while the cluster has no leader.
+    /// Like [`Cluster::backup`], but uses the local state of the responding node, which may lag behind the
+    /// leader. This call works even if the cluster has no leader.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -1,5 +1,5 @@
-//! Calls for components, messages to them, and the long polls of a component. [`crate::worker`] uses
-//! WebSocket sessions instead of long polls.
+//! Calls for managing components, sending messages and long polling. [`crate::worker`] uses WebSocket
+//! sessions instead of long polls.
 
 use std::future::IntoFuture;
 use std::time::Duration;
@@ -48,7 +48,7 @@ impl Components {
         self.client.call(Call::get(paths::fill(paths::COMPONENT, id))).await
     }
 
-    /// Lists the components that match the query; [`ComponentsQuery::default`] matches all.
+    /// Lists the components that match the query. [`ComponentsQuery::default`] matches all.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -64,8 +64,8 @@ impl Components {
         self.client.call_unit(Call::mutation(Method::DELETE, paths::fill(paths::COMPONENT, id))).await
     }
 
-    /// Drains a component: it receives no new tasks. With a deadline, attempts that are still running by then
-    /// are taken from it and tried on another worker.
+    /// Drains a component, so that it receives no new tasks. If the body sets a deadline, tasks that are
+    /// still running at the deadline are reassigned to other workers.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -82,9 +82,9 @@ impl Components {
         self.client.call_unit(Call::mutation(Method::POST, paths::fill(paths::COMPONENT_HEARTBEAT, id))).await
     }
 
-    /// Fetches at most `max` tasks, and messages, for a polling component. If there are none, the node waits
-    /// for up to `wait`. A failed poll may have been executed, and is then not repeated automatically; poll
-    /// again.
+    /// Fetches messages and at most `max` tasks for a polling component. If there is no work, the node waits
+    /// for up to `wait`. The client does not retry a failed poll that may have been executed. In that case,
+    /// call this method again.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -94,18 +94,19 @@ impl Components {
         self.client.call(call.patience(wait).once()).await
     }
 
-    /// Prepares a message to a component. Awaiting it sends the message and returns the reply:
+    /// Prepares a message to a component. Await the returned value to send the message and get the reply:
     /// `components.send("linear", "sync", payload).await?`.
     pub fn send<P: Serialize>(&self, id: &str, kind: impl Into<String>, payload: P) -> Send {
         let (client, path) = (self.client.clone(), paths::fill(paths::COMPONENT_MESSAGES, id));
         Send { client, path, kind: kind.into(), payload: wire::raw(&payload), timeout: REPLY_TIMEOUT }
     }
 
-    /// Stores a message in the queue of a component. It is delivered at least once, in the order of sending,
-    /// as soon as the component is connected.
+    /// Stores a message in a component's queue. Queued messages are delivered in order and at least once, as
+    /// soon as the component is connected.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `QUEUE_FULL` if too many messages are waiting.
+    /// Returns an [`Error`] if the call fails. The error code is `QUEUE_FULL` if too many messages are
+    /// waiting.
     pub async fn send_durable<P: Serialize>(
         &self,
         id: &str,
@@ -137,8 +138,8 @@ impl Components {
     /// Reads a durable message that is in a queue or on the dead-letter list.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `NOT_FOUND` if the component has acknowledged the
-    /// message.
+    /// Returns an [`Error`] if the call fails. The error code is `NOT_FOUND` if the component has
+    /// acknowledged the message.
     pub async fn message(&self, id: &str) -> Result<DurableMessage, Error> {
         self.client.call(Call::get(paths::fill(paths::MESSAGE, id))).await
     }
@@ -151,7 +152,7 @@ impl Components {
         self.client.call(Call::get(paths::fill(paths::COMPONENT_MESSAGES, id)).query(query)).await
     }
 
-    /// Lists the dead-lettered messages, the newest first.
+    /// Lists the dead-lettered messages, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -182,8 +183,8 @@ impl Components {
     /// Acknowledges a durable message that a poll has returned.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `STALE_ATTEMPT` if the message has been delivered
-    /// again since.
+    /// Returns an [`Error`] if the call fails. The error code is `STALE_ATTEMPT` if the message has been
+    /// redelivered in the meantime.
     pub async fn acknowledge(&self, message_id: &str, token: u64) -> Result<(), Error> {
         let path = paths::fill(paths::MESSAGE_ACK, message_id);
         self.client.call_unit(Call::mutation(Method::POST, path).json(&AckMessage { token })?).await
@@ -192,8 +193,8 @@ impl Components {
     /// Reports that a durable message from a poll could not be handled. The cluster delivers it again.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `STALE_ATTEMPT` if the message has been delivered
-    /// again since.
+    /// Returns an [`Error`] if the call fails. The error code is `STALE_ATTEMPT` if the message has been
+    /// redelivered in the meantime.
     pub async fn give_back(&self, message_id: &str, nack: &NackMessage) -> Result<(), Error> {
         let path = paths::fill(paths::MESSAGE_NACK, message_id);
         self.client.call_unit(Call::mutation(Method::POST, path).json(nack)?).await
@@ -225,8 +226,8 @@ impl Components {
     }
 }
 
-/// A message that has not been sent yet. It is not stored in the cluster. Therefore it is only sent again if
-/// the first attempt certainly did not reach a component.
+/// A message that has not been sent yet. The cluster does not store this kind of message. The client
+/// therefore retries only if the failed attempt is known not to have reached the component.
 #[derive(Debug)]
 #[must_use = "the request is only sent when it is awaited"]
 pub struct Send {

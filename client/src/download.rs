@@ -1,4 +1,5 @@
-//! The download of a backup, whose length is known, or of an export, whose length is not.
+//! Downloads of backups and exports. The length of a backup is known in advance, but the length of an export
+//! is not.
 
 use std::time::Duration;
 
@@ -14,10 +15,9 @@ use crate::http::{number, read_problem};
 use crate::wire::headers;
 use crate::{Client, Error, backoff};
 
-/// The time that a node may need to copy its state before it answers, in addition to the time limit of an
-/// attempt.
+/// Extra time for the node to copy its state before answering. It is added to the attempt timeout.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a node may send nothing before the download fails.
+/// The download fails if the node sends nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
 
 /// A file that is being downloaded. Dropping it ends the download.
@@ -76,7 +76,7 @@ impl Download {
         self.rev
     }
 
-    /// The length of the file in bytes; 0 if it is not known.
+    /// The length of the file in bytes, or 0 if it is not known.
     #[must_use]
     pub fn size(&self) -> u64 {
         self.size
@@ -88,7 +88,7 @@ impl Download {
         self.received
     }
 
-    /// Receives the next part of the file; `None` at its end.
+    /// Receives the next part of the file. Returns `None` at the end of the file.
     ///
     /// # Errors
     /// [`Error::Unreachable`] if the connection breaks or the node stops sending. The file is then incomplete

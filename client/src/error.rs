@@ -16,26 +16,26 @@ pub enum Error {
     Unreachable {
         /// The number of attempts.
         attempts: u32,
-        /// `Some(false)` if the call had no effect; `None` if it may have had one.
+        /// `Some(false)` if the call had no effect, or `None` if the outcome is unknown.
         executed: Option<bool>,
         /// The failure of the last attempt.
         #[source]
         last: TransportError,
     },
-    /// Nodes answered, but none with a result before the deadline of the call.
+    /// The call did not succeed before its deadline, although nodes were reachable.
     #[error("no result within {timeout:?} in {attempts} attempts")]
     DeadlineExceeded {
         /// The time limit of the call.
         timeout: Duration,
         /// The number of attempts.
         attempts: u32,
-        /// `Some(false)` if the call had no effect; `None` if it may have had one.
+        /// `Some(false)` if the call had no effect, or `None` if the outcome is unknown.
         executed: Option<bool>,
-        /// The failure of the last attempt; absent if a wait ended without a failure.
+        /// The failure of the last attempt. `None` if a wait simply timed out.
         #[source]
         last: Option<Box<Error>>,
     },
-    /// The output of a run or task was read, but the run or task has not completed.
+    /// The caller asked for the output of a run or task that did not complete successfully.
     #[error("{id} is {status}{}", .error.as_ref().map(|error| format!(": {} ({})", error.message, error.code)).unwrap_or_default())]
     NotCompleted {
         /// The id of the run or task.
@@ -53,10 +53,10 @@ pub enum Error {
         /// The error in the reply.
         error: ErrorBody,
     },
-    /// Events were deleted before they could be read; the stream continues with `first_seq`.
+    /// Events were deleted before they could be read. The stream continues with `first_seq`.
     #[error("events before {first_seq} are no longer kept")]
     EventsReset {
-        /// The number of the oldest stored event.
+        /// The sequence number of the oldest stored event.
         first_seq: u64,
     },
     /// The answer of a node has an unexpected shape.
@@ -99,7 +99,7 @@ pub enum TransportError {
 }
 
 impl TransportError {
-    /// `Some(false)` if the attempt had no effect; `None` if it may have had one.
+    /// `Some(false)` if the attempt had no effect, or `None` if the outcome is unknown.
     #[must_use]
     pub fn executed(&self) -> Option<bool> {
         match self {
@@ -109,15 +109,15 @@ impl TransportError {
         }
     }
 
-    /// Whether the request itself is not valid, so that no node could receive it.
+    /// Whether the request is malformed and cannot be sent to any node.
     pub(crate) fn is_usage(&self) -> bool {
         matches!(self, Self::Http(error) if error.is_builder())
     }
 }
 
 impl Error {
-    /// A stable code for programs to compare: the code of the problem, or one of the client's own, such as
-    /// `UNREACHABLE`.
+    /// Returns a stable code that programs can match on. This is either the code that the node sent or a
+    /// client-side code such as `UNREACHABLE`.
     #[must_use]
     pub fn code(&self) -> &str {
         match self {
@@ -145,7 +145,7 @@ impl Error {
         }
     }
 
-    /// `Some(false)` if the call had no effect; `None` if it may have had one.
+    /// `Some(false)` if the call had no effect, or `None` if the outcome is unknown.
     #[must_use]
     pub fn executed(&self) -> Option<bool> {
         match self {
@@ -159,7 +159,7 @@ impl Error {
         }
     }
 
-    /// The problem in the answer of a node; `None` if no node answered with one.
+    /// Returns the [`Problem`] that a node sent, if any.
     #[must_use]
     pub fn problem(&self) -> Option<&Problem> {
         match self {
@@ -174,8 +174,8 @@ impl Error {
     }
 }
 
-/// Whether the same request may succeed later. Overload and a missing leader are temporary. A component that
-/// did not reply in time is not asked again, because it has already used the time that the caller gave it.
+/// Whether the same request may succeed later. Overload and a missing leader are temporary. A component
+/// timeout is not retried, because the caller's time limit is already used up.
 pub(crate) fn is_retryable(problem: &Problem) -> bool {
     let passing =
         matches!(problem.status, 429 | 502..=504) && problem.code != crate::wire::codes::COMPONENT_TIMEOUT;

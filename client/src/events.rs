@@ -1,5 +1,5 @@
-//! Calls for events, and event streams. A stream reconnects to any node by itself, and each event occurs
-//! once.
+//! Calls for events and event streams. A stream reconnects automatically to any node and delivers each event
+//! exactly once.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -44,7 +44,7 @@ impl Events {
         Self { client, filter: EventsQuery::default(), types: Vec::new() }
     }
 
-    /// Selects events of these types; globs such as `workflow.*` are allowed.
+    /// Selects events of these types. Globs such as `workflow.*` are allowed.
     #[must_use]
     pub fn types<T: Into<String>>(mut self, types: impl IntoIterator<Item = T>) -> Self {
         self.types.extend(types.into_iter().map(Into::into));
@@ -65,7 +65,7 @@ impl Events {
         self
     }
 
-    /// Selects events with a `seq` above this one; 0 selects all stored events.
+    /// Selects events whose sequence number is greater than `seq`. Pass 0 to select all stored events.
     #[must_use]
     pub fn since(mut self, seq: u64) -> Self {
         self.filter.since = Some(seq);
@@ -79,7 +79,7 @@ impl Events {
         self
     }
 
-    /// Reads a page of at most `limit` events, the oldest first.
+    /// Reads a page of at most `limit` events, oldest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -88,7 +88,7 @@ impl Events {
         self.client.call(Call::get(paths::EVENTS).query(&query)).await
     }
 
-    /// Reads the newest events, at most `limit`, the newest first.
+    /// Reads the newest events, at most `limit`, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -98,7 +98,7 @@ impl Events {
         self.client.call(Call::get(paths::EVENTS).query(&query)).await
     }
 
-    /// Records an event of the caller, which can start workflows. Returns its log index.
+    /// Publishes a custom event and returns its log index. The event can trigger workflows.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -113,13 +113,13 @@ impl Events {
     /// Reads one event.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `EVENTS_COMPACTED` if the event is no longer
+    /// Returns an [`Error`] if the call fails. The error code is `EVENTS_COMPACTED` if the event is no longer
     /// stored.
     pub async fn get(&self, seq: u64) -> Result<Event, Error> {
         self.client.call(Call::get(paths::fill(paths::EVENT, &seq.to_string()))).await
     }
 
-    /// The number (`seq`) of the newest event.
+    /// The sequence number (`seq`) of the newest event.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -127,7 +127,7 @@ impl Events {
         Ok(self.kept().await?.1)
     }
 
-    /// The numbers (`seq`) of the oldest stored event and of the newest event.
+    /// The sequence numbers (`seq`) of the oldest stored event and of the newest event.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -156,17 +156,17 @@ impl Events {
     }
 }
 
-/// A stream of the events at `target`. It begins after the event `since`, or where the query of `target`
-/// says.
+/// Opens the event stream at `target`. The stream starts after the sequence number `since`. If `since` is
+/// `None`, the query in `target` determines the start.
 pub(crate) fn subscribe(client: Client, target: String, since: Option<u64>) -> EventStream {
     let subscription = Subscription { feed: Feed::new(client, target), last: since, ready: VecDeque::new() };
     EventStream { inner: unfold(Some(subscription), Subscription::step).boxed() }
 }
 
-/// A stream of events in the order of the log. Each event occurs once, and the stream reconnects by itself.
+/// A stream of events in log order. The stream reconnects automatically and delivers each event exactly once.
 ///
-/// An item may be [`Error::EventsReset`]: some events were deleted before they could be read. The stream then
-/// continues after the gap. It ends after any other error.
+/// If events were deleted before they could be read, the stream yields [`Error::EventsReset`] and continues
+/// after the gap. Any other error ends the stream.
 pub struct EventStream {
     inner: BoxStream<'static, Result<Event, Error>>,
 }
@@ -181,8 +181,8 @@ impl Stream for EventStream {
 
 struct Subscription {
     feed: Feed,
-    /// The number of the last event that the caller has received, or up to which no event matches the filter.
-    /// The next connection continues after it.
+    /// The sequence number after which the next connection resumes. All events up to this number were either
+    /// delivered or excluded by the filter.
     last: Option<u64>,
     ready: VecDeque<Result<Event, Error>>,
 }

@@ -9,8 +9,8 @@ use crate::wire::{
 use crate::{Error, RunHandle};
 
 impl RunHandle {
-    /// Starts a new run that continues this one from its failed steps. This run must have ended without
-    /// completing.
+    /// Starts a new run that continues from the failed steps of this run. This run must have ended
+    /// unsuccessfully.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -42,7 +42,7 @@ impl RunHandle {
         self.client.call(Call::get(self.of_step(paths::RUN_ITEMS, step)).query(query)).await
     }
 
-    /// Lists the runs that this run has started, the newest first.
+    /// Lists the runs that this run has started, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

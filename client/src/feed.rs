@@ -1,5 +1,5 @@
-//! An event stream over several connections. If one breaks, the next one goes to another node and continues
-//! after the last event.
+//! An event stream that survives broken connections. It reconnects to another node and resumes after the last
+//! event.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::sse::{SseEvent, SseParser};
 use crate::wire::headers;
 use crate::{Client, Error, backoff};
 
-/// Nodes send a comment every 15 s. If three of them are missing, the connection is considered lost.
+/// Nodes send a keep-alive comment every 15 s. The connection is considered lost after three missed comments.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
 
 /// An event stream with its current connection, if there is one.
@@ -33,14 +33,14 @@ struct Connection {
 }
 
 impl Feed {
-    /// Creates the stream at a path with its query; it connects with the first read.
+    /// Creates a stream for `target`, which is a path with a query. The first read opens the connection.
     pub(crate) fn new(client: Client, target: String) -> Self {
         let position = client.preferred();
         Self { client, target, position, failures: 0, connection: None }
     }
 
-    /// Reads the next chunk. If there is no connection, it tries to open one that continues after `last`, and
-    /// returns no events. An error ends the stream.
+    /// Reads the events in the next chunk. If there is no connection, this method only tries to connect and
+    /// returns no events. A new connection resumes after the event id `last`. An error ends the stream.
     pub(crate) async fn read(&mut self, last: &str) -> Result<Vec<SseEvent>, Error> {
         let mut events = Vec::new();
         let Some(connection) = &mut self.connection else {

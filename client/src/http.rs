@@ -1,5 +1,6 @@
-//! Sends calls. A call is tried on one node after another, with the same idempotency key, until it succeeds
-//! or its deadline passes. It travels over the node's channel, or as an HTTP request if there is none.
+//! Sends calls with retries. The client tries one node after another, with the same idempotency key, until
+//! the call succeeds or its deadline passes. A call uses the node's call channel if possible, and a plain
+//! HTTP request otherwise.
 
 use std::time::Duration;
 
@@ -17,20 +18,20 @@ use crate::error::{TransportError, is_retryable};
 use crate::wire::{self, Problem, headers};
 use crate::{Client, Error, socket};
 
-/// The longest body that is sent over a channel, in bytes; a longer one is sent as an HTTP request.
+/// The maximum size of a body that is sent over a channel, in bytes. Larger bodies use a plain HTTP request.
 const CHANNEL_BODY_MAX: usize = 1 << 20;
 
-/// A request with the rules for its attempts.
+/// A request with its timeout and retry settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     method: Method,
     target: String,
     body: Option<Bytes>,
     headers: Vec<(&'static str, String)>,
-    /// The time that the node itself may wait before it answers, in addition to the time limits of the
-    /// attempt and the call.
+    /// How long the node may hold the request before answering. This time is added to the timeouts of the
+    /// attempt and of the call.
     patience: Duration,
-    /// Whether the call is only tried again if the failed attempt certainly had no effect.
+    /// If set, the call is retried only when the failed attempt is known to have had no effect.
     once: bool,
 }
 
@@ -39,7 +40,7 @@ impl Call {
         Self::new(Method::GET, path)
     }
 
-    /// A call that changes something. It receives an idempotency key.
+    /// Creates a write call with a fresh idempotency key.
     pub(crate) fn mutation(method: Method, path: impl Into<String>) -> Self {
         Self::new(method, path).header(headers::IDEMPOTENCY_KEY, Uuid::now_v7())
     }
@@ -48,8 +49,8 @@ impl Call {
         Self::mutation(Method::POST, path).json(body)
     }
 
-    /// A call whose body has one JSON document per line. It has no idempotency key, so it is only tried again
-    /// if the failed attempt certainly had no effect.
+    /// Creates a call whose body has one JSON document per line. The call has no idempotency key, so it is
+    /// retried only when the failed attempt is known to have had no effect.
     pub(crate) fn post_lines<L: Serialize>(path: impl Into<String>, lines: &[L]) -> Result<Self, Error> {
         let mut bytes = Vec::new();
         for line in lines {
@@ -78,7 +79,7 @@ impl Call {
         self
     }
 
-    /// Sets a header; a later value replaces an earlier one.
+    /// Sets a header. A later value replaces an earlier one.
     pub(crate) fn header(mut self, name: &'static str, value: impl ToString) -> Self {
         self.headers.retain(|(other, _)| *other != name);
         self.headers.push((name, value.to_string()));
@@ -112,7 +113,7 @@ impl Call {
 enum Failure {
     Transport {
         error: TransportError,
-        /// Whether nothing listens at the address of the node.
+        /// Whether the attempt failed because no server is listening at the node's address.
         is_refused: bool,
     },
     Problem {
@@ -137,8 +138,8 @@ impl Failure {
         }
     }
 
-    /// The pause before the next attempt. The next node is tried at once, unless the failed one asked for a
-    /// pause; after each round over all nodes the pause grows.
+    /// Returns the delay before the next attempt. The next node is tried immediately unless the failed node
+    /// sent `Retry-After`. Each time all nodes have failed, the client backs off for longer.
     fn pause(&self, attempts: u32, nodes: u32) -> Duration {
         match self {
             Self::Problem { retry_after: Some(retry_after), .. } => (*retry_after).min(backoff::PAUSE_MAX),
@@ -220,7 +221,7 @@ impl Client {
         Ok(body)
     }
 
-    /// Sends a call over the node's channel; `None` if there is no channel.
+    /// Sends a call over the node's channel. Returns `None` if the call must use plain HTTP instead.
     async fn over_channel(
         &self,
         position: usize,
@@ -256,7 +257,7 @@ impl Client {
         Some(Err(Failure::Transport { error, is_refused: refused }))
     }
 
-    /// Sends a call as an HTTP request of its own.
+    /// Sends a call as a plain HTTP request.
     async fn plainly(
         &self,
         position: usize,
@@ -311,8 +312,8 @@ pub(crate) fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
     headers.get(name)?.to_str().ok()?.trim().parse().ok()
 }
 
-/// The problem in an answer. A proxy in front of the node may have answered with another body; then the
-/// problem contains the beginning of that body.
+/// Parses the body of an error answer as a [`Problem`]. A proxy may send a body in another format. In that
+/// case, the start of the body becomes the problem's `detail`.
 pub(crate) fn read_problem(status: u16, body: &[u8]) -> Problem {
     serde_json::from_slice(body).unwrap_or_else(|_| {
         let mut problem =

@@ -1,5 +1,5 @@
-//! The Rust client library of `orc`: a [`Client`] for the HTTP API of a cluster, and a runtime for workers
-//! ([`worker`]). The types of the HTTP API are in [`wire`]; the server uses them, too.
+//! The Rust client library of `orc`. It provides a [`Client`] for the HTTP API of a cluster and a runtime for
+//! workers ([`worker`]). [`wire`] contains the API types, which are shared with the server.
 
 #![warn(missing_docs)]
 

@@ -1,5 +1,5 @@
-//! Reads the logs of runs and tasks, as pages or as streams. A stream reconnects to any node by itself and
-//! ends with the run or task.
+//! Reads the logs of runs and tasks, as pages or as streams. A stream reconnects to any node automatically
+//! and ends with the run or task.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -12,7 +12,7 @@ use crate::http::Call;
 use crate::wire::{self, LogPage, LogsQuery, paths};
 use crate::{Client, Error};
 
-/// Reads a page of the log at a path template.
+/// Reads one page of the log of a run or task. `template` is the route to call.
 pub(crate) async fn page(
     client: &Client,
     template: &str,
@@ -22,7 +22,7 @@ pub(crate) async fn page(
     client.call(Call::get(paths::fill(template, id)).query(query)).await
 }
 
-/// Opens a stream of the log at a path template.
+/// Opens a stream of the log of a run or task. `template` is the route to call.
 pub(crate) fn follow(client: Client, template: &str, id: &str, query: &LogsQuery) -> LogFollower {
     let target = format!("{}{}", paths::fill(template, id), wire::write_query(query));
     let following =
@@ -30,8 +30,8 @@ pub(crate) fn follow(client: Client, template: &str, id: &str, query: &LogsQuery
     LogFollower { inner: unfold(Some(following), Following::step).boxed() }
 }
 
-/// A stream of log pages. Each line occurs once, and the stream reconnects by itself. It ends after a page
-/// whose `ended` is true, or after an error.
+/// A stream of log pages. The stream reconnects automatically and delivers each line exactly once. It ends
+/// after an error or after a page whose `ended` field is true.
 pub struct LogFollower {
     inner: BoxStream<'static, Result<LogPage, Error>>,
 }

@@ -12,12 +12,12 @@ use crate::runs::Start;
 use crate::wire::{RunStatus, RunView, StartQuery, StepView, WaitQuery, paths};
 use crate::{Client, Error, backoff};
 
-/// How long one request may wait at the node.
+/// The maximum duration of one long-poll request.
 const POLL: Duration = Duration::from_secs(20);
 
 pub(crate) type BoxedCall<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
-/// A wait for the end of a run.
+/// Waits for a run to end. Await this value to get the [`RunResult`].
 #[derive(Debug)]
 #[must_use = "the wait only begins when it is awaited"]
 pub struct RunWait {
@@ -28,15 +28,15 @@ pub struct RunWait {
 
 #[derive(Debug)]
 pub(crate) enum WaitTarget {
-    /// A run that exists, by its id.
+    /// The id of an existing run.
     Run(String),
-    /// A run that is started first.
+    /// A run that must be started before the wait begins.
     Start(Box<Start>),
 }
 
 impl RunWait {
-    /// Sets the time limit, after which the wait fails with [`Error::DeadlineExceeded`]. By default it has no
-    /// limit, as long as nodes answer.
+    /// Sets a timeout after which the wait fails with [`Error::DeadlineExceeded`]. By default, the wait
+    /// continues for as long as nodes answer.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self
@@ -92,7 +92,7 @@ pub(crate) async fn wait_until<T: DeserializeOwned>(
             Some(timeout) if begun.elapsed() >= timeout => {
                 return Err(Error::DeadlineExceeded { timeout, attempts, executed: None, last: None });
             }
-            // A node may answer too early, for example because it shuts down; a pause avoids a busy loop.
+            // A node may answer early, for example while it shuts down. Sleep to avoid a busy loop.
             _ if asked.elapsed() < remaining => tokio::time::sleep(backoff::pause(0)).await,
             _ => {}
         }
@@ -124,7 +124,7 @@ impl RunResult {
         &self.view
     }
 
-    /// Deserializes the outputs of the run; a run without outputs has `null`.
+    /// Deserializes the outputs of the run. Missing outputs are treated as `null`.
     ///
     /// # Errors
     /// [`Error::NotCompleted`] if the run did not complete, [`Error::Decode`] if its outputs do not have the

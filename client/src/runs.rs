@@ -1,4 +1,4 @@
-//! Calls for runs.
+//! Calls for starting, inspecting, controlling and retrying runs.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ impl Runs {
         Self { client }
     }
 
-    /// Prepares the start of a run. [`Start::send`] or [`Start::wait`] sends it.
+    /// Prepares a request to start a run. Send the request with [`Start::send`] or [`Start::wait`].
     pub fn start(&self, workflow: Workflow) -> Start {
         Start {
             client: self.client.clone(),
@@ -73,7 +73,7 @@ impl Runs {
         }
     }
 
-    /// A handle for an existing run. It sends no request.
+    /// Returns a handle for an existing run, without sending a request.
     #[must_use]
     pub fn handle(&self, id: impl Into<String>) -> RunHandle {
         RunHandle { client: self.client.clone(), id: id.into() }
@@ -95,7 +95,7 @@ impl Runs {
         self.client.call(Call::get(paths::fill(paths::RUN_EXPLAIN, id))).await
     }
 
-    /// Lists runs, the newest first by default.
+    /// Lists runs, newest first by default.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -127,13 +127,13 @@ impl Start {
         self
     }
 
-    /// Sets a label of the run; lists can be filtered by it.
+    /// Sets a label on the run. Lists of runs can be filtered by label.
     pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.labels.insert(name.into(), value.into());
         self
     }
 
-    /// Sets the urgency of the run; by default it is that of the workflow.
+    /// Sets the priority of the run. Defaults to the priority of the workflow.
     pub fn priority(mut self, priority: Priority) -> Self {
         self.priority = Some(priority);
         self
@@ -152,21 +152,21 @@ impl Start {
         self
     }
 
-    /// Sets a deduplication key. While a run of the same workflow with this key is active, [`Self::send`]
-    /// returns that run and starts no new one.
+    /// Sets a deduplication key. If the workflow already has an active run with this key, [`Self::send`]
+    /// returns that run and does not start another.
     pub fn dedupe(mut self, word: impl Into<String>) -> Self {
         self.dedupe = Some(word.into());
         self
     }
 
-    /// Sets the name of the run's concurrency group, instead of the workflow's `concurrency.group`.
+    /// Sets the name of the run's concurrency group. Overrides the workflow's `concurrency.group`.
     pub fn concurrency_key(mut self, name: impl Into<String>) -> Self {
         self.concurrency_key = Some(name.into());
         self
     }
 
-    /// Sets the object that expressions of the run see as `trigger`, such as `{"body": …}`. This is for
-    /// trying out a workflow that a hook or an event starts.
+    /// Sets the value of `trigger` in the run's expressions, such as `{"body": …}`. Use it to test a workflow
+    /// that is normally started by a webhook or an event.
     pub fn trigger<V: Serialize>(mut self, trigger: V) -> Self {
         self.trigger = Some(wire::raw(&trigger));
         self
@@ -180,8 +180,8 @@ impl Start {
         Ok(self.send_told().await?.0)
     }
 
-    /// Starts the run like [`Self::send`], and also returns the cluster's answer. It tells whether a run with
-    /// the same `dedupe` key was active already.
+    /// Like [`Self::send`], but also returns the cluster's answer. The answer shows whether a run with the
+    /// same `dedupe` key was already active.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -191,8 +191,8 @@ impl Start {
         Ok((RunHandle { client, id: started.run_id.clone() }, started))
     }
 
-    /// Starts the run and waits for its end: `orc.runs().start(workflow).wait().timeout(limit).await?`. If
-    /// the run ends within 20 s, this is a single request.
+    /// Starts the run and waits for it to end: `orc.runs().start(workflow).wait().timeout(limit).await?`.
+    /// Only one request is needed if the run ends within 20 s.
     pub fn wait(self) -> RunWait {
         RunWait { client: self.client.clone(), of: WaitTarget::Start(Box::new(self)), timeout: None }
     }
@@ -315,7 +315,7 @@ impl RunHandle {
         self.steer(paths::RUN_TERMINATE, reason).await
     }
 
-    /// Sends a signal to the run. It is stored until a step waits for it.
+    /// Sends a signal to the run. The signal is stored until a step consumes it.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -45,7 +45,7 @@ impl Schedules {
         self.client.call(Call::get(paths::fill(paths::SCHEDULE, id))).await
     }
 
-    /// Lists schedules by name.
+    /// Lists schedules, sorted by name.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -79,7 +79,7 @@ impl Schedules {
         self.client.call(Call::mutation(Method::POST, paths::fill(paths::SCHEDULE_RESUME, id))).await
     }
 
-    /// Starts a run now, also while other runs of the schedule are active.
+    /// Starts a run now, even if other runs of the schedule are active.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -29,7 +29,7 @@ impl Snapshots {
         self.client.call(Call::mutation(Method::POST, paths::SNAPSHOTS).json(snapshot)?).await
     }
 
-    /// Lists all snapshots, the newest first.
+    /// Lists all snapshots, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -61,8 +61,8 @@ impl Snapshots {
         self.client.call(Call::get(paths::fill(paths::SNAPSHOT_KEYS, name)).query(query)).await
     }
 
-    /// Lists the keys that differ between a snapshot and a newer one (`to` in the query), or the current
-    /// state.
+    /// Lists the keys that differ between this snapshot and the newer snapshot in `query.to`. Without
+    /// `query.to`, the snapshot is compared with the current state.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -43,8 +43,7 @@ impl OpenError {
 
 /// Whether an I/O error means that the connection was refused or that the host name is unknown.
 pub(crate) fn is_refused(error: &std::io::Error) -> bool {
-    // A failed lookup of a host name has no error code of the operating system. The only other such error is
-    // a timeout.
+    // Only failed DNS lookups and timeouts have no OS error code.
     let unknown_name = error.raw_os_error().is_none() && error.kind() != ErrorKind::TimedOut;
     error.kind() == ErrorKind::ConnectionRefused || unknown_name
 }

@@ -1,6 +1,6 @@
 //! A parser for event streams (`text/event-stream`, WHATWG HTML 9.2). Its input may be split at any byte.
 
-/// The longest line or event in bytes. A longer one ends the connection.
+/// The maximum size of a line or event in bytes. Exceeding it closes the connection.
 const BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// One event of a stream.
@@ -22,7 +22,7 @@ pub(crate) struct SseParser {
     line: Vec<u8>,
     event: SseEvent,
     has_data: bool,
-    /// Whether the last byte was `\r`; a following `\n` belongs to the same line break.
+    /// Whether the last byte was `\r`. A following `\n` belongs to the same line break.
     after_cr: bool,
 }
 

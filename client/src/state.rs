@@ -32,7 +32,7 @@ impl State {
         Self { client }
     }
 
-    /// Prepares the write of a key. Awaiting it writes the key:
+    /// Prepares a write to a key. Await the returned value to send the write:
     /// `state.set("config.workers", 20).if_version(2).await?`.
     pub fn set<V: Serialize>(&self, key: impl Into<String>, value: V) -> Set {
         let (client, value) = (self.client.clone(), wire::raw(&value));
@@ -42,8 +42,8 @@ impl State {
     /// Writes several keys in one transaction: either all of them are written or none.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `STATE_VERSION_CONFLICT` if a condition does not
-    /// hold.
+    /// Returns an [`Error`] if the call fails. The error code is `STATE_VERSION_CONFLICT` if a condition does
+    /// not hold.
     pub async fn transact(&self, transaction: &StateTransaction) -> Result<StateWritten, Error> {
         self.client.call(Call::mutation(Method::POST, paths::STATE_TXN).json(transaction)?).await
     }
@@ -51,7 +51,8 @@ impl State {
     /// Restores the value of an earlier version. This creates a new version.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `NOT_FOUND` if the version is no longer stored.
+    /// Returns an [`Error`] if the call fails. The error code is `NOT_FOUND` if the version is no longer
+    /// stored.
     pub async fn restore(&self, key: &str, version: u64) -> Result<StateEntry, Error> {
         let path = paths::fill(&paths::fill(paths::STATE_RESTORE, key), &version.to_string());
         self.client.call(Call::mutation(Method::POST, path)).await
@@ -60,14 +61,15 @@ impl State {
     /// Compares the values of two versions of a key.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `NOT_FOUND` if a version is no longer stored.
+    /// Returns an [`Error`] if the call fails. The error code is `NOT_FOUND` if a version is no longer
+    /// stored.
     pub async fn diff(&self, key: &str, from: u64, to: u64) -> Result<StateDiff, Error> {
         let query = VersionsDiffQuery { from, to };
         self.client.call(Call::get(paths::fill(paths::STATE_DIFF, key)).query(&query)).await
     }
 
-    /// Exports all keys that have a value, now or in a snapshot, as one JSON document per line. All values
-    /// are from the same log index.
+    /// Exports all keys that have a value, as one JSON document per line. The query selects the current state
+    /// or a snapshot. All values are from the same log index.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -81,7 +83,7 @@ impl State {
         Snapshots::new(self.client.clone())
     }
 
-    /// Reads the latest version of a key; `None` if the key does not exist.
+    /// Reads the latest version of a key. Returns `None` if the key does not exist.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -101,7 +103,7 @@ impl State {
         self.client.call(Call::get(paths::STATE_KEYS).query(query)).await
     }
 
-    /// Lists the stored versions of a key, the newest first.
+    /// Lists the stored versions of a key, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -111,7 +113,7 @@ impl State {
         Ok(versions.items)
     }
 
-    /// Deletes a key. With a `version`, the call fails if the key is at another version.
+    /// Deletes a key. If `version` is given, the call fails unless the key has that version.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -132,7 +134,7 @@ impl State {
         Ok(self.watch_since(pattern, since))
     }
 
-    /// Follows the changes after the event with the number `since`.
+    /// Follows the changes whose event sequence number is greater than `since`.
     #[must_use]
     pub fn watch_since(&self, pattern: &str, since: u64) -> Changes {
         self.changes(pattern, None, Some(since))
@@ -228,8 +230,8 @@ impl Change {
     }
 }
 
-/// A stream of changes, in the order of the log. Each change occurs once, and the stream reconnects by
-/// itself.
+/// A stream of changes in log order. The stream reconnects automatically and delivers each change exactly
+/// once.
 pub struct Changes {
     inner: BoxStream<'static, Result<Change, Error>>,
 }

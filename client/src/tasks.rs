@@ -1,5 +1,5 @@
-//! Calls for tasks without a run, and for the results of attempts. The latter are for components that poll;
-//! [`crate::worker`] reports results by itself.
+//! Calls for standalone tasks, task queues and the dead-letter list. Polling components also use these calls
+//! to report results. [`crate::worker`] reports results automatically.
 
 use std::future::IntoFuture;
 use std::time::Duration;
@@ -46,8 +46,8 @@ impl Tasks {
         Schedule { client: self.client.clone(), task, payload_error: None, key: None }
     }
 
-    /// Schedules several tasks; either all of them are created or none. They can depend on each other by
-    /// their `ref`. The handles are in the order of `tasks`.
+    /// Schedules several tasks atomically. A task can depend on another task in the list by naming its `ref`.
+    /// The handles are returned in the order of `tasks`.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -57,7 +57,7 @@ impl Tasks {
         Ok(answer.tasks.into_iter().map(|task| self.handle(task.task_id)).collect())
     }
 
-    /// A handle for an existing task. It sends no request.
+    /// Returns a handle for an existing task, without sending a request.
     #[must_use]
     pub fn handle(&self, id: impl Into<String>) -> TaskHandle {
         TaskHandle { client: self.client.clone(), id: id.into() }
@@ -71,7 +71,7 @@ impl Tasks {
         self.client.call(Call::get(paths::fill(paths::TASK, id))).await
     }
 
-    /// Lists tasks, the newest first by default.
+    /// Lists tasks, newest first by default.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -82,8 +82,8 @@ impl Tasks {
     /// Reports the output of an attempt.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `STALE_ATTEMPT` if a newer attempt has started or
-    /// the task has ended.
+    /// Returns an [`Error`] if the call fails. The error code is `STALE_ATTEMPT` if a newer attempt has
+    /// started or the task has ended.
     pub async fn complete<O: Serialize>(
         &self,
         id: &str,
@@ -98,17 +98,18 @@ impl Tasks {
     /// Reports the failure of an attempt.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `STALE_ATTEMPT` if a newer attempt has started or
-    /// the task has ended.
+    /// Returns an [`Error`] if the call fails. The error code is `STALE_ATTEMPT` if a newer attempt has
+    /// started or the task has ended.
     pub async fn fail(&self, id: &str, failure: &FailAttempt) -> Result<TaskChanged, Error> {
         self.client.call(Call::post(paths::fill(paths::TASK_FAIL, id), failure)?).await
     }
 
-    /// Reports the failure of an attempt that still has an output. If it was the last attempt, this becomes
-    /// the output of the step.
+    /// Reports the failure of an attempt together with its output. The output of the last attempt becomes the
+    /// output of the step.
     ///
     /// # Errors
-    /// The same as [`Tasks::fail`]. Nodes of the first release refuse the output.
+    /// The same as [`Tasks::fail`]. Nodes that run the first release of `orc` reject a failure with an
+    /// output.
     pub async fn fail_leaving<O: Serialize>(
         &self,
         id: &str,
@@ -121,11 +122,11 @@ impl Tasks {
         self.client.call(Call::post(paths::fill(paths::TASK_FAIL, id), &body)?).await
     }
 
-    /// Reports that an attempt is alive. The answer tells whether it should stop.
+    /// Reports that an attempt is alive. The answer says whether the attempt should stop.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `STALE_ATTEMPT` if a newer attempt has started or
-    /// the task has ended.
+    /// Returns an [`Error`] if the call fails. The error code is `STALE_ATTEMPT` if a newer attempt has
+    /// started or the task has ended.
     pub async fn heartbeat(&self, id: &str, heartbeat: &AttemptHeartbeat) -> Result<AttemptPulse, Error> {
         self.client.call(Call::post(paths::fill(paths::TASK_HEARTBEAT, id), heartbeat)?).await
     }
@@ -133,8 +134,8 @@ impl Tasks {
     /// Sends lines that an attempt has logged.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `STALE_ATTEMPT` if a newer attempt has started or
-    /// the task has ended.
+    /// Returns an [`Error`] if the call fails. The error code is `STALE_ATTEMPT` if a newer attempt has
+    /// started or the task has ended.
     pub async fn log(&self, id: &str, token: u64, lines: &[LogEntry]) -> Result<(), Error> {
         let call = Call::post_lines(paths::fill(paths::TASK_LOGS, id), lines)?;
         self.client.call_unit(call.query(&LogToken { token })).await
@@ -152,13 +153,13 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Sets the action that a worker must offer; by default `echo`, which returns the payload.
+    /// Sets the action that a worker must offer. Defaults to `echo`, which returns the payload.
     pub fn action(mut self, action: impl Into<String>) -> Self {
         self.task.action = Some(action.into());
         self
     }
 
-    /// Sets the input of the handler; by default `null`.
+    /// Sets the input of the handler. Defaults to `null`.
     pub fn payload<P: Serialize>(mut self, payload: P) -> Self {
         match wire::raw(&payload) {
             Ok(raw) => self.task.payload = Some(raw),
@@ -167,7 +168,7 @@ impl Schedule {
         self
     }
 
-    /// Sets the urgency of the task.
+    /// Sets the priority of the task.
     pub fn priority(mut self, priority: Priority) -> Self {
         self.task.priority = Some(priority);
         self
@@ -203,14 +204,14 @@ impl Schedule {
         self
     }
 
-    /// Sets the longest time between two heartbeats of an attempt, see
+    /// Sets the maximum time between two heartbeats of an attempt, see
     /// [`TaskCtx::heartbeat`](crate::TaskCtx::heartbeat).
     pub fn heartbeat_timeout(mut self, timeout: Duration) -> Self {
         self.task.heartbeat_timeout = Some(Millis::from(timeout));
         self
     }
 
-    /// Sets the rules for further attempts after a failure.
+    /// Sets the retry policy.
     pub fn retry(mut self, retry: Retry) -> Self {
         self.task.retry = Some(retry);
         self
@@ -296,7 +297,7 @@ impl TaskHandle {
     }
 }
 
-/// A wait for the end of a task.
+/// Waits for a task to end. Await this value to get the [`TaskResult`].
 #[derive(Clone, Debug)]
 #[must_use = "the wait only begins when it is awaited"]
 pub struct TaskWait {
@@ -306,8 +307,8 @@ pub struct TaskWait {
 }
 
 impl TaskWait {
-    /// Sets the time limit, after which the wait fails with [`Error::DeadlineExceeded`]. By default it has no
-    /// limit, as long as nodes answer.
+    /// Sets a timeout after which the wait fails with [`Error::DeadlineExceeded`]. By default, the wait
+    /// continues for as long as nodes answer.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self
@@ -348,7 +349,7 @@ impl TaskResult {
         &self.view
     }
 
-    /// Deserializes the output of the task; a task without an output has `null`.
+    /// Deserializes the output of the task. A missing output is treated as `null`.
     ///
     /// # Errors
     /// [`Error::NotCompleted`] if the task did not complete, [`Error::Decode`] if its output does not have

@@ -22,8 +22,8 @@ impl Tasks {
     /// Changes the priority of a task that is not running.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `INVALID_TRANSITION` if the task is running or has
-    /// ended.
+    /// Returns an [`Error`] if the call fails. The error code is `INVALID_TRANSITION` if the task is running
+    /// or has ended.
     pub async fn set_priority(&self, id: &str, priority: Priority) -> Result<TaskStatus, Error> {
         let call =
             Call::mutation(Method::PATCH, paths::fill(paths::TASK, id)).json(&ChangeTask { priority })?;
@@ -57,8 +57,8 @@ impl Tasks {
         self.client.call(Call::post(path, &Reason::default())?).await
     }
 
-    /// Lists the dead-letter list, the newest tasks first. It contains tasks without a run that failed in all
-    /// their attempts.
+    /// Lists the dead-lettered tasks, newest first. A standalone task is dead-lettered when all its attempts
+    /// have failed.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -69,14 +69,14 @@ impl Tasks {
     /// Replaces a dead-lettered task with a new one.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. Its code is `INVALID_TRANSITION` if the task is not on the
-    /// dead-letter list.
+    /// Returns an [`Error`] if the call fails. The error code is `INVALID_TRANSITION` if the task is not on
+    /// the dead-letter list.
     pub async fn retry(&self, id: &str) -> Result<TaskRequeued, Error> {
         self.client.call(Call::post(paths::fill(paths::TASK_RETRY, id), &Reason::default())?).await
     }
 
-    /// Replaces several dead-lettered tasks with new ones. One call replaces a limited number; repeat it
-    /// while [`TasksRequeued::remaining`] is not 0.
+    /// Replaces several dead-lettered tasks with new tasks. One call handles a limited number of tasks, so
+    /// repeat the call until [`TasksRequeued::remaining`] is 0.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

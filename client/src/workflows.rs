@@ -21,8 +21,8 @@ impl Workflows {
         Self { client }
     }
 
-    /// Stores a workflow, or a new version of it. `version` is the latest version that the caller knows: the
-    /// call fails if the workflow has another one. 0 means that the workflow must not exist yet, and `None`
+    /// Stores a new workflow or a new version of a workflow. If `version` is given, the call fails unless it
+    /// matches the latest stored version. `Some(0)` requires that the workflow does not exist yet. `None`
     /// skips the check.
     ///
     /// # Errors
@@ -59,7 +59,7 @@ impl Workflows {
         self.client.call(Call::get(paths::fill(paths::WORKFLOW, name))).await
     }
 
-    /// Lists the stored workflows by name.
+    /// Lists the stored workflows, sorted by name.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -67,7 +67,7 @@ impl Workflows {
         self.client.call(Call::get(paths::WORKFLOWS).query(query)).await
     }
 
-    /// Lists the versions of a workflow, the newest first.
+    /// Lists the versions of a workflow, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -88,7 +88,7 @@ impl Workflows {
         self.client.call(Call::get(paths::fill(&path, &version.to_string()))).await
     }
 
-    /// Reads the definition of a version as JSON text; `None` stands for the latest version.
+    /// Reads the definition of a version as JSON text. `None` selects the latest version.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -109,7 +109,7 @@ impl Workflows {
         self.client.call(Call::get(paths::fill(&path, &to.to_string()))).await
     }
 
-    /// Reads the steps of a version and their dependencies; `None` stands for the latest version.
+    /// Reads the steps of a version and their dependencies. `None` selects the latest version.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -118,7 +118,7 @@ impl Workflows {
         self.client.call(Call::get(paths::fill(paths::WORKFLOW_GRAPH, name)).query(&query)).await
     }
 
-    /// Pauses a workflow: it starts no new runs by name, schedule, webhook or event.
+    /// Pauses a workflow. A paused workflow cannot be started by name, schedule, webhook or event.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

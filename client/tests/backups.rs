@@ -1,4 +1,4 @@
-//! A backup comes from the first node that can send one, and an incomplete backup is an error.
+//! Tests that a backup download fails over to other nodes and that an incomplete backup is an error.
 
 mod support;
 

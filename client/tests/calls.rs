@@ -1,4 +1,4 @@
-//! How the client tries calls again: after which failures, on which node, and what the caller learns.
+//! Tests which failures the client retries, which node it tries next, and which error it returns.
 
 mod support;
 
@@ -137,7 +137,7 @@ async fn a_deadline_error_contains_the_last_failure() {
     assert_eq!((error.code(), error.executed()), ("UNREACHABLE", Some(false)));
 }
 
-/// An address at which nothing listens.
+/// Returns an address with no server behind it.
 async fn nowhere() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     format!("http://{}", listener.local_addr().expect("bound"))
@@ -155,7 +155,7 @@ async fn refused_connections_fail_at_once_unless_a_node_answers() {
         .expect_err("no node is reachable");
     assert!(matches!(error, Error::Unreachable { attempts: 2, executed: Some(false), .. }), "{error:?}");
 
-    // One node is down and the others elect a leader: a temporary failure, so the call is tried again.
+    // One node is down while the others elect a leader. This failure is temporary, so the call is retried.
     let elects = problem(503, "NO_LEADER", json!(false));
     let node = FakeHttp::start([elects.clone(), elects, entry()]).await;
     let client = build(vec![nowhere().await, node.url.clone()]);

@@ -1,4 +1,4 @@
-//! Event streams: each event occurs once, also after a broken connection, and gaps are reported.
+//! Tests that event streams report gaps and deliver each event exactly once, even after a broken connection.
 
 mod support;
 

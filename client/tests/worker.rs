@@ -1,4 +1,4 @@
-//! The worker runtime against a fake node: results, cancellation, broken sessions and draining.
+//! Tests of the worker runtime against a fake node: results, cancellation, broken sessions and draining.
 
 mod support;
 
@@ -27,7 +27,7 @@ struct Fixture {
     dropped: Arc<Semaphore>,
 }
 
-/// A worker that knows two nodes, and its first session.
+/// Starts a worker with the addresses of two fake nodes and accepts its first session.
 async fn fixture() -> (Fixture, FakeSession) {
     let (node, other) = (FakeNode::start().await, FakeNode::start().await);
     let client = Client::builder().nodes([&node.url, &other.url]).build().expect("two nodes");

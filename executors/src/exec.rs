@@ -1,5 +1,5 @@
-//! Runs any program as an action: the payload is its input, its standard output is the result as JSON, its
-//! standard error is the log.
+//! Runs any program as an action. The program reads the payload from standard input and prints its JSON
+//! result to standard output. Its standard error is logged.
 
 use std::ffi::OsString;
 use std::sync::Arc;
@@ -13,11 +13,12 @@ use crate::RESULT_BYTES_MAX;
 use crate::process::{self, Folder, OutputLog, Program};
 
 /// Returns a handler that runs `command` (a program and its arguments) for every attempt. The program reads
-/// the payload as JSON from its standard input. Its environment is that of the worker, with `ORC_TASK_ID`,
-/// `ORC_RUN_ID`, `ORC_ATTEMPT` and `ORC_ATTEMPT_TOKEN`.
+/// the payload as JSON from its standard input. It inherits the worker's environment and also gets
+/// `ORC_TASK_ID`, `ORC_RUN_ID`, `ORC_ATTEMPT` and `ORC_ATTEMPT_TOKEN`.
 ///
-/// The result is the standard output as JSON, or else its last line; empty output means `null`. The standard
-/// error is the attempt's log. An exit status other than 0 fails the attempt with `EXIT_<n>`.
+/// The result is the standard output, parsed as JSON. If the whole output is not valid JSON, only its last
+/// line is parsed. Empty output means `null`. Standard error goes to the attempt's log. A non-zero exit
+/// status fails the attempt with `EXIT_<n>`.
 ///
 /// ```no_run
 /// # fn example(orc: orc_client::Client) {

@@ -1,5 +1,5 @@
-//! The action `http`: sends one request and returns the response as output. It supports only `http://`, and
-//! does not follow redirects.
+//! The `http` action sends one request and returns the response as its output. It supports only `http://`
+//! URLs and does not follow redirects.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -26,21 +26,21 @@ static CLIENT: LazyLock<Client> = LazyLock::new(|| {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Request {
-    /// The default is `GET`, or `POST` with a body.
+    /// Defaults to `POST` if the request has a body, and to `GET` otherwise.
     #[serde(default)]
     method: Option<String>,
     url: String,
     #[serde(default, deserialize_with = "crate::texts")]
     headers: BTreeMap<String, String>,
-    /// A string is sent as it is, any other value as JSON.
+    /// A string is sent unchanged. Any other value is sent as JSON.
     #[serde(default)]
     body: Option<Value>,
     #[serde(default)]
     timeout: Option<Millis>,
-    /// The status codes that count as success; the default is 200 to 299.
+    /// The status codes that count as success. The default is 200 to 299.
     #[serde(default)]
     expect: Vec<u16>,
-    /// How much of the response body is read; the default and maximum is 1 MiB.
+    /// The size limit for the response body. It defaults to 1 MiB and cannot be higher.
     #[serde(default)]
     max_bytes: Option<usize>,
 }
@@ -120,8 +120,8 @@ async fn read(mut response: Response, max_bytes: usize) -> Result<Answer, TaskEr
     Ok(Answer { status: response.status().as_u16(), headers, body })
 }
 
-/// Decodes the body with the charset of its content type, or else as UTF-8. A byte-order mark takes
-/// precedence over both.
+/// Decodes the body with the charset from the content type, or as UTF-8 by default. A byte-order mark
+/// overrides the charset.
 fn decoded<'b>(kind: &str, bytes: &'b [u8]) -> Cow<'b, str> {
     let parameters = kind.split(';').skip(1).filter_map(|parameter| parameter.split_once('='));
     let charset = parameters.filter(|(name, _)| name.trim().eq_ignore_ascii_case("charset"));
@@ -159,8 +159,8 @@ mod tests {
     use super::*;
     use crate::tests::context;
 
-    /// Serves `answer` once, sends a request, and returns the outcome and the request as the server received
-    /// it.
+    /// Runs the action against a server that replies with `answer`. Returns the outcome and the request that
+    /// the server received.
     async fn exchange(
         answer: impl AsRef<[u8]> + Send + 'static,
         mut payload: Value,

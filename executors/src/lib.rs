@@ -1,6 +1,6 @@
-//! The built-in actions of a worker: `echo`, `sleep`, `run`, `http`, `agent`, and any program with
-//! [`exec_handler`].
-//! They are task handlers for the worker runtime of `orc_client`.
+//! The built-in actions of a worker: `echo`, `sleep`, `run`, `http` and `agent`. In addition,
+//! [`exec_handler`] turns any program into an action. All actions are task handlers for the worker runtime of
+//! `orc_client`.
 
 mod agent;
 mod exec;
@@ -22,13 +22,14 @@ pub use agent::{Agents, agent_handler};
 pub use exec::exec_handler;
 pub use workdir::Workdir;
 
+/// The names of the built-in actions.
 pub const BUILTIN: [&str; 5] = ["agent", "echo", "http", "run", "sleep"];
 
 /// The cluster's limit for the size of a result.
 const RESULT_BYTES_MAX: usize = 256 * 1024;
 
-/// Deserializes a map of texts. Numbers and booleans, which expressions may have produced, are converted to
-/// text.
+/// Deserializes a map of strings. Expressions can produce numbers and booleans, so those are converted to
+/// strings.
 fn texts<'de, D: Deserializer<'de>>(values: D) -> Result<BTreeMap<String, String>, D::Error> {
     let values = BTreeMap::<String, Value>::deserialize(values)?;
     Ok(values.into_iter().map(|(name, value)| (name, text(value))).collect())
@@ -42,14 +43,15 @@ fn text(value: Value) -> String {
     }
 }
 
+/// The error for an action name that is not in [`BUILTIN`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("there is no built-in action {name}, only {}", BUILTIN.join(", "))]
 pub struct UnknownExecutor {
     pub name: String,
 }
 
-/// Adds the built-in actions that `allow` names to a worker. The action `agent` can use only the provider
-/// `claude-code`.
+/// Registers the built-in actions listed in `allow` on a worker. The `agent` action gets only the
+/// `claude-code` provider.
 ///
 /// ```no_run
 /// # async fn example(orc: orc_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -65,7 +67,7 @@ pub fn builtin(worker: Worker, allow: &[&str]) -> Result<Worker, UnknownExecutor
     builtin_in(worker, allow, &Workdir::default())
 }
 
-/// Like [`builtin`], but scripts and agents run in a folder of the worker.
+/// Like [`builtin`], but scripts and agents run in `workdir`.
 ///
 /// # Errors
 /// [`UnknownExecutor`] for a name that is not in [`BUILTIN`].

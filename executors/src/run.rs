@@ -1,5 +1,5 @@
-//! The action `run`: runs a script in a folder of its own, with a scrubbed environment. The output is what
-//! the script writes to `$ORC_OUTPUT`; its standard output and error are logged.
+//! The `run` action runs a script in its own folder with a scrubbed environment. The script writes the task's
+//! output to the file `$ORC_OUTPUT`. Standard output and standard error are logged.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -27,12 +27,12 @@ pub(crate) struct Run {
     /// The program that executes the script, with its arguments.
     #[serde(default)]
     shell: Option<String>,
-    /// Makes a shell without arguments stop at the first command that fails. The server sets it for scripts
-    /// in workflows if the shell supports it. Payloads without it, for example from workflows stored long
-    /// ago, continue after a failure.
+    /// Makes the shell stop at the first failing command, unless `shell` has its own arguments. The server
+    /// sets this flag for workflow scripts if the shell supports it. Workflows stored by older releases lack
+    /// the flag, so their scripts continue after a failure.
     #[serde(default)]
     errexit: bool,
-    /// By default a temporary folder.
+    /// Defaults to a temporary folder.
     #[serde(default)]
     workdir: Option<PathBuf>,
     #[serde(default, deserialize_with = "crate::texts")]
@@ -103,8 +103,8 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
     };
     let output = read_output(&files.output);
     let Some(failure) = failure else { return result(&finished, output?) };
-    // A failed script may have written an incomplete line. Its streams are more useful than an error about
-    // that line.
+    // A failed script may have left an incomplete line in `$ORC_OUTPUT`. Its stdout and stderr are more
+    // useful than a parse error, so ignore that error.
     let left = result(&finished, output.unwrap_or_default()).or_else(|_| result(&finished, Map::new()));
     if let Ok(left) = left {
         ctx.leave(&left);
@@ -133,8 +133,8 @@ fn read_output(path: &Path) -> Result<Map<String, Value>, TaskError> {
     read_lines(&text)
 }
 
-/// Parses lines of `key=value`. A longer value follows a line `key<<WORD` and ends at a line that consists of
-/// that word.
+/// Parses `key=value` lines. A multi-line value uses heredoc syntax. It starts after the line `key<<WORD` and
+/// ends before the line `WORD`.
 fn read_lines(text: &str) -> Result<Map<String, Value>, TaskError> {
     let mut output = Map::new();
     let mut lines = text.lines();
@@ -163,8 +163,8 @@ fn read_lines(text: &str) -> Result<Map<String, Value>, TaskError> {
     Ok(output)
 }
 
-/// Parses a value as JSON, or else as text. Numbers that JSON would write differently stay texts: 1.10 is a
-/// version, 1234e56 a commit.
+/// Parses a value as JSON and falls back to a string. A number stays a string if parsing would change its
+/// spelling. This preserves versions such as 1.10 and commit ids such as 1234e56.
 fn read_value(text: String) -> Value {
     let is_whole = |parsed: &Value| match parsed {
         Value::Number(number) => number.to_string() == text.trim(),
@@ -173,8 +173,8 @@ fn read_value(text: String) -> Value {
     serde_json::from_str(&text).ok().filter(is_whole).unwrap_or(Value::String(text))
 }
 
-/// Adds the exit code and the end of both streams to the script's output. If the result is too large, less of
-/// the streams is kept.
+/// Adds the exit code and the tails of stdout and stderr to the script's output. The tails are shortened if
+/// the result would be too large.
 fn result(finished: &Finished, output: Map<String, Value>) -> Result<Value, TaskError> {
     for bytes in [TAIL_BYTES, SHORT_TAIL_BYTES] {
         let mut result = output.clone();
@@ -392,8 +392,9 @@ mod tests {
         );
     }
 
-    /// A script that starts a child in its process group and another in a new session, both of which ignore
-    /// SIGTERM. It writes their process ids to `pids` and then executes `end`.
+    /// Builds a script that starts two children that ignore SIGTERM. One child stays in the process group,
+    /// and the other starts a new session. After both have written their process ids to `pids`, the script
+    /// executes `end`.
     fn family(pids: &Path, end: &str) -> Value {
         let (file, stubborn) =
             (pids.display(), "trap '' TERM; echo $$ >> $0; while true; do sleep 0.1; done");

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use orc_client::TaskError;
 
-/// Replaced by the script's path in the arguments of a program.
+/// The placeholder for the script's path in the shell's arguments.
 const FILE: &str = "{0}";
 
 /// A program and its arguments.
@@ -44,7 +44,7 @@ impl Shell {
     }
 }
 
-/// The name of the program without its path (and without `env`), and its arguments.
+/// Splits a command into the program's base name and its arguments. A leading `env` is skipped.
 fn parts(words: &[String]) -> (&str, &[String]) {
     match words {
         [env, program, arguments @ ..] if name(env) == "env" => (name(program), arguments),

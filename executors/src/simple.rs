@@ -8,7 +8,7 @@ use orc_client::wire::{Millis, Raw};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde::{Deserialize, Serialize};
 
-/// Returns its payload unchanged, byte by byte.
+/// Returns its payload unchanged, byte for byte.
 pub(crate) struct Echo;
 
 impl TaskHandler for Echo {
@@ -17,13 +17,13 @@ impl TaskHandler for Echo {
     }
 }
 
-/// `{"ms": 1500}` or `{"ms": "2s"}`
+/// The payload of `sleep`, such as `{"ms": 1500}` or `{"ms": "2s"}`.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Sleep {
     ms: Millis,
 }
 
-/// `{"sleptMs": 1500}`
+/// The output of `sleep`, such as `{"sleptMs": 1500}`.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Slept {

@@ -1,4 +1,4 @@
-//! The folders in which scripts and agents work, and the removal of unused ones.
+//! Creates the working directories of scripts and agents, and removes unused directories.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -10,16 +10,17 @@ use orc_client::{TaskCtx, TaskError};
 
 use crate::process;
 
-/// Replaced by the run's id.
+/// The placeholder for the run's id in a folder name.
 const RUN: &str = "{run}";
 /// How long the folder of a run is kept after its last use, by default.
 const KEPT: Duration = Duration::from_secs(7 * 86_400);
 /// The shortest interval between two searches for unused folders.
 const LOOK: Duration = Duration::from_secs(600);
 
-/// The working directory of scripts and agents: by default a temporary folder for each attempt, or a folder
-/// of the worker. `{run}` in its name is replaced by the run's id, so that the steps of a run share a folder
-/// on one worker. A relative `workdir` of a step is resolved in that folder.
+/// The working directory of scripts and agents. By default, each attempt gets a temporary folder.
+/// [`Workdir::at`] sets a persistent folder instead. `{run}` in the folder's path is replaced by the run's
+/// id, so the steps of a run share a folder on each worker. If a step has a relative `workdir`, it is
+/// resolved against that folder.
 ///
 /// The folder of a run is removed when no attempt has used it for a week, or for the time set with
 /// [`Workdir::keep`].
@@ -63,27 +64,27 @@ impl InUse {
 
 impl Drop for InUse {
     fn drop(&mut self) {
-        // The time until the removal starts at the end of the attempt.
+        // The retention period starts when the attempt ends.
         self.0.set_modified(SystemTime::now()).ok();
     }
 }
 
 impl Workdir {
-    /// Uses a folder of the worker, which is created if it is missing.
+    /// Uses the given folder on the worker's machine. The folder is created if it does not exist.
     #[must_use]
     pub fn at(folder: impl Into<String>) -> Self {
         Self(Some(Arc::new(Shared { template: folder.into(), kept: KEPT, looked: Mutex::new(None) })))
     }
 
-    /// Keeps the folder of a run for this time after its last use, instead of a week.
+    /// Sets how long the folder of a run is kept after its last use (default one week).
     #[must_use]
     pub fn keep(self, kept: Duration) -> Self {
         let template = self.0.map(|shared| shared.template.clone());
         Self(template.map(|template| Arc::new(Shared { template, kept, looked: Mutex::new(None) })))
     }
 
-    /// Returns the working directory of an attempt. `fresh` is the attempt's temporary folder, `asked` the
-    /// `workdir` of its step.
+    /// Returns the working directory of an attempt. `fresh` is the attempt's temporary folder. `asked` is the
+    /// `workdir` setting of the step.
     pub(crate) fn of(&self, ctx: &TaskCtx, asked: Option<PathBuf>, fresh: &Path) -> Result<Place, TaskError> {
         let Some(shared) = &self.0 else {
             return Ok(Place { path: asked.unwrap_or_else(|| fresh.to_owned()), _run: None });

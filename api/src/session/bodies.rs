@@ -21,7 +21,7 @@ pub struct AttemptRef {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Hello {
-    /// A name for people.
+    /// A display name.
     #[serde(default)]
     pub name: String,
     /// The kind of program, such as `worker`.
@@ -33,18 +33,19 @@ pub struct Hello {
     /// The actions that the component offers.
     #[serde(default)]
     pub capabilities: Vec<String>,
-    /// Labels of the component; tasks can require them.
+    /// The labels of the component. A task can require its worker to have certain labels.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// The number of tasks that the component executes at the same time; 0 for a component that is not a
-    /// worker.
+    /// The maximum number of tasks that the component executes concurrently. A component that is not a worker
+    /// has 0 slots.
     #[serde(default)]
     pub slots: u32,
-    /// The attempts that the component still holds from an earlier session. The cluster considers its other
-    /// attempts lost.
+    /// The attempts that the component still holds from an earlier session. The cluster treats any unlisted
+    /// attempt of the component as lost.
     #[serde(default)]
     pub held: Vec<AttemptRef>,
-    /// How long the component stays registered after its last session; absent: until it is removed.
+    /// How long the component stays registered after its last session ends. By default it stays registered
+    /// until it is removed explicitly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Millis>,
 }
@@ -61,15 +62,15 @@ pub struct Welcome {
     /// The node that the component is connected to.
     #[serde(default)]
     pub node: String,
-    /// The longest time between two heartbeats of the component, in milliseconds.
+    /// The maximum time between two heartbeats of the component, in milliseconds.
     pub heartbeat_interval: u64,
-    /// The current time of the cluster, in milliseconds since 1970. Deadlines are relative to it, not to the
-    /// clock of the component.
+    /// The current cluster time, in milliseconds since 1970. Compare deadlines with this time, not with the
+    /// component's own clock.
     #[serde(default)]
     pub time: Option<u64>,
 }
 
-/// The order to start an attempt.
+/// An instruction to start an attempt.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TaskOrder {
@@ -77,15 +78,15 @@ pub struct TaskOrder {
     pub task_id: String,
     /// The fencing token of the attempt.
     pub token: u64,
-    /// The number of the attempt, from 1.
+    /// The number of the attempt, starting at 1.
     #[serde(default)]
     pub attempt: u32,
-    /// The number of attempts that the task may have.
+    /// The maximum number of attempts for the task.
     #[serde(default)]
     pub attempts_max: u32,
     /// The action to execute.
     pub action: String,
-    /// The name of the task, for people.
+    /// The display name of the task.
     #[serde(default)]
     pub name: String,
     /// The input of the handler.
@@ -94,18 +95,19 @@ pub struct TaskOrder {
     /// The time by which the attempt must end, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<u64>,
-    /// The longest time between two heartbeats that name the attempt, in milliseconds; absent: it needs none.
+    /// The maximum interval between two heartbeats for this attempt, in milliseconds. Absent if the attempt
+    /// needs no heartbeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat_timeout: Option<u64>,
-    /// The run that the task belongs to; absent if it was scheduled without a run.
+    /// The run that the task belongs to. Absent for a standalone task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_id: Option<String>,
-    /// The step that the task belongs to; absent if it was scheduled without a run.
+    /// The step that the task belongs to. Absent for a standalone task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_id: Option<String>,
 }
 
-/// The order to stop an attempt.
+/// An instruction to stop an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CancelOrder {
@@ -113,7 +115,7 @@ pub struct CancelOrder {
     pub task_id: String,
     /// The fencing token of the attempt.
     pub token: u64,
-    /// The reason for the cancellation, for people.
+    /// The human-readable reason for the cancellation.
     #[serde(default)]
     pub reason: String,
 }
@@ -124,7 +126,7 @@ pub struct CancelOrder {
 pub struct MessageOrder {
     /// The id of the message, which the reply must contain.
     pub message_id: String,
-    /// The type of the message, by which the component selects its handler.
+    /// The type of the message. The component uses the type to select a handler.
     pub message_type: String,
     /// The content of the message.
     #[serde(default = "raw_null")]
@@ -134,26 +136,27 @@ pub struct MessageOrder {
     pub reply_before: u64,
 }
 
-/// A durable message. It is delivered again, in the same order, until the component acknowledges it.
+/// A durable message. The cluster redelivers it until the component acknowledges it. Redelivery preserves the
+/// order of messages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DurableOrder {
     /// The id of the message.
     pub message_id: String,
-    /// The type of the message, by which the component selects its handler.
+    /// The type of the message. The component uses the type to select a handler.
     pub message_type: String,
     /// The content of the message.
     #[serde(default = "raw_null")]
     pub payload: Raw,
-    /// The position in the order of delivery: a component receives its messages by ascending number.
+    /// The sequence number of the message. A component receives its messages in ascending order.
     pub number: u64,
     /// The token of this delivery, which the acknowledgement must contain.
     pub token: u64,
-    /// The round of deliveries. If a message of a round is not acknowledged, the later messages of the round
-    /// are void and are delivered again in a later round.
+    /// The delivery round. If a message is not acknowledged, all later deliveries in the same round become
+    /// invalid. Those messages are redelivered in a later round.
     #[serde(default)]
     pub round: u64,
-    /// The number of the delivery, from 1.
+    /// The number of the delivery, starting at 1.
     #[serde(default)]
     pub delivery: u32,
 }
@@ -178,8 +181,8 @@ pub struct Nack {
     pub token: u64,
     /// The reason why the component could not handle the message.
     pub error: ErrorBody,
-    /// The pause before the next delivery, in milliseconds; absent: the pause that the cluster has
-    /// configured.
+    /// The delay before the next delivery, in milliseconds. Defaults to the delay in the cluster's
+    /// configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<u64>,
 }
@@ -192,12 +195,12 @@ pub struct Settled {
     pub message_id: String,
     /// The token of the delivery.
     pub token: u64,
-    /// Whether the `ack` or `nack` was ignored because the message has been delivered again since.
+    /// Whether the `ack` or `nack` was ignored because the message has been redelivered in the meantime.
     #[serde(default)]
     pub stale: bool,
 }
 
-/// The answer to a result that the cluster has recorded.
+/// Confirms that the cluster has recorded a result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Accepted {
@@ -207,7 +210,7 @@ pub struct Accepted {
     pub token: u64,
 }
 
-/// The answer to a result that the cluster has rejected.
+/// Reports that the cluster has rejected a result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Refused {
@@ -218,12 +221,12 @@ pub struct Refused {
     /// The error code, such as `STALE_ATTEMPT`.
     #[serde(default)]
     pub code: String,
-    /// An explanation for people.
+    /// A human-readable explanation.
     #[serde(default)]
     pub detail: String,
 }
 
-/// The answer to a result if it is unknown whether the cluster recorded it; the component sends it again.
+/// Asks the component to send a result again, because the node does not know whether the result was recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RetryResult {
@@ -231,7 +234,7 @@ pub struct RetryResult {
     pub task_id: String,
     /// The fencing token of the attempt.
     pub token: u64,
-    /// The pause before the result is sent again, in milliseconds.
+    /// The delay before the result is sent again, in milliseconds.
     #[serde(default)]
     pub retry_after: u64,
 }
@@ -246,10 +249,10 @@ pub struct Bye {
 open_enum! {
     /// The reason why a node closes a session.
     ByeReason {
-        /// A newer session with the same component id has replaced this one; the component must not
+        /// A newer session with the same component id has replaced this one. The component must not
         /// reconnect.
         Superseded => "superseded",
-        /// The node shuts down; the component should connect to another node.
+        /// The node shuts down. The component should connect to another node.
         Shutdown => "shutdown",
         /// The last attempt of a draining component has ended.
         Drained => "drained",
@@ -266,7 +269,7 @@ pub struct Complete {
     pub task_id: String,
     /// The fencing token of the attempt.
     pub token: u64,
-    /// The output of the attempt, any JSON.
+    /// The output of the attempt, as any JSON value.
     #[serde(default = "raw_null")]
     pub output: Raw,
 }
@@ -281,11 +284,10 @@ pub struct Fail {
     pub token: u64,
     /// The reason why the attempt failed.
     pub error: ErrorBody,
-    /// The pause before the next attempt, in milliseconds; absent: the pause in the task's retry rules.
+    /// The delay before the next attempt, in milliseconds. By default the task's retry policy decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<u64>,
-    /// The output that the failed attempt leaves. If it was the last attempt, this becomes the output of the
-    /// step.
+    /// The output of the failed attempt. The output of the last attempt becomes the output of the step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Raw>,
 }
@@ -322,7 +324,7 @@ pub struct Reply {
     pub error: Option<ErrorBody>,
 }
 
-/// The request to receive no new tasks.
+/// Asks the node to stop assigning tasks to the component.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drain {}
 

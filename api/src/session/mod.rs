@@ -9,16 +9,16 @@ use serde::{Deserialize, Serialize, Serializer};
 
 pub use bodies::*;
 
-/// Defines an enum of messages. Serde's internally tagged enums would buffer each message, which raw JSON
-/// does not support. Therefore `from_line` reads the `type` first, and then reads the line again as that
-/// type.
+/// Defines an enum of messages. Serde's internally tagged enums buffer their input, and buffering does not
+/// work with raw JSON. `from_line` therefore reads the `type` field first and then parses the whole line as
+/// that type.
 macro_rules! tagged_messages {
     ($(#[$meta:meta])* $name:ident { $($(#[$variant_meta:meta])* $tag:literal => $variant:ident($body:ty),)+ }) => {
         $(#[$meta])*
         #[derive(Clone, Debug)]
         pub enum $name {
             $($(#[$variant_meta])* $variant($body),)+
-            /// A type that this version does not know; the message is to be ignored.
+            /// A message type that this version does not know. The receiver should ignore the message.
             Unknown(String),
         }
 
@@ -26,7 +26,7 @@ macro_rules! tagged_messages {
             /// Reads one line of a frame.
             ///
             /// # Errors
-            /// If the line is not a JSON object with a `type`, or if it lacks a field of that type.
+            /// If the line is not a JSON object with a `type`, or if a required field is missing.
             pub fn from_line(line: &str) -> Result<Self, serde_json::Error> {
                 match tag(line)?.as_ref() {
                     $($tag => serde_json::from_str(line).map(Self::$variant),)+
@@ -63,7 +63,8 @@ struct Tagged<'a, T> {
 #[derive(Serialize)]
 struct Empty {}
 
-/// The `type` of a line. Nodes and this library write it first, where it is found without parsing the rest.
+/// Returns the `type` field of a line. Nodes and this library write that field first, so it can usually be
+/// found without parsing the whole line.
 fn tag(line: &str) -> Result<Cow<'_, str>, serde_json::Error> {
     #[derive(Deserialize)]
     struct Tag<'a> {
@@ -94,9 +95,9 @@ tagged_messages! {
         "settled" => Settled(Settled),
         /// The cluster has recorded a result.
         "accepted" => Accepted(Accepted),
-        /// The cluster has rejected a result; the attempt is void.
+        /// The cluster has rejected a result. The attempt is void.
         "refused" => Refused(Refused),
-        /// It is unknown whether a result was recorded; send it again.
+        /// The node does not know whether a result was recorded. The component must send the result again.
         "retry" => Retry(RetryResult),
         /// The node closes the session.
         "bye" => Bye(Bye),
@@ -112,7 +113,7 @@ tagged_messages! {
         "complete" => Complete(Complete),
         /// An attempt failed.
         "fail" => Fail(Fail),
-        /// The component, and the attempts that the message names, are alive.
+        /// The component and the listed attempts are alive.
         "heartbeat" => Heartbeat(Heartbeat),
         /// The reply to a message.
         "reply" => Reply(Reply),

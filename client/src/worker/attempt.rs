@@ -1,5 +1,5 @@
-//! Runs one attempt from its start to its result. Handles panics, the deadline, cancellation, and the grace
-//! time after the last two.
+//! Runs one attempt and produces its result. A panic in the handler becomes an error. After a timeout or a
+//! cancellation, the handler gets a grace period to finish.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -14,7 +14,7 @@ use super::handler::{StopHandle, StopReason, TaskCtx, TaskError, TaskHandler};
 use crate::wire::session::{Complete, ComponentMessage, Fail};
 use crate::wire::{Raw, codes};
 
-/// The longest result that the cluster stores, in bytes.
+/// The maximum size of a result that the cluster stores, in bytes.
 const RESULT_MAX: usize = 256 * 1024;
 
 /// Runs an attempt to its end and returns the message for the node.

@@ -1,4 +1,4 @@
-//! Handles durable messages to a worker, one after another in the order of delivery, and acknowledges them.
+//! Handles and acknowledges a worker's durable messages, one at a time in delivery order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,7 +8,7 @@ use super::handler::TaskError;
 use super::messages::MessageHandlers;
 use crate::wire::session::{Ack, ComponentMessage, DurableOrder, Nack, Settled};
 
-/// The number of handled messages that are remembered until the cluster confirms their acknowledgement.
+/// The maximum number of handled messages to remember while their acknowledgements are unconfirmed.
 const HANDLED_IDS_MAX: usize = 1_024;
 
 /// A message whose handler has finished.
@@ -25,13 +25,13 @@ pub(super) struct Durable {
     waiting: VecDeque<DurableOrder>,
     /// Whether a message is being handled.
     busy: bool,
-    /// Messages of this round and earlier ones are void, because one of them was not acknowledged. They will
-    /// be delivered again.
+    /// The latest delivery round in which a message was not acknowledged. Messages from this round or earlier
+    /// rounds are skipped, because the cluster will redeliver them.
     void: Option<u64>,
     /// The ids of handled messages whose acknowledgement is not confirmed. If such a message is delivered
     /// again, it is acknowledged without running the handler.
     done: BTreeSet<String>,
-    /// The rounds of acknowledged messages, by the token of their delivery.
+    /// Maps the delivery token of each acknowledged message to its delivery round.
     rounds: BTreeMap<u64, u64>,
     /// The number of the current session. Acknowledgements for earlier sessions are not sent.
     session: u64,
@@ -52,7 +52,7 @@ impl Durable {
         }
     }
 
-    /// Starts a new session, in which the waiting messages are delivered again.
+    /// Resets the queue for a new session. The cluster redelivers the discarded messages.
     pub(super) fn begin_session(&mut self) {
         self.session += 1;
         self.waiting.clear();
@@ -84,7 +84,8 @@ impl Durable {
         }
     }
 
-    /// Waits until the current message has been handled. Returns the messages for the node. Cancel safe.
+    /// Waits until the current message has been handled. Returns the messages for the node. This method is
+    /// cancel safe.
     pub(super) async fn next(&mut self) -> Vec<ComponentMessage> {
         let handled = self.handled.1.recv().await.expect("the worker itself keeps a sender");
         self.busy = false;
@@ -120,8 +121,8 @@ impl Durable {
         self.waiting.retain(|order| self.void.is_none_or(|void| order.round > void));
     }
 
-    /// Starts the next message if none is being handled. Messages that were handled before are acknowledged
-    /// at once.
+    /// Starts handling the next message unless a handler is still running. A message that was already handled
+    /// is acknowledged immediately.
     fn go_on(&mut self) -> Vec<ComponentMessage> {
         let mut said = Vec::new();
         while !self.busy

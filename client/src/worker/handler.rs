@@ -19,13 +19,13 @@ use super::time::ClusterTime;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
 use crate::wire::{self, ErrorBody, LogStream, Raw, codes};
 
-/// The longest error message in bytes; the rest of a longer one is cut off.
+/// The maximum length of an error message in bytes. Longer messages are truncated.
 const MESSAGE_MAX: usize = 64 * 1024;
 
 /// Executes the tasks of one action. [`super::Worker::task_fn`] creates a handler from a function.
 pub trait TaskHandler: Send + Sync + 'static {
-    /// Executes one attempt. The future is dropped if the attempt is cancelled or becomes void, so it must
-    /// release its resources when dropped.
+    /// Executes one attempt. The future is dropped if the attempt is cancelled or superseded, so the future
+    /// must release its resources on drop.
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>>;
 }
 
@@ -33,35 +33,35 @@ pub trait TaskHandler: Send + Sync + 'static {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct TaskError {
-    /// A stable code in capitals. The `nonRetryable` field of a task can name it.
+    /// A stable upper-case error code. A task can list such codes in `nonRetryable`.
     pub code: String,
-    /// An explanation for people.
+    /// A human-readable explanation.
     pub message: String,
     /// Whether another attempt may succeed.
     pub retryable: bool,
-    /// The pause before the next attempt; `None` for the pause in the task's retry rules.
+    /// The delay before the next attempt. If this is `None`, the task's retry policy decides.
     pub retry_after: Option<Duration>,
 }
 
 impl TaskError {
-    /// A failure after which the task is tried again, as its retry rules allow.
+    /// Creates a retryable error. The task is retried if its retry policy allows another attempt.
     pub fn new(code: impl Into<String>, message: impl Into<String>) -> Self {
         Self { code: code.into(), message: message.into(), retryable: true, retry_after: None }
     }
 
-    /// A failure after which the task is not tried again.
+    /// Creates a permanent error. The task is not retried.
     pub fn permanent(code: impl Into<String>, message: impl Into<String>) -> Self {
         Self { retryable: false, ..Self::new(code, message) }
     }
 
-    /// Sets the pause before the next attempt.
+    /// Sets the delay before the next attempt.
     #[must_use]
     pub fn retry_after(mut self, pause: Duration) -> Self {
         self.retry_after = Some(pause);
         self
     }
 
-    /// The error for a handler that stops because [`TaskCtx::cancelled`] returned.
+    /// Creates the error that a handler should return after [`TaskCtx::cancelled`] has completed.
     pub fn cancelled(reason: impl Into<String>) -> Self {
         Self::permanent(codes::CANCELLED, reason)
     }
@@ -86,7 +86,8 @@ pub(super) enum StopReason {
 pub struct StopHandle(Arc<watch::Sender<Option<StopReason>>>);
 
 impl StopHandle {
-    /// Cancels the attempt: [`TaskCtx::cancelled`] returns. Only the first reason counts.
+    /// Cancels the attempt, which makes [`TaskCtx::cancelled`] return. If the attempt is cancelled more than
+    /// once, the first reason is kept.
     pub fn cancel(&self, reason: impl Into<String>) {
         self.stop(StopReason::Cancelled(reason.into()));
     }
@@ -122,15 +123,15 @@ pub struct TaskCtx {
     deadline: Option<Instant>,
     stop: watch::Receiver<Option<StopReason>>,
     logs: Logs,
-    /// Receives the heartbeats of the attempt; `None` without a session.
+    /// The channel for the attempt's heartbeats. `None` in a detached context.
     beats: Option<mpsc::Sender<AttemptRef>>,
-    /// The output that the attempt has if it fails.
+    /// The output to report if the attempt fails.
     left: Arc<Mutex<Option<Raw>>>,
 }
 
 impl TaskCtx {
-    /// Creates a context without a connection, and the handle that cancels it. This is for running a handler
-    /// in a test.
+    /// Creates a context that is not connected to a cluster, for testing a handler. The returned handle
+    /// cancels the attempt.
     #[must_use]
     pub fn detached(order: TaskOrder) -> (Self, StopHandle) {
         Self::attached(order, ClusterTime::new(None), Logs::default(), None)
@@ -149,8 +150,8 @@ impl TaskCtx {
         (Self { order: Arc::new(order), deadline, stop, logs, beats, left }, StopHandle(Arc::new(sender)))
     }
 
-    /// Sets the output that the attempt has if it fails. Later steps can read it, for example to clean up. It
-    /// is ignored if it cannot be written as JSON or is longer than 256 KiB.
+    /// Sets the output to report if the attempt fails. Later steps can read this output, for example to clean
+    /// up. The output is ignored if it cannot be serialized as JSON or is larger than 256 KiB.
     pub fn leave<T: Serialize + ?Sized>(&self, output: &T) {
         *self.left.lock() = encode(output).ok();
     }
@@ -161,12 +162,13 @@ impl TaskCtx {
         self.left.lock().clone()
     }
 
-    /// Reports that the attempt is alive. If the task has a `heartbeatTimeout`, this must happen within every
-    /// such interval. The call is cheap: call it whenever the work has made progress.
+    /// Reports that the attempt is alive. If the task has a `heartbeatTimeout`, the gap between two
+    /// heartbeats must stay below that timeout. This method is cheap, so call it whenever the work makes
+    /// progress.
     pub fn heartbeat(&self) {
         let Some(beats) = &self.beats else { return };
-        // The channel has room for one heartbeat of each attempt. If it is full, an earlier heartbeat has not
-        // been sent yet.
+        // The channel has capacity for one heartbeat per attempt. If the channel is full, an earlier
+        // heartbeat is still waiting to be sent.
         beats.try_send(AttemptRef { task_id: self.order.task_id.clone(), token: self.order.token }).ok();
     }
 
@@ -191,20 +193,20 @@ impl TaskCtx {
         &self.order.task_id
     }
 
-    /// The fencing token of the attempt. A handler can store it with its writes to other systems, so that
-    /// they can reject the writes of an older attempt.
+    /// The fencing token of the attempt. A handler can attach the token to its writes to another system. That
+    /// system can then reject writes from older attempts.
     #[must_use]
     pub fn token(&self) -> u64 {
         self.order.token
     }
 
-    /// The number of the attempt, from 1.
+    /// The number of the attempt, starting at 1.
     #[must_use]
     pub fn attempt(&self) -> u32 {
         self.order.attempt
     }
 
-    /// The number of attempts that the task may have.
+    /// The maximum number of attempts for the task.
     #[must_use]
     pub fn attempts_max(&self) -> u32 {
         self.order.attempts_max
@@ -216,25 +218,25 @@ impl TaskCtx {
         &self.order.action
     }
 
-    /// The name of the task, for people.
+    /// The display name of the task.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.order.name
     }
 
-    /// The run that the task belongs to; `None` if it was scheduled without a run.
+    /// The run that the task belongs to. `None` for a standalone task.
     #[must_use]
     pub fn run_id(&self) -> Option<&str> {
         self.order.run_id.as_deref()
     }
 
-    /// The step that the task belongs to; `None` if it was scheduled without a run.
+    /// The step that the task belongs to. `None` for a standalone task.
     #[must_use]
     pub fn step_id(&self) -> Option<&str> {
         self.order.step_id.as_deref()
     }
 
-    /// The time until the deadline of the attempt; `None` if it has no deadline.
+    /// The time until the deadline of the attempt, or `None` if it has no deadline.
     #[must_use]
     pub fn time_left(&self) -> Option<Duration> {
         self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()))
@@ -244,9 +246,9 @@ impl TaskCtx {
         self.deadline
     }
 
-    /// Logs a line to the standard output stream. The call never waits. Lines are sent in batches; if the
-    /// connection is too slow, the oldest ones are dropped, and a line in the log tells how many.
-    /// [`TaskCtx::log_in_turn`] waits instead.
+    /// Logs a line to the `stdout` stream without blocking. Lines are sent in batches. If the connection is
+    /// too slow, the oldest lines are dropped and the log reports how many were lost. Use
+    /// [`TaskCtx::log_in_turn`] to wait instead of dropping lines.
     pub fn log(&self, line: impl AsRef<str>) {
         self.log_to(&LogStream::Stdout, line);
     }
@@ -256,9 +258,9 @@ impl TaskCtx {
         self.logs.add(&self.order, stream, line.as_ref());
     }
 
-    /// Logs a line like [`TaskCtx::log_to`], but waits while the connection is too slow. A program that
-    /// writes faster than its lines can be sent is slowed down, and no line is dropped. The wait ends when
-    /// the attempt is asked to stop, or after 10 s in which no node accepts lines.
+    /// Logs a line like [`TaskCtx::log_to`], but waits while the log buffer is full. This slows down a fast
+    /// writer instead of dropping its lines. The wait ends early if the attempt is asked to stop, or if no
+    /// node accepts lines for 10 s.
     pub async fn log_in_turn(&self, stream: &LogStream, line: impl AsRef<str>) {
         let line = line.as_ref();
         if self.beats.is_some() {
@@ -271,15 +273,15 @@ impl TaskCtx {
         self.log_to(stream, line);
     }
 
-    /// The lines that have been logged and not sent yet. In a context without a connection, these are the
-    /// latest lines.
+    /// Returns the logged lines that have not been sent yet. A detached context sends nothing, so it returns
+    /// the most recent lines.
     #[must_use]
     pub fn logged(&self) -> Vec<Logged> {
         self.logs.waiting(self.order.token)
     }
 
     /// Returns once the attempt should stop, because it was cancelled or has exceeded its deadline. If the
-    /// handler does not end within the grace time of the worker, it is dropped.
+    /// handler does not end within the grace period of the worker, it is dropped.
     pub async fn cancelled(&self) {
         stopped(self.stop.clone()).await;
     }

@@ -1,5 +1,5 @@
-//! The attempts of a worker: those that are running, and those whose results no node has accepted or rejected
-//! yet.
+//! Tracks the attempts that a worker holds. An attempt is held from its start until a node accepts or rejects
+//! its result.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use super::handler::StopHandle;
 use crate::wire::session::AttemptRef;
 
-/// How long a node may take to accept or reject a result before it is sent again.
+/// A result is sent again if the node has not accepted or rejected it within this time.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// All attempts by task; a task has one attempt at a time.
+/// The held attempts, keyed by task id. A task has at most one attempt at a time.
 #[derive(Default)]
 pub(super) struct Held {
     attempts: BTreeMap<String, Attempt>,
@@ -39,7 +39,7 @@ impl Held {
         self.attempts.is_empty()
     }
 
-    /// The attempts to list in `hello`. The cluster considers all others lost.
+    /// The attempts to list in the `hello` message. The cluster treats unlisted attempts as lost.
     pub(super) fn refs(&self) -> Vec<AttemptRef> {
         self.attempts
             .iter()
@@ -47,7 +47,7 @@ impl Held {
             .collect()
     }
 
-    /// Whether an order is new. It is not if this attempt, or a newer one of the same task, is known.
+    /// Whether `token` is newer than any attempt that the worker holds for the task.
     pub(super) fn is_news(&self, task: &str, token: u64) -> bool {
         self.attempts.get(task).is_none_or(|attempt| attempt.token < token)
     }
@@ -60,7 +60,8 @@ impl Held {
         }
     }
 
-    /// Stores the result of an attempt, which is due at once. The result of an unknown attempt is ignored.
+    /// Stores the result of an attempt and schedules it to be sent immediately. The result of an unknown
+    /// attempt is ignored.
     pub(super) fn end(&mut self, task: &str, token: u64, result: Arc<str>) {
         if let Some(attempt) = self.get(task, token) {
             attempt.stage = Stage::Ended { result, due: Instant::now() };
@@ -77,7 +78,8 @@ impl Held {
         true
     }
 
-    /// Stores a result for an attempt that is unknown, until a node has answered.
+    /// Stores a result for an attempt that this worker is not running. The result is kept until a node
+    /// accepts or rejects it.
     pub(super) fn answer(&mut self, task: String, token: u64, result: Arc<str>) {
         let stage = Stage::Ended { result, due: Instant::now() };
         self.attempts.entry(task).or_insert(Attempt { token, stage });
@@ -92,14 +94,14 @@ impl Held {
         }
     }
 
-    /// Delays the next time that a result is sent.
+    /// Postpones the next transmission of a result.
     pub(super) fn postpone(&mut self, task: &str, token: u64, pause: Duration) {
         if let Some(Attempt { stage: Stage::Ended { due, .. }, .. }) = self.get(task, token) {
             *due = Instant::now() + pause;
         }
     }
 
-    /// Makes all results due, for a new session.
+    /// Schedules all results to be sent immediately. Called when a new session starts.
     pub(super) fn make_results_due(&mut self) {
         let now = Instant::now();
         for attempt in self.attempts.values_mut() {
@@ -109,7 +111,7 @@ impl Held {
         }
     }
 
-    /// The time at which the next result is due.
+    /// The time at which the next result must be sent.
     pub(super) fn next_due(&self) -> Option<Instant> {
         let dues = self.attempts.values().filter_map(|attempt| match &attempt.stage {
             Stage::Ended { due, .. } => Some(*due),
@@ -118,7 +120,8 @@ impl Held {
         dues.min()
     }
 
-    /// The results that are due now. Each becomes due again if no node answers in time.
+    /// Returns the results that must be sent now. Each result is scheduled to be sent again in case no node
+    /// answers in time.
     pub(super) fn take_due_results(&mut self) -> Vec<Arc<str>> {
         let now = Instant::now();
         let mut results = Vec::new();

@@ -1,4 +1,4 @@
-//! The WebSocket of a component session: opens it, reads messages, and writes waiting messages as one frame.
+//! The WebSocket connection of a component session. Queued messages are batched into one frame.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::wire::session::{ByeReason, NodeMessage, Welcome, frame_lines};
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The node answers with `welcome` after the session has been committed to the log.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
-/// The size in bytes at which a frame is complete. A single message may be longer.
+/// The maximum size of a batched frame in bytes. A frame with a single message may be larger.
 const FRAME_BYTES_MAX: usize = 256 * 1024;
 
 /// The reason why a session could not be opened.
@@ -53,7 +53,8 @@ impl From<OpenError> for LinkError {
     }
 }
 
-/// The WebSocket of an open session, in two halves: one can be read while the other waits to write.
+/// The WebSocket of an open session. It is split into two halves so that a blocked write does not delay
+/// reads.
 pub(super) struct Link {
     pub(super) incoming: Incoming,
     pub(super) outgoing: Outgoing,
@@ -118,8 +119,8 @@ impl Incoming {
 }
 
 impl Outgoing {
-    /// Waits until the writer is free, then passes it the messages in `outbox` as one frame. Cancel safe:
-    /// nothing is removed from `outbox` while it waits. `None` means that the connection is lost.
+    /// Waits until the writer is free, then sends messages from `outbox` as one frame. Returns `None` if the
+    /// connection is lost. This method is cancel safe, because it does not change `outbox` while waiting.
     pub(super) async fn write(&self, outbox: &mut VecDeque<Arc<str>>) -> Option<()> {
         let permit = self.frames.reserve().await.ok()?;
         let mut frame = String::new();

@@ -1,6 +1,6 @@
-//! The log lines of attempts on their way to a node, with a limit on their size. Lines are sent in batches.
-//! Callers either wait for room, or the oldest lines of their attempt are dropped; a line in the log then
-//! tells how many.
+//! A bounded buffer for log lines, which are sent to a node in batches. When the buffer is full, a caller
+//! either waits or drops the oldest lines of its attempt. A notice in the log reports how many lines were
+//! dropped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
@@ -14,19 +14,20 @@ use tokio::time::{Instant, sleep_until};
 use crate::wire::session::{ComponentMessage, Log, Logged, TaskOrder, encode_frame};
 use crate::wire::{LOG_LINE_BYTES_MAX, LogStream, cut_log_line, dropped_log_lines};
 
-/// How long a line may wait for further lines before it is sent.
+/// How long lines are buffered before a batch is sent.
 const BATCH_TIME: Duration = Duration::from_millis(50);
-/// The size in bytes at which waiting lines are sent at once. It is also the approximate size of one message.
+/// Buffered lines are sent immediately once they reach this many bytes. This is also the approximate size of
+/// one message.
 const BATCH_BYTES: usize = 64 * 1024;
-/// The limit on the bytes of all lines of a worker that are waiting or being written.
+/// The capacity of a worker's log buffer in bytes, including lines that are being written.
 const BYTES_MAX: usize = 1024 * 1024;
-/// The bytes that a line costs in addition to its text.
+/// The overhead of each line in bytes.
 const LINE_COST: usize = 64;
-/// How long a caller waits for room if no node accepts lines. An attempt that has no connection for this long
-/// is considered lost by the cluster.
+/// How long a caller waits for buffer space while no node accepts lines. After this long without a
+/// connection, the cluster considers the attempt lost anyway.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The log lines of a worker's attempts that have not been written to a node yet; cheap to clone.
+/// The log lines of a worker's attempts that have not been written to a node yet. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Logs(Arc<Shared>);
 
@@ -34,7 +35,7 @@ pub(super) struct Logs(Arc<Shared>);
 struct Shared {
     waiting: Mutex<Waiting>,
     changed: Notify,
-    /// Notifies callers that wait for room.
+    /// Wakes callers that are waiting for buffer space.
     room: Notify,
 }
 
@@ -46,9 +47,9 @@ struct Waiting {
     bytes: usize,
     /// The bytes of the lines that are being written.
     taken: usize,
-    /// The time since which lines have been waiting.
+    /// The time at which the first line of the current batch was added.
     since: Option<Instant>,
-    /// The time since which there has been no room and no line has been written.
+    /// The time at which the buffer became full. A successful write clears it.
     full_since: Option<Instant>,
 }
 
@@ -56,20 +57,20 @@ struct Waiting {
 struct Attempt {
     task_id: String,
     lines: VecDeque<Logged>,
-    /// The number of lines that were dropped since lines were last taken.
+    /// The number of lines dropped since the previous batch.
     dropped: u64,
     /// The number of lines that are being written.
     taken: u64,
 }
 
 impl Logs {
-    /// Adds a text, line by line.
+    /// Splits `text` into lines and buffers them.
     pub(super) fn add(&self, order: &TaskOrder, stream: &LogStream, text: &str) {
         self.add_to(&mut self.0.waiting.lock(), order, stream, text);
     }
 
-    /// Adds a text as soon as there is room for it, or when the longest wait has passed. If the future is
-    /// dropped, the text is not added.
+    /// Buffers `text` as soon as there is space, or after [`PATIENCE`] has expired. If the future is dropped,
+    /// the text is not added.
     pub(super) async fn add_when_room(&self, order: &TaskOrder, stream: &LogStream, text: &str) {
         loop {
             let mut room = pin!(self.0.room.notified());
@@ -99,7 +100,7 @@ impl Logs {
         }
     }
 
-    /// Returns once lines should be sent. Cancel safe.
+    /// Returns once lines should be sent. This method is cancel safe.
     pub(super) async fn due(&self) {
         loop {
             let at = match &*self.0.waiting.lock() {
@@ -129,7 +130,7 @@ impl Logs {
         messages.map(|message| encode_frame([&ComponentMessage::Log(message)]).into()).collect()
     }
 
-    /// Marks the taken lines as written.
+    /// Records that the lines returned by [`Self::take`] were written.
     pub(super) fn written(&self) {
         let mut waiting = self.0.waiting.lock();
         if waiting.taken == 0 {
@@ -144,7 +145,7 @@ impl Logs {
         self.0.room.notify_waiters();
     }
 
-    /// Marks the taken lines as lost with their connection.
+    /// Records that the lines returned by [`Self::take`] were lost because the connection broke.
     pub(super) fn lost(&self) {
         let mut waiting = self.0.waiting.lock();
         waiting.taken = 0;
@@ -187,12 +188,12 @@ impl Waiting {
         attempt.lines.push_back(line);
     }
 
-    /// The time until which a text must wait for room; `None` if there is room.
+    /// Returns the deadline for waiting for buffer space, or `None` if `text` fits now.
     fn room_deadline(&mut self, text: &str) -> Option<Instant> {
         let used = self.bytes + self.taken;
         let most = LOG_LINE_BYTES_MAX + '…'.len_utf8();
         let cost: usize = lines(text).map(|line| line.len().min(most) + LINE_COST).sum();
-        // A text that is longer than the whole limit is accepted when there are no other lines.
+        // If the buffer is empty, do not wait, even if the text exceeds the buffer's capacity.
         if used == 0 || used + cost <= BYTES_MAX {
             return None;
         }
@@ -209,7 +210,8 @@ impl Waiting {
 }
 
 impl Attempt {
-    /// Takes all lines of the attempt. If lines were dropped, the first one tells how many.
+    /// Moves all lines of the attempt into messages. If lines were dropped, a notice with their count comes
+    /// first.
     fn messages(&mut self, token: u64) -> Vec<Log> {
         let dropped = std::mem::take(&mut self.dropped);
         if dropped > 0 {
@@ -345,7 +347,7 @@ mod tests {
         while all.len() < 5000 {
             logs.due().await;
             all.extend(texts(&logs));
-            // A slow connection, which still makes progress.
+            // Simulate a connection that is slow but still makes progress.
             tokio::time::sleep(PATIENCE / 2).await;
             logs.written();
         }

@@ -1,4 +1,4 @@
-//! Handles messages to a worker. Each message runs in a task of its own, up to a limit.
+//! Handles the messages sent to a worker. Each handler runs in its own Tokio task, up to a concurrency limit.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -18,9 +18,9 @@ use super::time::ClusterTime;
 use crate::wire::session::{MessageOrder, Reply};
 use crate::wire::{Raw, codes};
 
-/// The number of messages that are handled at the same time; further ones receive the error `BUSY`.
+/// The maximum number of messages handled concurrently. Further messages are rejected with `BUSY`.
 const HANDLING_MAX: usize = 64;
-/// The longest reply in bytes. A line of a session may have 1 MiB.
+/// The maximum size of a reply in bytes. It stays below the session's limit of 1 MiB per line.
 const REPLY_MAX: usize = (1 << 20) - 4096;
 
 type Handler = Arc<dyn Fn(Raw) -> BoxFuture<'static, Result<Raw, TaskError>> + Send + Sync>;
@@ -70,8 +70,8 @@ impl MessageHandlers {
         work.map(|result| result.unwrap_or_else(|panic| Err(panicked(panic.as_ref())))).boxed()
     }
 
-    /// Handles a message in a task of its own, which sends the reply to `replies`. If the worker is busy, the
-    /// reply is returned at once.
+    /// Spawns a task that handles the message and sends the reply to `replies`. If too many messages are in
+    /// progress, returns a `BUSY` reply instead.
     pub(super) fn handle(
         &self,
         message: MessageOrder,
@@ -97,7 +97,7 @@ impl MessageHandlers {
 
 fn reply(message_id: String, result: Result<Raw, TaskError>) -> Reply {
     match result {
-        // A line that is too long would end the session, together with all other waiting messages.
+        // An oversized line would close the session, and all other pending messages would be lost.
         Ok(payload) if payload.get().len() > REPLY_MAX => {
             let text = format!("the reply has {} bytes, the limit is {REPLY_MAX}", payload.get().len());
             reply(message_id, Err(TaskError::permanent(codes::INVALID_OUTPUT, text)))

@@ -1,6 +1,6 @@
-//! The worker runtime: it connects to a node, receives tasks and runs their handlers
-//! (`docs/reference/worker-protocol.md`). The worker keeps each result and sends it again, also to other nodes,
-//! until the cluster has accepted or rejected it.
+//! The worker runtime connects to a node, receives tasks and runs their handlers (see
+//! `docs/reference/worker-protocol.md`). The worker resends each result until the cluster accepts or rejects
+//! it, and switches to another node if necessary.
 
 mod attempt;
 mod durable;
@@ -35,7 +35,8 @@ use messages::MessageHandlers;
 use runtime::Runtime;
 
 const CANCEL_GRACE: Duration = Duration::from_secs(5);
-/// How long the cluster remembers a worker with a generated id, which no later worker uses again.
+/// How long a worker with a generated id stays registered after its last session. Generated ids are never
+/// reused.
 const TTL: Duration = Duration::from_secs(3600);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -52,7 +53,7 @@ pub enum WorkerError {
     /// When the drain timeout ended, attempts were still running or results were not yet accepted.
     #[error("{held} attempts were not done when the drain time was over")]
     DrainTimeout {
-        /// The number of these attempts.
+        /// The number of unfinished attempts.
         held: usize,
     },
     /// The process cannot install its signal handlers.
@@ -118,7 +119,7 @@ impl Worker {
         }
     }
 
-    /// Sets the component id, of which there can be one session at a time. A worker that restarts with the
+    /// Sets the component id. Each id can have only one session at a time. A worker that restarts with the
     /// same id replaces its earlier session.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.id = id.into();
@@ -126,19 +127,19 @@ impl Worker {
         self
     }
 
-    /// The component id: the one set with [`Worker::id`], or a generated one.
+    /// Returns the component id. The id is generated unless it was set with [`Worker::id`].
     pub fn get_id(&self) -> &str {
         &self.id
     }
 
-    /// Sets how long the cluster remembers the worker after its last session. The default is an hour for a
-    /// generated id; a worker with an id of its own is remembered until it is removed.
+    /// Sets how long the worker stays registered after its last session. For a generated id, the default is
+    /// one hour. A worker with an explicit id stays registered by default until it is removed.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = Some(ttl);
         self
     }
 
-    /// Sets a name for people; the default is the component id.
+    /// Sets a display name. The default is the component id.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
         self
@@ -150,7 +151,7 @@ impl Worker {
         self
     }
 
-    /// Sets the version of the program; the default is the version of this library.
+    /// Sets the version of the program. The default is the version of this library.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.version = version.into();
         self
@@ -177,7 +178,7 @@ impl Worker {
         self
     }
 
-    /// Sets how long a cancelled attempt may take to end by itself before it is aborted (default 5 s).
+    /// Sets how long a cancelled attempt may keep running before it is aborted (default 5 s).
     pub fn cancel_grace(mut self, grace: Duration) -> Self {
         self.cancel_grace = grace;
         self
@@ -189,7 +190,8 @@ impl Worker {
         self
     }
 
-    /// Offers an action that a function executes. Its input and output are converted from and to JSON.
+    /// Registers a function as the handler of an action. The function's input is deserialized from JSON, and
+    /// its output is serialized to JSON.
     pub fn task_fn<F, In, Out, Work>(self, action: impl Into<String>, function: F) -> Self
     where
         F: Fn(TaskCtx, In) -> Work + Send + Sync + 'static,
@@ -200,14 +202,14 @@ impl Worker {
         self.handler(action, Arc::new(FnHandler::new(function)))
     }
 
-    /// Offers an action that a handler executes.
+    /// Registers the handler of an action.
     pub fn handler(mut self, action: impl Into<String>, handler: Arc<dyn TaskHandler>) -> Self {
         self.handlers.insert(action.into(), handler);
         self
     }
 
-    /// Adds a handler for messages of a type. `ping` is built in. Messages of other types receive the error
-    /// `NO_HANDLER`.
+    /// Registers a handler for one message type. A handler for `ping` is built in. Messages without a handler
+    /// are rejected with `NO_HANDLER`.
     pub fn on_message<F, In, Out, Work>(mut self, kind: impl Into<String>, function: F) -> Self
     where
         F: Fn(In) -> Work + Send + Sync + 'static,
@@ -228,7 +230,7 @@ impl Worker {
         Runtime::new(self).run(pin!(shutdown)).await
     }
 
-    /// Starts the worker as a background task of this program; [`RunningWorker::stop`] stops it.
+    /// Starts the worker as a background task of this program. [`RunningWorker::stop`] stops it.
     pub fn start(self) -> RunningWorker {
         RunningWorker::start(self)
     }

@@ -8,8 +8,8 @@ use tokio::task::JoinHandle;
 use super::runtime::Runtime;
 use super::{Worker, WorkerError};
 
-/// A worker that runs in the background, see [`Worker::start`]. If it is dropped, the worker drains and its
-/// result is lost.
+/// A handle to a background worker, see [`Worker::start`]. Dropping the handle drains the worker and discards
+/// any [`WorkerError`].
 #[derive(Debug)]
 #[must_use = "a dropped worker drains and stops"]
 pub struct RunningWorker {
@@ -30,7 +30,7 @@ impl RunningWorker {
         Self { task, stop, connected }
     }
 
-    /// Waits for the first session. From then on, messages reach the worker.
+    /// Waits until the worker has opened its first session and can receive messages.
     ///
     /// # Errors
     /// Returns a [`WorkerError`] if the worker stopped before its first session.
@@ -46,7 +46,7 @@ impl RunningWorker {
     /// # Errors
     /// The same as [`Worker::run`].
     pub async fn stop(self) -> Result<(), WorkerError> {
-        // Sending fails if the worker has already stopped; its result tells why.
+        // Sending fails if the worker has already stopped. The result of its task then contains the reason.
         self.stop.send(()).ok();
         joined(self.task).await
     }

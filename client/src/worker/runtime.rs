@@ -1,5 +1,5 @@
-//! The main loop of a worker: it opens one session after another until the worker is drained, superseded or
-//! refused, and handles the messages of the nodes. [`Held`] stores the attempts, [`Link`] owns the socket.
+//! The main loop of a worker. The loop handles messages from the node and reconnects until the worker is
+//! drained, superseded or refused. [`Held`] stores the attempts, and [`Link`] owns the socket.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -25,18 +25,19 @@ use crate::wire::session::{
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A shorter session counts as a failure. This prevents a busy loop if a node ends every session.
+/// A session that ends sooner than this counts as a failure. This prevents a busy loop if a node closes every
+/// session.
 const SESSION_MIN: Duration = Duration::from_secs(1);
-/// A connection is considered lost if the node has sent nothing, not even a pong, for one and a half times
-/// the interval of the worker's heartbeats. The shortest such time is this one.
+/// The lower bound of the silence timeout. Normally, a connection is considered lost when the node has sent
+/// nothing, not even a pong, for 1.5 heartbeat intervals.
 const SILENCE_MIN: Duration = Duration::from_secs(2);
-/// The number of results, and of replies, that can wait for the main loop. Further attempts wait until there
-/// is room.
+/// The capacity of the channels that carry results and replies to the main loop. Senders wait while a channel
+/// is full.
 const WAITING_MAX: usize = 64;
 
 pub(super) type Shutdown<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;
 
-/// The result of an attempt, as the line that reports it to the node.
+/// The result of an attempt, encoded as a protocol message.
 struct Ended {
     task_id: String,
     token: u64,
@@ -62,9 +63,9 @@ pub(super) struct Runtime {
     logs: Logs,
     durable: Durable,
     time: ClusterTime,
-    /// Whether there has been a session.
+    /// Whether the worker has ever opened a session.
     connected: watch::Sender<bool>,
-    /// The time until which running attempts may take; set once the worker is asked to stop.
+    /// The deadline for running attempts to finish. It is set when the worker is asked to stop.
     drain_until: Option<Instant>,
 }
 
@@ -95,7 +96,7 @@ impl Runtime {
         self.held.is_empty() && !self.durable.is_busy() && !self.worker.messages.is_busy()
     }
 
-    /// Becomes true with the first session.
+    /// Returns a flag that becomes true when the first session opens.
     pub(super) fn connected(&self) -> watch::Receiver<bool> {
         self.connected.subscribe()
     }
@@ -110,7 +111,7 @@ impl Runtime {
             if self.drain_until.is_some() && self.is_idle() {
                 return Ok(());
             }
-            // There is a pause after each round over all nodes.
+            // Back off each time all nodes have been tried without success.
             let rounds = (failures > 0 && failures.is_multiple_of(nodes)).then_some(failures / nodes);
             let opened = tokio::select! {
                 opened = self.open(position, rounds) => opened,
@@ -146,8 +147,8 @@ impl Runtime {
         }
     }
 
-    /// Opens a session with the node at `position`. After a number of failed rounds over all nodes, it first
-    /// pauses.
+    /// Opens a session with the node at `position`. If `rounds` is set, all nodes have failed that many
+    /// times, and the worker backs off first.
     async fn open(&self, position: usize, rounds: Option<u32>) -> Result<Session, LinkError> {
         if let Some(rounds) = rounds {
             sleep(backoff::pause(rounds - 1)).await;
@@ -233,8 +234,8 @@ impl Runtime {
         }
     }
 
-    /// Adds the results that are due. All lines that were logged before go first. Without results, the log
-    /// lines are added as soon as earlier messages have been written.
+    /// Moves due results and log lines to the outbox. Buffered log lines always precede the results. If no
+    /// result is due, log lines wait until the outbox is empty.
     fn fill_outbox(&mut self) {
         let results = self.held.take_due_results();
         if self.outbox.is_empty() {
@@ -246,7 +247,7 @@ impl Runtime {
         self.outbox.extend(results);
     }
 
-    /// Sends a heartbeat for an attempt, together with all others that are waiting.
+    /// Sends the heartbeat of `attempt` and all other queued heartbeats in one message.
     fn send_heartbeats(&mut self, attempt: AttemptRef) {
         let mut attempts = vec![attempt];
         while let Ok(more) = self.beats.1.try_recv() {
@@ -259,7 +260,7 @@ impl Runtime {
         self.outbox.push_back(encode_frame([message]).into());
     }
 
-    /// Handles a message of the node. Returns a value if the message ends the session.
+    /// Handles a message from the node. Returns `Some` if the message ends the session.
     fn obey(&mut self, message: NodeMessage) -> Option<End> {
         match message {
             NodeMessage::Task(order) => self.start(order),

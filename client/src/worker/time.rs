@@ -1,5 +1,5 @@
-//! The time of the cluster, as a worker knows it. The node sends it at the start of a session, and from then
-//! on the monotonic clock measures it. A wrong wall clock on either side therefore moves no deadline.
+//! The worker's estimate of the cluster time. The node sends the time when a session starts, and the worker
+//! advances it with a monotonic clock. A wrong wall clock on either side therefore does not affect deadlines.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,19 +7,20 @@ use tokio::time::Instant;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClusterTime {
-    /// The time of the cluster at `at`, in milliseconds since 1970.
+    /// The cluster time at the instant `at`, in milliseconds since 1970.
     told: u64,
     at: Instant,
 }
 
 impl ClusterTime {
-    /// Starts from the time that the node has just sent. Without one, the clock of this machine is used.
+    /// Starts from the time that the node has just sent. Falls back to the local wall clock if the node sent
+    /// no time.
     pub(super) fn new(told: Option<u64>) -> Self {
         let own = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64);
         Self { told: told.unwrap_or_else(own), at: Instant::now() }
     }
 
-    /// The local time at which the cluster's time reaches `ms` milliseconds since 1970.
+    /// Converts a cluster time, in milliseconds since 1970, to a local instant.
     pub(super) fn instant(self, ms: u64) -> Instant {
         self.at + Duration::from_millis(ms.saturating_sub(self.told))
     }

@@ -26,7 +26,7 @@ pub enum ScriptedAnswer {
 /// A request that the node has received.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// The method and the path with its query: `GET /path?query`.
+    /// The method and the path with its query, such as `GET /path?query`.
     pub line: String,
     /// The headers, with their names in lower case.
     pub headers: BTreeMap<String, String>,
@@ -39,7 +39,8 @@ pub struct FakeHttp {
 }
 
 impl FakeHttp {
-    /// Starts a node that uses one of `acts` for each request, and repeats the last one.
+    /// Starts a node that answers each request with the next entry of `script`. The last entry is repeated
+    /// for all further requests.
     pub async fn start(acts: impl IntoIterator<Item = ScriptedAnswer>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));

@@ -10,8 +10,8 @@ use tokio_tungstenite::{WebSocketStream, accept_async};
 
 use super::soon;
 
-/// The time of the cluster at each welcome, in milliseconds since 1970. It is far in the past, so that a test
-/// can see whether the worker uses this time or its own clock.
+/// The cluster time in every `welcome` message, in milliseconds since 1970. It is far in the past, so a test
+/// can detect a worker that uses its own clock instead.
 pub const TIME: u64 = 1_000_000;
 
 pub struct FakeNode {
@@ -79,7 +79,8 @@ impl FakeSession {
         self.send(&format!(r#"{{"type":"accepted","taskId":"{task}","token":{token}}}"#)).await;
     }
 
-    /// The next message as JSON, without heartbeats. `None` means that the component closed the session.
+    /// Returns the next message as JSON and skips heartbeats. Returns `None` if the component closed the
+    /// session.
     pub async fn line(&mut self) -> Option<String> {
         loop {
             match self.lines.pop_front() {

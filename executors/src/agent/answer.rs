@@ -1,4 +1,4 @@
-//! Turns the answer of an agent into the output of the task: a text, or JSON that matches a schema.
+//! Converts an agent's answer to the task's output. The output is either text or JSON that matches a schema.
 
 use jsonschema::{PatternOptions, Validator};
 use orc_client::TaskError;
@@ -9,9 +9,9 @@ use super::stream::Ending;
 use crate::process::Finished;
 use crate::{RESULT_BYTES_MAX, too_large};
 
-/// The most schema errors that one message lists.
+/// The maximum number of schema errors listed in one message.
 const MISTAKES_MAX: usize = 5;
-/// The longest description of one schema error.
+/// The maximum length of the description of one schema error.
 const MISTAKE_BYTES_MAX: usize = 300;
 
 /// The JSON Schema that an answer must match.
@@ -19,7 +19,7 @@ pub(super) struct Shape(Validator);
 
 impl Shape {
     pub(super) fn new(schema: &Value) -> Result<Self, TaskError> {
-        // Schemas come from users, so their patterns use an engine with linear time.
+        // Schemas come from users, so their patterns are matched by a linear-time regex engine.
         let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
         let is_schema = |error| format!("outputSchema is no JSON Schema: {error}");
         let validator = options.build(schema);
@@ -49,8 +49,8 @@ pub(super) struct Answer {
 }
 
 impl Answer {
-    /// Reads the final message of a stream, or else the whole output. A failure that the agent reports takes
-    /// precedence over the exit status, because it says more.
+    /// Extracts the answer from the final `stream-json` message. Without such a message, the whole output is
+    /// the answer. An error reported by the agent takes precedence over the less informative exit status.
     pub(super) fn of(finished: &Finished) -> Result<Self, TaskError> {
         let output = finished.stdout.text();
         let ending = Ending::of(&output);
@@ -65,7 +65,7 @@ impl Answer {
         }
     }
 
-    /// Returns the text as output. A text that is too long is cut at its start.
+    /// Builds a text output. If the text is too long, only its end is kept.
     pub(super) fn plain(self) -> Result<Value, TaskError> {
         let (mut text, mut truncated) = (self.text.as_str(), self.truncated);
         loop {
@@ -85,7 +85,7 @@ impl Answer {
         }
     }
 
-    /// Returns the JSON in the text as output.
+    /// Builds the output from the JSON in the answer, which must match the schema.
     pub(super) fn shaped(self, shape: &Shape) -> Result<Value, TaskError> {
         let value = json_in(&self.text).ok_or_else(|| invalid("it has no JSON"))?;
         shape.check(&value)?;
@@ -103,12 +103,13 @@ fn fits(output: &Value) -> bool {
     output.to_string().len() <= RESULT_BYTES_MAX
 }
 
-/// A retryable error: another attempt may succeed.
+/// Builds the error for an answer that does not match the schema. The error is retryable, because the agent
+/// may do better next time.
 fn invalid(why: &str) -> TaskError {
     TaskError::new(codes::INVALID_OUTPUT, format!("the answer does not fit outputSchema: {why}"))
 }
 
-/// Parses the text as JSON, or else its last fenced `json` block.
+/// Parses the whole text as JSON. If that fails, parses the last fenced `json` block in the text.
 fn json_in(text: &str) -> Option<Value> {
     serde_json::from_str(text.trim()).ok().or_else(|| serde_json::from_str(&last_block(text)?).ok())
 }

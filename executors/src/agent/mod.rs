@@ -1,5 +1,5 @@
-//! The action `agent`: a coding agent executes a prompt, and its final answer is the output, as text or as
-//! JSON that matches a schema.
+//! The `agent` action runs a coding agent on a prompt. The agent's final answer becomes the output, either as
+//! text or as JSON that matches a schema.
 
 mod answer;
 mod providers;
@@ -22,30 +22,31 @@ use request::Request;
 
 pub use providers::Agents;
 
-/// How much of an agent's output is kept. This must include the final message, which as JSON is longer than
-/// its text.
+/// How many bytes of an agent's output are kept. The final message must fit, including the overhead of its
+/// JSON encoding.
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Returns a handler that runs one of `agents` for every attempt. The payload is
 /// `{prompt, provider?, workdir?, allowedTools?, maxTurns?, model?, outputSchema?, env?, timeout?}`.
 ///
-/// The agent reads the prompt from its standard input. It works in a temporary folder unless `workdir` names
-/// one. Its environment has the same variables as that of a `run` script, and the worker's variables that
-/// begin with `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`. The request is also in `ORC_AGENT_PROMPT`,
+/// The agent reads the prompt from its standard input. It runs in a temporary folder unless `workdir` is set.
+/// The agent gets the same environment as a `run` script, plus the worker's variables that begin with
+/// `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`. The request is also passed in the variables `ORC_AGENT_PROMPT`,
 /// `ORC_AGENT_MODEL`, `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS` (separated by commas) and
-/// `ORC_AGENT_OUTPUT_SCHEMA`. A variable is not set if the request lacks the value or the value is longer
-/// than 64 KiB.
+/// `ORC_AGENT_OUTPUT_SCHEMA`. A variable is omitted if its value is missing or longer than 64 KiB.
 ///
-/// Both output streams go to the attempt's log. If the output is `stream-json`, the log shows what the agent
-/// says and which tools it uses, and the answer is the `result` of the last message of type `result`.
-/// Otherwise the answer is the whole output.
-/// The output is `{text, agent: {costUsd, turns, usage, sessionId}}`, as far as the agent reports these
-/// values. With an `outputSchema`, the output is the JSON object in the answer or in its last fenced `json`
-/// block. The field `agent` is added unless the object has one. A value that is not an object is returned as
-/// `{value, agent}`.
+/// Standard output and standard error both go to the attempt's log. If the agent prints `stream-json`, the
+/// log shows the agent's messages and tool calls. The answer is then the `result` field of the last `result`
+/// message. For any other format, the answer is the whole standard output.
 ///
-/// An attempt fails with `UNKNOWN_PROVIDER`, `AGENT_FAILED` if the agent reports a failure, `EXIT_<n>`, or
-/// `INVALID_OUTPUT` if the answer does not match the schema.
+/// The task's output is `{text, agent: {costUsd, turns, usage, sessionId}}`. Values that the agent does not
+/// report are omitted. With an `outputSchema`, the output is instead the JSON object in the answer or in the
+/// answer's last fenced `json` block. An `agent` field is added unless the object already has one. A value
+/// that is not an object is returned as `{value, agent}`.
+///
+/// An attempt fails with `UNKNOWN_PROVIDER` if the provider is not configured, and with `AGENT_FAILED` if the
+/// agent reports a failure. A non-zero exit status gives `EXIT_<n>`. An answer that does not match the schema
+/// gives `INVALID_OUTPUT`.
 ///
 /// ```no_run
 /// # fn example(orc: orc_client::Client) {

@@ -27,9 +27,9 @@ impl Default for Agents {
 }
 
 impl Agents {
-    /// Adds an agent, or replaces the one with this name. `command` is a program with its arguments. It
-    /// receives the request in its environment and the prompt on its standard input; see
-    /// [`crate::agent_handler`].
+    /// Adds an agent, replacing any agent with the same name. `command` is a program and its arguments. The
+    /// program receives the request in its environment and the prompt on its standard input (see
+    /// [`crate::agent_handler`]).
     #[must_use]
     pub fn with(mut self, name: impl Into<String>, command: Vec<String>) -> Self {
         let arguments = command.into_iter().map(|text| Argument::Text(text.into())).collect();
@@ -37,7 +37,7 @@ impl Agents {
         self
     }
 
-    /// Runs the agents in a folder of the worker.
+    /// Sets the working directory of the agents.
     #[must_use]
     pub fn working_in(mut self, workdir: Workdir) -> Self {
         self.workdir = workdir;

@@ -10,9 +10,11 @@ use serde_json::Value;
 
 use super::providers::CLAUDE_CODE;
 
-/// Prefixes of the worker's variables that agents need for their keys and settings.
+/// An agent inherits the worker's environment variables with these prefixes. They hold its API keys and
+/// settings.
 const PASSED: [&str; 3] = ["ANTHROPIC_", "CLAUDE_", "OPENAI_"];
-/// Longer settings are not passed as variables: Linux limits a variable with its name to 128 KiB.
+/// The maximum size of a setting that is passed as an environment variable. Linux limits each variable to 128
+/// KiB, including its name.
 const VARIABLE_BYTES_MAX: usize = 64 * 1024;
 
 #[derive(Debug, Deserialize)]
@@ -20,7 +22,7 @@ const VARIABLE_BYTES_MAX: usize = 64 * 1024;
 pub(super) struct Request {
     provider: Option<String>,
     prompt: String,
-    /// By default a temporary folder.
+    /// Defaults to a temporary folder.
     pub(super) workdir: Option<PathBuf>,
     allowed_tools: Option<Vec<String>>,
     max_turns: Option<u32>,
@@ -47,7 +49,7 @@ impl Request {
         )
     }
 
-    /// The variables for the agent: keys from the worker's environment, the request's own variables, and the
+    /// Builds the agent's environment from the worker's API keys, the request's `env` field and the request's
     /// settings.
     pub(super) fn environment(
         &self,
@@ -90,7 +92,7 @@ impl Setting {
         }
     }
 
-    /// The setting's value; none if the request does not have it.
+    /// The setting's value, or `None` if the request does not have it.
     pub(super) fn of(self, request: &Request) -> Option<String> {
         let text = match self {
             Self::Prompt => Some(request.full_prompt()),

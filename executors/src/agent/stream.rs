@@ -1,17 +1,17 @@
-//! Parses `stream-json` output, which has one JSON object per line: into readable log lines, and into the
-//! final result.
-//! Lines of other forms are passed on unchanged.
+//! Parses `stream-json` output, which has one JSON object per line. The parser produces readable log lines
+//! and the final result. Lines in other formats are passed through unchanged.
 
 use orc_client::TaskError;
 use serde_json::{Map, Value};
 
-/// The fields of the final message that are copied to the output, with their names there.
+/// The fields that are copied from the final message to the output, as (name in the message, name in the
+/// output).
 const FACTS: [(&str, &str); 4] =
     [("total_cost_usd", "costUsd"), ("num_turns", "turns"), ("usage", "usage"), ("session_id", "sessionId")];
-/// How much of the agent's answer an error message contains.
+/// The maximum number of bytes of the agent's answer that an error message quotes.
 const MESSAGE_BYTES_MAX: usize = 2048;
 
-/// Returns what the agent says or which tools it uses, as readable text. Other lines are returned unchanged.
+/// Formats the agent's messages and tool calls as readable text. Other lines are returned unchanged.
 pub(super) fn readable(line: &str) -> String {
     said(line).unwrap_or_else(|| line.to_owned())
 }
@@ -50,7 +50,7 @@ fn message(line: &str, kind: &str) -> Option<Map<String, Value>> {
 pub(super) struct Ending(Map<String, Value>);
 
 impl Ending {
-    /// Finds the last final message in an output, if the output is a stream.
+    /// Finds the last `result` message in the output, if any.
     pub(super) fn of(output: &str) -> Option<Self> {
         output.lines().rev().find_map(|line| message(line, "result")).map(Self)
     }
@@ -72,7 +72,8 @@ impl Ending {
         FACTS.into_iter().filter_map(fact).collect()
     }
 
-    /// The error, if the agent failed. An agent that ran out of turns may report this only in the subtype.
+    /// Returns an error if the agent failed. An agent that ran out of turns may report the failure only in
+    /// the `subtype` field.
     pub(super) fn failure(&self) -> Option<TaskError> {
         let subtype = self.0.get("subtype").and_then(Value::as_str).unwrap_or_default();
         let failed = self.0.get("is_error") == Some(&Value::Bool(true)) || subtype.starts_with("error");

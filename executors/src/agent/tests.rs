@@ -21,7 +21,7 @@ async fn ask_with(ctx: TaskCtx, agents: Agents, payload: Value) -> Result<Value,
     Ok(serde_json::from_str(output.get()).expect("JSON"))
 }
 
-/// The result of running a script, with these additional fields in the payload.
+/// Runs `script` as the agent with the given payload.
 async fn outcome(script: &str, mut payload: Value) -> Result<Value, TaskError> {
     payload["provider"] = "fake".into();
     ask_with(context().0, fake(script), payload).await
@@ -33,8 +33,8 @@ fn says(lines: &[Value]) -> String {
     format!("cat <<'END'\n{}\nEND", lines.join("\n"))
 }
 
-/// Installs a script as a program. A shell writes the file: if this process did, programs that other tests
-/// start could inherit the open file, and the script could not be executed.
+/// Installs a script as an executable file, using a child shell to write it. If this process wrote the file,
+/// programs spawned by other tests could inherit the open descriptor. The script could then not be executed.
 fn install(program: &Path, script: &str) {
     let write = "printf '%s' \"$1\" > \"$0\" && chmod +x \"$0\"";
     let status = Command::new("sh").args(["-c", write]).arg(program).arg(script).status();

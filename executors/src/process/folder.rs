@@ -1,5 +1,5 @@
-//! The temporary folder of an attempt, which is removed when the attempt ends. Folders that a killed worker
-//! has left are removed by the next worker on the machine, which recognizes them by their missing lock.
+//! Each attempt gets a temporary folder, which is locked while in use and removed afterwards. A killed worker
+//! leaves unlocked folders behind. The next worker on the machine removes them.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -9,9 +9,11 @@ use std::time::Duration;
 use orc_client::TaskError;
 use tempfile::TempDir;
 
-/// The prefix of folder names. The first release used other names and no locks.
+/// The prefix of folder names. Workers of the first release do not lock their folders, so this prefix must
+/// differ from theirs.
 const PREFIX: &str = "orc-attempt-";
-/// A younger folder may belong to a worker that has not locked it yet.
+/// Folders younger than this are never removed as abandoned, because their worker may not have locked them
+/// yet.
 const HELD_WITHIN: Duration = Duration::from_secs(60);
 
 pub(crate) struct Folder {

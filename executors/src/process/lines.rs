@@ -1,19 +1,19 @@
-//! Splits the output of a program into lines for the attempt's log, while it is written.
+//! Splits a running program's output into lines for the attempt's log.
 
 use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream};
 
-/// The most bytes of a line that a [`Reading`] receives; the rest is dropped.
+/// Lines are truncated to this many bytes before they are passed to a [`Reading`].
 const READ_LINE_BYTES_MAX: usize = 1024 * 1024;
 
-/// Converts a machine-readable line to text for people.
+/// Converts a machine-readable line to human-readable text.
 pub(crate) type Reading = fn(&str) -> String;
 
 /// How the standard output of a program is logged.
 pub(crate) enum OutputLog {
     Nothing,
     Lines,
-    /// Each line is converted first.
+    /// Each line is formatted before it is logged.
     Read(Reading),
 }
 
@@ -26,12 +26,11 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    /// For a stream of an attempt.
     pub(super) fn new(ctx: TaskCtx, stream: LogStream) -> Self {
         Self { ctx, stream, reading: None, line: Vec::new() }
     }
 
-    /// For the standard output of an attempt's program.
+    /// Creates the logger for a program's standard output. Returns `None` if that output is not logged.
     pub(super) fn of_output(ctx: TaskCtx, log: &OutputLog) -> Option<Self> {
         let lines = Self::new(ctx, LogStream::Stdout);
         match log {
@@ -41,13 +40,13 @@ impl Lines {
         }
     }
 
-    /// Processes the next output. Waits if the log is behind.
+    /// Logs the lines that `chunk` completes. Waits while the log buffer is full.
     pub(super) async fn push(&mut self, chunk: &[u8]) {
         for (place, piece) in chunk.split(|&byte| byte == b'\n').enumerate() {
             if place > 0 {
                 self.log().await;
             }
-            // Keep one byte more than the limit, so that the log can see that the line was longer.
+            // Keep one byte more than the limit, so that the logger marks the line as truncated.
             let max = self.reading.map_or(LOG_LINE_BYTES_MAX + 1, |_| READ_LINE_BYTES_MAX);
             let room = max.saturating_sub(self.line.len());
             self.line.extend(&piece[..piece.len().min(room)]);

@@ -1,5 +1,5 @@
-//! Runs one program for one attempt: environment, input, log, and the end of its output.
-//! No process that the program started outlives the attempt, even if the future is dropped.
+//! Runs the program of an attempt, logs its output and keeps the last part of that output. No process that
+//! the program started outlives the attempt, even if the future is dropped.
 
 mod folder;
 mod lines;
@@ -26,28 +26,28 @@ pub(crate) use lines::OutputLog;
 use tail::{Reader, Tail};
 use tree::Tree;
 
-/// The worker's variables that a scrubbed environment keeps.
+/// The variables that a program inherits from the worker even if its environment is scrubbed.
 const KEPT: [&str; 5] = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
-/// The time that processes have to exit after SIGTERM.
+/// How long to wait for processes to exit after SIGTERM.
 const TERM_GRACE: Duration = Duration::from_secs(2);
-/// The time that the output has to end after the last process has exited.
+/// How long to wait for the output streams to close after the last process has exited.
 const OUTPUT_GRACE: Duration = Duration::from_secs(1);
 
-/// Linux limits a variable with its name to this size.
+/// The size limit that Linux sets for an environment variable, including its name.
 const VARIABLE_BYTES_MAX: usize = 128 * 1024;
 
 pub(crate) struct Program {
     pub(crate) argv: Vec<OsString>,
     pub(crate) dir: Option<PathBuf>,
-    /// Whether the environment contains only [`KEPT`] of the worker's variables.
+    /// Whether the program inherits only the variables in [`KEPT`] from the worker.
     pub(crate) scrubbed: bool,
-    /// Added to the environment.
+    /// Additional environment variables.
     pub(crate) env: Vec<(OsString, OsString)>,
     pub(crate) input: Vec<u8>,
     pub(crate) timeout: Option<Duration>,
-    /// How much of the standard output is kept. For the standard error it is [`TAIL_BYTES`].
+    /// How many bytes of standard output are kept. The limit for standard error is always [`TAIL_BYTES`].
     pub(crate) output_bytes: usize,
-    /// For the standard output; the standard error is always logged.
+    /// How standard output is logged. Standard error is always logged.
     pub(crate) output_log: OutputLog,
 }
 
@@ -83,7 +83,7 @@ impl Finished {
 #[derive(Debug)]
 pub(crate) struct Stopped {
     pub(crate) error: TaskError,
-    /// Its output so far, if it was started.
+    /// The program's exit status and its output so far, if the program was started.
     pub(crate) left: Option<Finished>,
 }
 
@@ -99,8 +99,8 @@ impl From<Stopped> for TaskError {
     }
 }
 
-/// Runs a program until it exits, is cancelled, or reaches its timeout. Its descendants end with it in all
-/// cases. `folder` belongs to the attempt; its name makes the marker of the attempt's processes unique.
+/// Runs a program until it exits, is cancelled, or times out. In every case, its descendant processes are
+/// killed too. The name of the attempt's `folder` is used to build a unique marker for these processes.
 pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Result<Finished, Stopped> {
     let unique = folder.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
     let marker = format!("{}.{}.{unique}", ctx.task_id(), ctx.token());
@@ -113,7 +113,7 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
     let stderr = Reader::start(child.stderr.take().expect("stderr is piped"), TAIL_BYTES, stderr_log);
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let feed = async move {
-        // The program may not read its input.
+        // Ignore write errors, because a program does not have to read its input.
         stdin.write_all(&program.input).await.ok();
         drop(stdin);
         std::future::pending::<Infallible>().await
@@ -137,7 +137,7 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
         }
         Err(error) => {
             tree.terminate();
-            // Reap the child meanwhile, and then wait for the processes that it leaves behind.
+            // Reap the child while waiting for its descendants to exit.
             timeout(TERM_GRACE, async { tokio::join!(child.wait(), tree.emptied()).1 }).await.ok();
             tree.kill().await;
             match timeout(OUTPUT_GRACE, child.wait()).await {
@@ -146,7 +146,7 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
             }
         }
     };
-    // The attempt still sends heartbeats while its last lines are sent.
+    // Keep sending heartbeats while the last log lines are flushed.
     let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE), stderr.finish(OUTPUT_GRACE)) };
     let (stdout, stderr) = ctx.alive_while(output).await;
     let finished = Finished { status, stdout, stderr };
@@ -188,7 +188,7 @@ fn why_not_started(program: &Program, error: &io::Error) -> String {
         return format!("there is no folder {} on this worker to run {name} in", dir.display());
     }
     match error.kind() {
-        // If the program exists, the interpreter in its first line may be missing.
+        // `NotFound` can also mean that the program exists but its shebang interpreter does not.
         io::ErrorKind::NotFound if !Path::new(&program.argv[0]).exists() => {
             format!("{name} could not be started: there is no such program on this worker")
         }

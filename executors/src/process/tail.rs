@@ -1,4 +1,4 @@
-//! Reads a stream completely, so that the writer never blocks, and keeps its last bytes.
+//! Keeps the last bytes of a stream. The whole stream is read, so the writer never blocks on a full pipe.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -12,10 +12,11 @@ use tokio::time::timeout;
 use super::lines::Lines;
 
 const CHUNK_BYTES: usize = 16 * 1024;
-/// Enough turns to read what is left in a pipe whose writers have exited.
+/// The maximum number of switches between reading and logging after the program has exited. This is enough to
+/// empty the pipe.
 const PIPE_TURNS_MAX: u32 = 256;
 
-/// If the beginning of the first line was cut off, the line is dropped if the rest is shorter than this.
+/// After truncation, a partial first line is dropped if it is shorter than this.
 const CUT_LINE_BYTES: usize = 1024;
 
 /// The last bytes of a stream.
@@ -32,13 +33,14 @@ impl Tail {
         self.last(usize::MAX)
     }
 
-    /// Whether [`Tail::last`] with this count would omit something.
+    /// Whether the stream was longer than the part that [`Tail::last`] returns for `count`.
     pub(crate) fn is_longer_than(&self, count: usize) -> bool {
         self.truncated || self.bytes.len() > count
     }
 
-    /// Returns at most the last `count` bytes as text. If the start was cut, the first line is dropped unless
-    /// it is long: it may contain the end of a secret, which cannot be masked without its beginning.
+    /// Returns at most the last `count` bytes as text. After truncation, the partial first line is dropped
+    /// unless it is long. That line could start in the middle of a secret, and a partial secret cannot be
+    /// masked.
     pub(crate) fn last(&self, count: usize) -> String {
         let skipped = self.bytes.len().saturating_sub(count);
         let bytes: Vec<u8> = self.bytes.iter().skip(skipped).copied().collect();
@@ -59,7 +61,8 @@ impl Tail {
 /// Reads a stream in its own task.
 pub(super) struct Reader {
     tail: Arc<Mutex<Tail>>,
-    /// Counts the changes between reading and logging; it is even while the task reads.
+    /// Counts how often the task has switched between reading and logging. The count is even while the task
+    /// is reading.
     turns: Arc<AtomicU32>,
     task: JoinHandle<()>,
 }
@@ -77,7 +80,7 @@ impl Reader {
         let turn = Arc::clone(&turns);
         let task = tokio::spawn(async move {
             let mut chunk = vec![0; CHUNK_BYTES];
-            // An error of a pipe means that it has ended.
+            // Treat a read error as the end of the pipe.
             while let Ok(count @ 1..) = stream.read(&mut chunk).await {
                 shared.lock().unwrap_or_else(PoisonError::into_inner).push(&chunk[..count], max);
                 turn.fetch_add(1, Ordering::Relaxed);
@@ -94,8 +97,8 @@ impl Reader {
         Self { tail, turns, task }
     }
 
-    /// Returns what was read until the end of the stream. Waits while lines are logged, but no longer than
-    /// `grace` when there is nothing to read, because an unknown process may keep the stream open.
+    /// Waits for the end of the stream and returns its tail. The wait continues while lines are being logged.
+    /// It stops if no data arrives for `grace`, because an untracked process may be keeping the stream open.
     pub(super) async fn finish(mut self, grace: Duration) -> Tail {
         let begun = self.turns.load(Ordering::Relaxed);
         let mut before = begun;

@@ -1,8 +1,8 @@
-//! Finds and ends all processes of one attempt: by process group, by a marker in the environment they were
-//! started with (for those that left the group with `setsid` or a double fork), or by a parent that was
-//! found. It reads `/proc`, so it works only on Linux.
-//! A process that clears its environment *and* leaves its parents and its group cannot be found without
-//! privileges.
+//! Finds and kills all processes of one attempt. The search reads `/proc`, so it works only on Linux.
+//!
+//! A process is recognized by its process group, by a marker in its initial environment, or by its parent.
+//! The marker catches processes that left the group with `setsid` or a double fork. A process that escapes
+//! all three checks cannot be found without privileges.
 
 use std::collections::HashSet;
 use std::fs;
@@ -15,11 +15,12 @@ use tokio::time::sleep;
 /// The environment variable that marks the processes of an attempt.
 pub(super) const MARKER: &str = "ORC_TASK_TOKEN";
 
-/// The search is repeated, because processes may fork during it.
+/// The maximum number of searches for processes to kill. One search is not enough, because processes may fork
+/// in the meantime.
 const ROUNDS_MAX: u32 = 50;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// The processes of one attempt. Dropping it kills them.
+/// The processes of one attempt. They are killed when this value is dropped.
 pub(super) struct Tree {
     group: Pid,
     marker: Vec<u8>,
