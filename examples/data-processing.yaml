@@ -1,4 +1,4 @@
-# The seed's quick start. A task without an action is an `echo`: built in, returns its config.
+# A minimal workflow. A task without an action uses the built-in `echo` action, which returns its config.
 name: Data Processing Pipeline
 steps:
   - name: Validate Data

@@ -1,12 +1,12 @@
-# The seed's pipeline, doing real work: the three programs in ml-training/ prepare data, train and deploy.
+# Prepares data, trains a model and deploys it. The three programs in ml-training/ do the work.
 name: ML Model Training Pipeline
 description: Complete machine learning workflow
 inputs:
   epochs: { type: integer, default: 3, description: passes over the training rows }
   samples: { type: integer, default: 200000, description: rows of the data set }
   noise: { type: number, default: 0.25, description: how much the two classes overlap }
-  seed: { type: integer, default: 7, description: decides the data and the first weights }
-  workdir: { type: string, default: "", description: folder for data and models; empty means one in the system's }
+  seed: { type: integer, default: 7, description: random seed for the data and the initial weights }
+  workdir: { type: string, default: "", description: folder for data and models (a temporary folder if empty) }
 steps:
   - name: Data Preparation
     type: task

@@ -1,4 +1,4 @@
-# Every night: one task for each shard, a score over all of them, a state key, and a workflow of its own if it is good.
+# Evaluates a model every night with one task per shard and stores the score. A child workflow publishes a good model.
 # Needs workers that offer run, evaluate_shard (on machines with the label gpu) and aggregate_scores.
 name: Nightly eval
 triggers:

@@ -1,14 +1,14 @@
-# A build pipeline as a graph: `needs` makes the order, `parallel` runs its children at once.
+# A build pipeline as a graph. `needs` sets the order of the steps, and `parallel` runs its children concurrently.
 # Needs a worker that offers run, http and echo: orc worker --allow run,http,echo
 name: Parallel CI
 description: Check out, lint and test at once, wait for the staging server, publish
 inputs:
-  revision: { type: string, default: main, description: what to build }
-  url: { type: string, default: "http://127.0.0.1:7420/healthz", description: what answers when staging is up }
+  revision: { type: string, default: main, description: the revision to build }
+  url: { type: string, default: "http://127.0.0.1:7420/healthz", description: health check URL of staging }
 timeout: 10m
 steps:
   - id: checkout
-    env: { REVISION: "${{ inputs.revision }}" } # an expression reaches a script by its environment, never by its text
+    env: { REVISION: "${{ inputs.revision }}" } # pass expressions to a script through `env`, never in the script text
     run: echo "fetched $REVISION"
   - id: checks
     needs: [checkout]

@@ -1,5 +1,5 @@
-# A pull request from the hook to the staging server: checks and an agent's review at once, a gate, people, a deployment
-# that is undone if what follows fails.
+# Deploys a pull request to staging. A webhook starts lint, tests and an agent review in parallel. If they pass, a
+# person approves the deployment. The deployment is rolled back if the smoke test fails.
 # Needs a component named linear-integration, and a worker: orc worker --allow run,http,agent --workdir "/srv/ci/{run}"
 name: PR pipeline
 triggers:

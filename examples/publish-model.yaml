@@ -1,7 +1,7 @@
-# What nightly-eval.yaml runs as a child once a model is good enough; by hand: orc run examples/publish-model.yaml -i accuracy=0.9
+# The child workflow of nightly-eval.yaml. To run it directly: orc run examples/publish-model.yaml -i accuracy=0.9
 name: Publish model
 inputs:
-  accuracy: { type: number, required: true, description: what the evaluation measured }
+  accuracy: { type: number, required: true, description: the accuracy that the evaluation measured }
 steps:
   - id: remember
     state: { get: [models.nightly.published] }

@@ -1,4 +1,4 @@
-"""Action `deploy_model`: puts the model in place, serves it and checks over HTTP what is served."""
+"""Action `deploy_model`: installs the model, serves it over HTTP and checks the responses."""
 
 import hashlib
 import json
@@ -42,7 +42,7 @@ def check(url, digest):
 
 
 def handler(path):
-    """A server of what lies at `path`, read for each request: the file is tested, not a copy in memory."""
+    """Returns a handler that reads the model from `path` on every request, so the check tests the file itself."""
 
     class ModelServer(BaseHTTPRequestHandler):
         def do_GET(self):

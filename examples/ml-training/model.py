@@ -16,7 +16,7 @@ def new_model(seed):
 
 
 def probability(model, x, y):
-    """How likely the point is of class 1."""
+    """Returns the probability that the point belongs to class 1."""
     activations = (math.tanh(wx * x + wy * y + b) for wx, wy, b in model["hidden"])
     score = model["bias"] + sum(w * a for w, a in zip(model["output"], activations))
     return 1 / (1 + math.exp(-max(-30.0, min(30.0, score))))
@@ -27,7 +27,7 @@ def predict(model, x, y):
 
 
 def train_epoch(model, rows, rate):
-    """One pass over the rows, one step per row; returns the mean cross-entropy seen on the way."""
+    """Takes one gradient step per row and returns the mean cross-entropy loss."""
     hidden, output, loss = model["hidden"], model["output"], 0.0
     tanh, exp, log = math.tanh, math.exp, math.log
     for x, y, label in rows:

@@ -1,4 +1,4 @@
-"""Action `prepare_data`: makes two interleaved half-moons of points, the same for the same seed, as a CSV file."""
+"""Action `prepare_data`: writes two interleaved half-moons of points as CSV. The same seed gives the same data."""
 
 import math
 import os

@@ -1,4 +1,4 @@
-"""How a task program talks to its worker: payload in on stdin, output out as the last line of stdout."""
+"""I/O for task programs. A program reads its payload from stdin and prints its output as the last line of stdout."""
 
 import json
 import os
@@ -7,7 +7,7 @@ import tempfile
 
 
 def run(task):
-    """Calls `task` with the payload; an exception becomes a message on stderr and a failing exit status."""
+    """Calls `task` with the payload. On an error, prints a message to stderr and exits with a non-zero status."""
     try:
         output = task(json.load(sys.stdin))
     except (KeyError, OSError, ValueError) as error:
@@ -23,7 +23,7 @@ def folder(payload, name):
 
 
 def write_whole(path, data):
-    """Readers see the old file or the new one, never half of it; a second attempt may write it again."""
+    """Replaces the file atomically, so readers never see a partial file and a retry can safely write it again."""
     handle, temporary = tempfile.mkstemp(dir=os.path.dirname(path), prefix=".writing-")
     try:
         with os.fdopen(handle, "wb") as file:

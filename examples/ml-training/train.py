@@ -1,4 +1,4 @@
-"""Action `train_model`: trains on four fifths of the rows and measures accuracy on the fifth it never saw."""
+"""Action `train_model`: trains on 80 % of the rows and measures the accuracy on the remaining 20 %."""
 
 import csv
 import hashlib
@@ -30,7 +30,7 @@ def train(payload):
 
     right = sum(network.predict(model, x, y) == label for x, y, label in held_out)
     x, y, _ = held_out[0]
-    # Whoever deploys this file asks the deployed copy for the same point and must get the same class.
+    # The deployment step checks that the deployed model predicts the same class for this point.
     model["check"] = {"x": x, "y": y, "class": network.predict(model, x, y)}
     data = json.dumps(model, sort_keys=True).encode()
     digest = hashlib.sha256(data).hexdigest()
