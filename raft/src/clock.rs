@@ -22,28 +22,36 @@ const CLOCK_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The cluster time as this node knows it.
 pub struct Clock {
     reader: StateReader,
-    told: Mutex<ReportedTime>,
+    reported: Mutex<ReportedTime>,
 }
 
 /// The last time that was given out. It is finer than a timestamp, because truncated parts would add up.
 #[derive(Debug, Clone, Copy)]
 struct ReportedTime {
-    /// [`Ticks::left_out`] when the time became known, from another node or as the median of all guesses. The
+    /// [`Ticks::skipped`] when the time became known, from another node or as the median of all guesses. The
     /// time stays known as long as no further leap is left out. `None` means that it is only a guess of this
     /// node.
-    sure: Option<Duration>,
+    known_at_skipped: Option<Duration>,
     /// Since 1970.
     time: Duration,
     /// [`Ticks::counted`] when `time` was given out.
     at: Duration,
     /// When the wall clock was last reported as wrong.
-    said: Option<Duration>,
+    warned_at: Option<Duration>,
 }
 
 impl Clock {
     pub fn new(reader: StateReader) -> Clock {
         let at = reader.ticks().counted;
-        Clock { reader, told: Mutex::new(ReportedTime { sure: None, time: Duration::ZERO, at, said: None }) }
+        Clock {
+            reader,
+            reported: Mutex::new(ReportedTime {
+                known_at_skipped: None,
+                time: Duration::ZERO,
+                at,
+                warned_at: None,
+            }),
+        }
     }
 
     /// Must be read before another node is asked for the time, and passed on with the answer.
@@ -52,48 +60,48 @@ impl Clock {
     }
 
     /// Adopts the time that another node reported. `asked` is from before the question was sent.
-    pub(crate) fn hear(&self, time: Timestamp, asked: Ticks) {
+    pub(crate) fn adopt(&self, time: Timestamp, asked: Ticks) {
         self.reader.adopt_time(time);
-        self.told.lock().sure = Some(asked.left_out);
+        self.reported.lock().known_at_skipped = Some(asked.skipped);
     }
 
     /// Called when this node becomes leader. If no other node has reported the time, the median of its own
     /// guess and those of the other nodes becomes the time; of an even number, the earlier middle one.
-    pub(crate) fn begin(&self, guesses: &[TimeEstimate], asked: Ticks) {
-        let (mut told, now) = (self.told.lock(), self.reader.ticks());
+    pub(crate) fn adopt_median(&self, guesses: &[TimeEstimate], asked: Ticks) {
+        let (mut reported, now) = (self.reported.lock(), self.reader.ticks());
         // If the clock leapt since the question, the caller asks again.
-        if told.sure != Some(asked.left_out) && now.left_out == asked.left_out {
-            let own = self.guess_after(*told, now);
+        if reported.known_at_skipped != Some(asked.skipped) && now.skipped == asked.skipped {
+            let own = self.guess_after(*reported, now);
             // Nodes that did not answer have delayed this call, so each guess is moved forward to now.
             let mut guesses: Vec<Duration> =
                 guesses.iter().map(|guess| guess.at(now.counted)).chain([own]).collect();
             guesses.sort_unstable();
             let middle = guesses[(guesses.len() - 1) / 2];
-            told.time = middle.max(told.on(now.counted));
-            (told.sure, told.at) = (Some(asked.left_out), now.counted);
+            reported.time = middle.max(reported.advanced_to(now.counted));
+            (reported.known_at_skipped, reported.at) = (Some(asked.skipped), now.counted);
         }
     }
 
     /// The time now; `None` if it is only a guess.
     pub fn known(&self) -> Option<Timestamp> {
-        let sure = self.told.lock().sure;
-        (sure == Some(self.reader.ticks().left_out)).then(|| self.now())
+        let known_at_skipped = self.reported.lock().known_at_skipped;
+        (known_at_skipped == Some(self.reader.ticks().skipped)).then(|| self.now())
     }
 
     /// The time now as this node alone estimates it.
     pub(crate) fn guess(&self) -> Timestamp {
-        let told = self.told.lock();
-        timestamp(self.guess_after(*told, self.reader.ticks()))
+        let reported = self.reported.lock();
+        timestamp(self.guess_after(*reported, self.reader.ticks()))
     }
 
     /// The wall clock may move the time forward by at most what was left out as leaps.
-    fn guess_after(&self, told: ReportedTime, now: Ticks) -> Duration {
-        let reckoned = self.reader.reckoned(now.counted);
-        match told.sure {
-            None => reckoned.max(wall_clock()),
-            Some(sure) => {
-                let on = told.on(now.counted).max(reckoned);
-                on.max(wall_clock().min(on + (now.left_out - sure)))
+    fn guess_after(&self, reported: ReportedTime, now: Ticks) -> Duration {
+        let estimated_time = self.reader.estimated_time(now.counted);
+        match reported.known_at_skipped {
+            None => estimated_time.max(wall_clock()),
+            Some(known_at_skipped) => {
+                let advanced = reported.advanced_to(now.counted).max(estimated_time);
+                advanced.max(wall_clock().min(advanced + (now.skipped - known_at_skipped)))
             }
         }
     }
@@ -103,17 +111,19 @@ impl Clock {
         if planted(Bug::TimerWallClock) {
             return timestamp(wall_clock());
         }
-        let mut told = self.told.lock();
+        let mut reported = self.reported.lock();
         let (ticks, wall) = (self.reader.ticks(), wall_clock());
-        if told.sure.is_none() {
-            return timestamp(self.guess_after(*told, ticks));
+        if reported.known_at_skipped.is_none() {
+            return timestamp(self.guess_after(*reported, ticks));
         }
         let at = ticks.counted;
-        let now = next(*told, at, self.reader.reckoned(at), wall);
-        (told.time, told.at) = (now, at);
+        let now = next(*reported, at, self.reader.estimated_time(at), wall);
+        (reported.time, reported.at) = (now, at);
         let off = wall.abs_diff(now);
-        if off > CLOCK_SKEW_MAX && told.said.is_none_or(|said| at - said > CLOCK_WARNING_INTERVAL) {
-            told.said = Some(at);
+        if off > CLOCK_SKEW_MAX
+            && reported.warned_at.is_none_or(|warned_at| at - warned_at > CLOCK_WARNING_INTERVAL)
+        {
+            reported.warned_at = Some(at);
             tracing::warn!(
                 ?off,
                 ahead = wall > now,
@@ -126,7 +136,7 @@ impl Clock {
 
 impl ReportedTime {
     /// Moves the time forward to `at`.
-    fn on(self, at: Duration) -> Duration {
+    fn advanced_to(self, at: Duration) -> Duration {
         self.time + at.saturating_sub(self.at)
     }
 }
@@ -151,7 +161,7 @@ impl TimeEstimate {
 
     /// Adopts a later estimate. An earlier one is ignored, because a log entry may be applied long after it
     /// was stamped.
-    pub fn hear(&mut self, other: TimeEstimate) {
+    pub fn adopt(&mut self, other: TimeEstimate) {
         if other.time > self.at(other.at) {
             *self = other;
         }
@@ -160,9 +170,9 @@ impl TimeEstimate {
 
 /// The time at `at`: never before the estimate from log entries, and slowly catching up with a wall clock
 /// that is ahead.
-fn next(told: ReportedTime, at: Duration, reckoned: Duration, wall: Duration) -> Duration {
-    let on = told.on(at).max(reckoned);
-    on + wall.saturating_sub(on).min(at.saturating_sub(told.at) / CATCH_UP_DIVISOR)
+fn next(reported: ReportedTime, at: Duration, estimated_time: Duration, wall: Duration) -> Duration {
+    let advanced = reported.advanced_to(at).max(estimated_time);
+    advanced + wall.saturating_sub(advanced).min(at.saturating_sub(reported.at) / CATCH_UP_DIVISOR)
 }
 
 fn timestamp(time: Duration) -> Timestamp {
@@ -184,17 +194,21 @@ mod tests {
     fn after(
         calls: u32,
         apart: Duration,
-        reckoned: Duration,
+        estimated_time: Duration,
         wall: impl Fn(Duration) -> Duration,
     ) -> Duration {
-        let mut told =
-            ReportedTime { sure: Some(Duration::ZERO), time: START, at: Duration::ZERO, said: None };
+        let mut reported = ReportedTime {
+            known_at_skipped: Some(Duration::ZERO),
+            time: START,
+            at: Duration::ZERO,
+            warned_at: None,
+        };
         for call in 1..=calls {
             let passed = apart * call;
-            told.time = next(told, passed, reckoned, wall(passed));
-            told.at = passed;
+            reported.time = next(reported, passed, estimated_time, wall(passed));
+            reported.at = passed;
         }
-        told.time
+        reported.time
     }
 
     fn clock() -> (tempfile::TempDir, Clock) {
@@ -211,14 +225,14 @@ mod tests {
     #[test]
     fn a_reported_time_takes_precedence_over_the_wall_clock() {
         let (_folder, clock) = clock();
-        assert!(clock.now() >= timestamp(wall_clock() - HOUR), "a guess is the wall clock's");
+        assert!(clock.now() >= timestamp(wall_clock() - HOUR), "the guess comes from the wall clock");
         assert_eq!(clock.known(), None);
         let behind = timestamp(wall_clock() - HOUR);
-        clock.hear(behind, clock.ticks());
-        let told = clock.known().unwrap();
-        assert!(told >= behind && told.0 < behind.0 + 60_000, "{told:?} is not {behind:?}");
+        clock.adopt(behind, clock.ticks());
+        let reported = clock.known().unwrap();
+        assert!(reported >= behind && reported.0 < behind.0 + 60_000, "{reported:?} is not {behind:?}");
         let ahead = guessed(&clock, wall_clock() + HOUR);
-        clock.begin(&[ahead, ahead], clock.ticks());
+        clock.adopt_median(&[ahead, ahead], clock.ticks());
         assert!(clock.now().0 < behind.0 + 60_000, "a received time takes precedence over guesses");
     }
 
@@ -226,16 +240,16 @@ mod tests {
     fn one_wrong_wall_clock_is_outvoted() {
         let begun = |guesses: &[i64]| {
             let ((_folder, clock), wall) = (clock(), timestamp(wall_clock()).0 as i64);
-            assert!(clock.now().0 as i64 >= wall, "a guess is the wall clock's");
+            assert!(clock.now().0 as i64 >= wall, "the guess comes from the wall clock");
             let guess = |hours: &i64| Timestamp((wall + hours * 3_600_000) as u64);
             let guess = |hours: &i64| TimeEstimate::new(guess(hours), clock.ticks().counted);
-            clock.begin(&guesses.iter().map(guess).collect::<Vec<_>>(), clock.ticks());
-            let told = clock.known().unwrap().0 as i64;
-            (told - wall + 60_000).div_euclid(3_600_000)
+            clock.adopt_median(&guesses.iter().map(guess).collect::<Vec<_>>(), clock.ticks());
+            let reported = clock.known().unwrap().0 as i64;
+            (reported - wall + 60_000).div_euclid(3_600_000)
         };
         assert_eq!(begun(&[]), 0);
-        assert_eq!(begun(&[1]), 0, "the earlier of two");
-        assert_eq!(begun(&[-1]), -1, "the earlier of two");
+        assert_eq!(begun(&[1]), 0, "the earlier of two guesses wins");
+        assert_eq!(begun(&[-1]), -1, "the earlier of two guesses wins");
         assert_eq!(begun(&[1, 0]), 0);
         assert_eq!(begun(&[1, 1]), 1, "its own clock is wrong");
         assert_eq!(begun(&[-1, 1, 1]), 0);
@@ -245,35 +259,38 @@ mod tests {
     fn a_time_estimate_advances_while_answers_are_pending() {
         let (_folder, clock) = clock();
         let behind = wall_clock() - HOUR;
-        let heard = guessed(&clock, behind);
+        let received = guessed(&clock, behind);
         let later = Duration::from_secs(1);
         clock.reader.leap(later);
-        clock.begin(&[heard], clock.ticks());
-        let told = clock.known().unwrap();
-        assert!(told >= timestamp(behind + later), "{told:?} is not a second after {behind:?}");
+        clock.adopt_median(&[received], clock.ticks());
+        let reported = clock.known().unwrap();
+        assert!(reported >= timestamp(behind + later), "{reported:?} is not a second after {behind:?}");
     }
 
     #[test]
     fn after_a_leap_the_time_comes_from_other_nodes() {
         let (_folder, clock) = clock();
-        clock.begin(&[], clock.ticks());
+        clock.adopt_median(&[], clock.ticks());
         let (before, asked) = (clock.known().unwrap(), clock.ticks());
         clock.reader.leap(HOUR);
         assert_eq!(clock.known(), None);
-        assert!(clock.now().0 < before.0 + 60_000, "it leapt");
+        assert!(clock.now().0 < before.0 + 60_000, "the cluster time does not follow the leap");
         let true_time = Timestamp(before.0 + 10_000);
-        clock.hear(true_time, asked);
+        clock.adopt(true_time, asked);
         assert_eq!(clock.known(), None, "the answer belongs to a request before the jump");
-        clock.hear(true_time, clock.ticks());
-        let told = clock.known().unwrap();
-        assert!(told >= true_time && told.0 < true_time.0 + 60_000, "{told:?} is not {true_time:?}");
+        clock.adopt(true_time, clock.ticks());
+        let reported = clock.known().unwrap();
+        assert!(
+            reported >= true_time && reported.0 < true_time.0 + 60_000,
+            "{reported:?} is not {true_time:?}"
+        );
     }
 
     #[test]
     fn the_wall_clock_advances_time_by_at_most_the_leap() {
         let (_folder, clock) = clock();
         let behind = timestamp(wall_clock() - HOUR);
-        clock.hear(behind, clock.ticks());
+        clock.adopt(behind, clock.ticks());
         clock.reader.leap(HOUR / 4);
         let guess = clock.guess().0;
         assert!(
@@ -281,16 +298,16 @@ mod tests {
             "{guess} is not a quarter after {behind:?}"
         );
         let other = guessed(&clock, wall_clock() - HOUR);
-        clock.begin(&[other], clock.ticks());
-        assert!(clock.known().unwrap().0 < behind.0 + 60_000, "the earlier of two");
+        clock.adopt_median(&[other], clock.ticks());
+        assert!(clock.known().unwrap().0 < behind.0 + 60_000, "the earlier of two guesses wins");
     }
 
     #[test]
     fn a_leap_of_the_monotonic_clock_does_not_advance_time() {
         let (_folder, clock) = clock();
-        clock.begin(&[], clock.ticks());
+        clock.adopt_median(&[], clock.ticks());
         clock.reader.leap(HOUR);
-        clock.begin(&[], clock.ticks());
+        clock.adopt_median(&[], clock.ticks());
         let off = clock.known().unwrap().0.abs_diff(timestamp(wall_clock()).0);
         assert!(off < 60_000, "{off} ms off the wall clock");
     }
@@ -322,16 +339,20 @@ mod tests {
             after(60_000, apart, Duration::ZERO, |passed| START + passed + ahead) - START - apart * 60_000
         };
         assert_eq!(made_up(HOUR), Duration::from_millis(30), "one part in 2,000");
-        assert_eq!(made_up(Duration::from_millis(10)), Duration::from_millis(10), "not beyond it");
+        assert_eq!(
+            made_up(Duration::from_millis(10)),
+            Duration::from_millis(10),
+            "the time does not pass the wall clock"
+        );
     }
 
     #[test]
     fn an_entry_applied_late_does_not_set_time_back() {
-        let mut reckoned = TimeEstimate::new(Timestamp(5_000), Duration::ZERO);
+        let mut estimated_time = TimeEstimate::new(Timestamp(5_000), Duration::ZERO);
         let late = Duration::from_secs(3);
-        reckoned.hear(TimeEstimate::new(Timestamp(5_100), late));
-        assert_eq!(reckoned.at(late), Duration::from_secs(8));
-        reckoned.hear(TimeEstimate::new(Timestamp(9_000), late));
-        assert_eq!(reckoned.at(late), Duration::from_secs(9), "the clock of the leader was ahead");
+        estimated_time.adopt(TimeEstimate::new(Timestamp(5_100), late));
+        assert_eq!(estimated_time.at(late), Duration::from_secs(8));
+        estimated_time.adopt(TimeEstimate::new(Timestamp(9_000), late));
+        assert_eq!(estimated_time.at(late), Duration::from_secs(9), "the clock of the leader was ahead");
     }
 }

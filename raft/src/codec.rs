@@ -7,10 +7,10 @@
 mod backup;
 mod batch;
 #[cfg(test)]
+mod damaged_input;
+#[cfg(test)]
 mod golden;
 mod mirror;
-#[cfg(test)]
-mod noise;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod parsers;
 

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Interval at which a node checks whether it should stand.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A pre-vote request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ struct View {
 /// stand at the same time, and hardly ever twice in a row. The random number is a parameter, for tests.
 struct Timer {
     timings: Timings,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Timer {
@@ -65,10 +65,10 @@ impl Timer {
         let lease = self.lease(view);
         if view.silence < lease {
             let longest = if view.follows { self.timings.election_max } else { self.timings.election_min };
-            self.patience = lease + longest.saturating_sub(lease).mul_f64(spread);
+            self.timeout = lease + longest.saturating_sub(lease).mul_f64(spread);
         }
-        let patience = if urged { lease } else { self.patience };
-        patience.saturating_sub(view.silence)
+        let timeout = if urged { lease } else { self.timeout };
+        timeout.saturating_sub(view.silence)
     }
 }
 
@@ -81,7 +81,7 @@ struct ElectionBackoff {
 }
 
 impl ElectionBackoff {
-    fn give_way(&mut self, now: Instant, time: Duration) {
+    fn postpone(&mut self, now: Instant, time: Duration) {
         if self.since.is_none_or(|since| now - since > 2 * time) {
             self.since = Some(now);
         }
@@ -104,13 +104,13 @@ pub struct Elections {
     /// Notified when a node with a shorter log asks for a pre-vote: that node cannot win, but this one may.
     stand_soon: Arc<Notify>,
     election_backoff: Arc<Mutex<ElectionBackoff>>,
-    unheard: watch::Sender<bool>,
+    leader_silent: watch::Sender<bool>,
 }
 
 impl Elections {
     /// openraft's own election timer must be off.
     pub fn new(raft: Raft, log: LogStore, peers: Peers, gate: Gate, timings: Timings) -> Elections {
-        let (stand_soon, election_backoff, unheard) = Default::default();
+        let (stand_soon, election_backoff, leader_silent) = Default::default();
         Elections {
             raft,
             log,
@@ -120,7 +120,7 @@ impl Elections {
             started: Instant::now(),
             stand_soon,
             election_backoff,
-            unheard,
+            leader_silent,
         }
     }
 
@@ -139,7 +139,7 @@ impl Elections {
             self.stand_soon.notify_one();
             return false;
         }
-        self.give_way();
+        self.postpone();
         true
     }
 
@@ -147,33 +147,34 @@ impl Elections {
     pub async fn lease_left(&self) -> Duration {
         let view = self.view().await;
         view.map_or(Duration::ZERO, |view| {
-            (self.timings.election_min + LOOK_EVERY).saturating_sub(view.silence)
+            (self.timings.election_min + POLL_INTERVAL).saturating_sub(view.silence)
         })
     }
 
     /// Whether this node has not heard its leader for twice the longest election timeout: it is cut off, or
     /// was removed.
-    pub fn unheard(&self) -> watch::Receiver<bool> {
-        self.unheard.subscribe()
+    pub fn leader_silent(&self) -> watch::Receiver<bool> {
+        self.leader_silent.subscribe()
     }
 
     /// Holds this node back for a moment, so that the successor of a resigning leader can stand first.
-    pub fn give_way(&self) {
-        self.election_backoff.lock().give_way(Instant::now(), 2 * self.timings.heartbeat);
+    pub fn postpone(&self) {
+        self.election_backoff.lock().postpone(Instant::now(), 2 * self.timings.heartbeat);
     }
 
     /// Stands for election when no node leads, until consensus ends.
     pub async fn run(self) {
-        let mut timer = Timer { timings: self.timings, patience: self.timings.election_max };
+        let mut timer = Timer { timings: self.timings, timeout: self.timings.election_max };
         let mut wait = Duration::ZERO;
         loop {
             let urged = tokio::select! {
-                () = sleep(wait.max(LOOK_EVERY)) => false,
+                () = sleep(wait.max(POLL_INTERVAL)) => false,
                 () = self.stand_soon.notified() => true,
             };
             let Some(view) = self.view().await else { return };
-            let unheard = !view.leads && view.silence > 2 * self.timings.election_max;
-            self.unheard.send_if_modified(|known| std::mem::replace(known, unheard) != unheard);
+            let leader_silent = !view.leads && view.silence > 2 * self.timings.election_max;
+            self.leader_silent
+                .send_if_modified(|known| std::mem::replace(known, leader_silent) != leader_silent);
             let me = self.peers.local().node;
             if view.leads || !view.membership.voter_ids().any(|voter| voter == me) {
                 wait = self.timings.election_min;
@@ -185,13 +186,13 @@ impl Elections {
             wait = if is_alone {
                 Duration::ZERO
             } else {
-                timer.wait(&view, draw(), urged).max(election_backoff)
+                timer.wait(&view, random_fraction(), urged).max(election_backoff)
             };
             if !wait.is_zero() {
                 continue;
             }
-            if !self.is_wanted(&view).await {
-                wait = self.timings.heartbeat.mul_f64(1.0 + draw());
+            if !self.wins_pre_vote(&view).await {
+                wait = self.timings.heartbeat.mul_f64(1.0 + random_fraction());
                 continue;
             }
             tracing::info!(silence = ?view.silence, urged, "this node stands for election");
@@ -204,21 +205,21 @@ impl Elections {
     }
 
     /// Whether a majority would vote for this node.
-    async fn is_wanted(&self, view: &View) -> bool {
+    async fn wins_pre_vote(&self, view: &View) -> bool {
         let membership = view.membership.membership();
-        let mut friends = BTreeSet::from([self.peers.local().node]);
+        let mut granted = BTreeSet::from([self.peers.local().node]);
         let mut asked = JoinSet::new();
-        for voter in membership.voter_ids().filter(|voter| !friends.contains(voter)) {
-            let (peers, patience) = (self.peers.clone(), self.timings.election_min / 2);
+        for voter in membership.voter_ids().filter(|voter| !granted.contains(voter)) {
+            let (peers, timeout) = (self.peers.clone(), self.timings.election_min / 2);
             let request = Request::PreVote(PreVote { last_log: self.log.last() });
             asked.spawn(async move {
-                let answer = peers.call(voter, &request, patience).await;
+                let answer = peers.call(voter, &request, timeout).await;
                 matches!(answer, Ok(Response::PreVote(true))).then_some(voter)
             });
         }
-        while !is_quorum(membership, &friends) {
+        while !is_quorum(membership, &granted) {
             match asked.join_next().await {
-                Some(answer) => friends.extend(answer.ok().flatten()),
+                Some(answer) => granted.extend(answer.ok().flatten()),
                 None => return false,
             }
         }
@@ -226,25 +227,26 @@ impl Elections {
     }
 
     async fn view(&self) -> Option<View> {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let started = self.started;
         self.raft.external_request(move |state| {
-            let heard = state.vote_last_modified().map_or(started, |heard| heard.max(started));
+            let last_contact =
+                state.vote_last_modified().map_or(started, |last_contact| last_contact.max(started));
             let view = View {
                 leads: state.server_state == ServerState::Leader,
                 follows: state.vote_ref().committed,
-                silence: heard.elapsed(),
+                silence: last_contact.elapsed(),
                 membership: state.membership_state.effective().clone(),
             };
             // The caller may have stopped waiting.
-            let _ = tell.send(view);
+            let _ = sender.send(view);
         });
-        told.await.ok()
+        receiver.await.ok()
     }
 }
 
 /// A random number from 0 to 1.
-fn draw() -> f64 {
+fn random_fraction() -> f64 {
     f64::from(Uuid::new_v4().as_fields().0) / f64::from(u32::MAX)
 }
 
@@ -263,7 +265,7 @@ mod tests {
     fn timer() -> Timer {
         let [heartbeat, election_min, election_max] = [100, 500, 1000].map(Duration::from_millis);
         let timings = Timings { heartbeat, election_min, election_max, ..Timings::default() };
-        Timer { timings, patience: election_max }
+        Timer { timings, timeout: election_max }
     }
 
     fn millis(wait: Duration) -> u128 {
@@ -303,7 +305,7 @@ mod tests {
         let mut election_backoff = ElectionBackoff::default();
         let held_back = (0..100).filter(|step| {
             let now = start + *step * Duration::from_millis(50);
-            election_backoff.give_way(now, time);
+            election_backoff.postpone(now, time);
             !election_backoff.left(now, time).is_zero()
         });
         assert!((35..=65).contains(&held_back.count()));

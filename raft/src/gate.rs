@@ -33,7 +33,7 @@ struct Sample {
     /// append.
     stuck_for: Duration,
     /// Whether a majority of the voters answers pings.
-    majority_is_there: bool,
+    quorum_reachable: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Position {
             Position::Open => Position::Closed { since: sample.at },
             // The other nodes first get enough time to elect another leader.
             Position::Closed { since } if sample.at - since < 2 * limit => self,
-            Position::Closed { .. } if sample.majority_is_there && sample.stuck_for <= limit => {
+            Position::Closed { .. } if sample.quorum_reachable && sample.stuck_for <= limit => {
                 Position::Probation { since: sample.at }
             }
             Position::Probation { since } if sample.at - since > limit => {
@@ -149,8 +149,8 @@ impl Sampler {
         let leads_for = at - *self.leads_since.get_or_insert(at);
         let unheard_for = acknowledged.map_or(leads_for, Duration::from_millis).min(leads_for);
         let stuck_for = self.stuck_for(at);
-        let majority_is_there = probe && self.majority_is_there().await;
-        Sample { at, is_leader, unheard_for, stuck_for, majority_is_there }
+        let quorum_reachable = probe && self.quorum_reachable().await;
+        Sample { at, is_leader, unheard_for, stuck_for, quorum_reachable }
     }
 
     fn stuck_for(&mut self, at: Duration) -> Duration {
@@ -164,16 +164,16 @@ impl Sampler {
         Duration::ZERO
     }
 
-    async fn majority_is_there(&self) -> bool {
+    async fn quorum_reachable(&self) -> bool {
         let membership = self.raft.metrics().borrow().membership_config.clone();
-        let mut there = BTreeSet::from([self.peers.local().node]);
+        let mut reachable = BTreeSet::from([self.peers.local().node]);
         let mut pings = JoinSet::new();
-        for node in membership.voter_ids().filter(|node| !there.contains(node)) {
+        for node in membership.voter_ids().filter(|node| !reachable.contains(node)) {
             let peers = self.peers.clone();
             pings.spawn(async move { peers.ping(node, PING_TIMEOUT).await.then_some(node) });
         }
-        there.extend(pings.join_all().await.into_iter().flatten());
-        is_quorum(membership.membership(), &there)
+        reachable.extend(pings.join_all().await.into_iter().flatten());
+        is_quorum(membership.membership(), &reachable)
     }
 }
 
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn it_closes_when_an_append_hangs() {
+    fn the_gate_closes_when_an_append_hangs() {
         let stuck = Sample { stuck_for: Duration::from_millis(1_601), ..leader(9_000, 0) };
         assert_eq!(Position::Open.next(LIMIT, &stuck), closed(9_000));
     }
@@ -214,13 +214,13 @@ mod tests {
 
     #[test]
     fn the_gate_opens_if_the_majority_elects_no_leader() {
-        let there = |at| Sample { majority_is_there: true, ..leader(at, 60_000) };
+        let reachable = |at| Sample { quorum_reachable: true, ..leader(at, 60_000) };
         assert_eq!(
-            closed(9_000).next(LIMIT, &there(12_100)),
+            closed(9_000).next(LIMIT, &reachable(12_100)),
             closed(9_000),
             "another node may become the leader first"
         );
-        let probation = closed(9_000).next(LIMIT, &there(12_300));
+        let probation = closed(9_000).next(LIMIT, &reachable(12_300));
         assert_eq!(probation, Position::Probation { since: Duration::from_millis(12_300) });
         assert_eq!(probation.next(LIMIT, &leader(13_000, 60_000)), probation);
         assert_eq!(probation.next(LIMIT, &leader(14_000, 60_000)), closed(14_000));

@@ -87,12 +87,12 @@ pub struct Members {
     raft: Raft,
     peers: Peers,
     reader: StateReader,
-    turn: Arc<Mutex<()>>,
+    change_lock: Arc<Mutex<()>>,
 }
 
 impl Members {
     pub fn new(raft: Raft, peers: Peers, reader: StateReader) -> Members {
-        Members { raft, peers, reader, turn: Arc::default() }
+        Members { raft, peers, reader, change_lock: Arc::default() }
     }
 
     /// The node in the latest membership, whether that is committed or not.
@@ -128,7 +128,7 @@ impl Members {
 
     /// Waits until this node has applied a membership without `node`; `false` if that takes longer than
     /// `within`.
-    pub async fn lacks(&self, node: u64, within: Duration) -> bool {
+    pub async fn wait_until_removed(&self, node: u64, within: Duration) -> bool {
         let mut metrics = self.raft.metrics();
         let gone = metrics
             .wait_for(|now| is_applied(now) && now.membership_config.membership().get_node(&node).is_none());
@@ -137,8 +137,9 @@ impl Members {
 
     /// Only the leader can change the membership.
     pub async fn change(&self, change: Change) -> Result<(), MembershipError> {
-        let _turn =
-            timeout(MEMBERSHIP_CHANGE_TIMEOUT, self.turn.lock()).await.map_err(|_| MembershipError::Busy)?;
+        let _guard = timeout(MEMBERSHIP_CHANGE_TIMEOUT, self.change_lock.lock())
+            .await
+            .map_err(|_| MembershipError::Busy)?;
         self.is_leader()?;
         match change {
             Change::Add(joiner) => self.add(joiner).await,
@@ -166,11 +167,11 @@ impl Members {
     /// Whether a node was removed. Only a node that has applied the latest membership can tell.
     async fn is_gone(&self, node: u64) -> Result<bool, MembershipError> {
         let latest = *self.raft.server_metrics().borrow().membership_config.log_id();
-        let standing = self.reader.standing().await.ok_or(MembershipError::Unknown)?;
-        if *standing.membership.log_id() < latest {
+        let applied_position = self.reader.applied_position().await.ok_or(MembershipError::Unknown)?;
+        if *applied_position.membership.log_id() < latest {
             return Err(MembershipError::Busy);
         }
-        Ok(standing.gone.0.contains(&node))
+        Ok(applied_position.gone.0.contains(&node))
     }
 
     async fn promote(&self, node: u64) -> Result<(), MembershipError> {
@@ -238,14 +239,14 @@ impl Members {
 
     /// Runs for ever, and acts only on the leader: completes a change that an earlier leader left half done,
     /// and promotes learners.
-    pub async fn tend(self, leadership: watch::Receiver<Leadership>) {
+    pub async fn maintain(self, leadership: watch::Receiver<Leadership>) {
         let mut tick = ticker::every(PROMOTE_EVERY);
         loop {
             tick.tick().await;
             if !leadership.borrow().is_leader {
                 continue;
             }
-            let Ok(turn) = self.turn.try_lock() else { continue };
+            let Ok(change_lock) = self.change_lock.try_lock() else { continue };
             let metrics = self.raft.metrics().borrow().clone();
             let configs = metrics.membership_config.membership().get_joint_config();
             let done = match configs.as_slice() {
@@ -255,7 +256,7 @@ impl Members {
                     None => Ok(()),
                 },
             };
-            drop(turn);
+            drop(change_lock);
             if let Err(error) = done {
                 tracing::debug!(%error, "a check of the membership failed; it will be repeated");
             }

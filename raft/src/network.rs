@@ -32,7 +32,7 @@ use crate::{
 
 const BACK_OFF: Duration = Duration::from_millis(100);
 /// After this time no answer is expected, even if the connection is alive.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type CallFailed = RPCError<u64, Member, RaftError<u64>>;
 type Appended = Result<AppendEntriesResponse<u64>, CallFailed>;
@@ -55,7 +55,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Route;
 
     async fn new_client(&mut self, target: u64, node: &Member) -> Route {
-        self.peers.place(target, &node.peer_addr);
+        self.peers.set_address(target, &node.peer_addr);
         Route {
             node: target,
             peers: self.peers.clone(),
@@ -96,14 +96,14 @@ struct QuorumGateClosed;
 struct Unable(String);
 
 /// The index of the last entry that a follower has after it accepted the request.
-pub fn reaches(rpc: &AppendRequest) -> u64 {
+pub fn last_index(rpc: &AppendRequest) -> u64 {
     let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
     last.map_or(0, |id| id.index)
 }
 
 impl Route {
-    async fn ask(&self, request: &Request, patience: Duration) -> Result<Response, CallFailed> {
-        heard(self.peers.call(self.node, request, patience)).await
+    async fn ask(&self, request: &Request, time_limit: Duration) -> Result<Response, CallFailed> {
+        receive(self.peers.call(self.node, request, time_limit)).await
     }
 
     /// Stops this node if its own snapshot is damaged, because no other node could ever install it.
@@ -117,7 +117,7 @@ impl Route {
 
 /// Sends the request at once; the returned future waits for the answer.
 fn send(node: u64, peers: &Peers, log: &LogStore, rpc: AppendRequest) -> BoxFuture<Appended> {
-    let (records, reaches) = (rpc.entries.len() as u64, reaches(&rpc));
+    let (records, last_index) = (rpc.entries.len() as u64, last_index(&rpc));
     let (sent, log) = (peers.send(node, &Request::Append(rpc)), log.clone());
     Box::pin(async move {
         let answer = match sent {
@@ -127,19 +127,19 @@ fn send(node: u64, peers: &Peers, log: &LogStore, rpc: AppendRequest) -> BoxFutu
             Err(error) => return Err(Unreachable::new(&error).into()),
             Ok(answer) => answer,
         };
-        let Response::Append(response) = heard(answer.within(ANSWER_PATIENCE)).await? else {
+        let Response::Append(response) = receive(answer.within(RESPONSE_TIMEOUT)).await? else {
             return Err(garbled(node));
         };
         // The followers' disks may be faster. An entry counts for the quorum only once it is on this disk,
         // too.
         if response.is_success() {
-            log.synced(reaches).await;
+            log.synced(last_index).await;
         }
         Ok(response)
     })
 }
 
-async fn heard(answer: impl Future<Output = Result<Response, CallError>>) -> Result<Response, CallFailed> {
+async fn receive(answer: impl Future<Output = Result<Response, CallError>>) -> Result<Response, CallFailed> {
     match answer.await {
         Ok(Response::Unable(why)) => Err(Unreachable::new(&Unable(why)).into()),
         Ok(response) => Ok(response),
@@ -173,12 +173,12 @@ impl RaftNetwork<TypeConfig> for Route {
         let heartbeat = async {
             sleep(option.hard_ttl() / 2).await;
             let beat = AppendRequest { vote, prev_log_id: after, entries: Vec::new(), leader_commit };
-            let heard = send(beat).await?;
-            if heard.is_success() {
+            let response = send(beat).await?;
+            if response.is_success() {
                 // As for entries: a leader whose disk hangs must not be confirmed as leader.
                 self.log.synced(last.index).await;
             }
-            Appended::Ok(heard)
+            Appended::Ok(response)
         };
         let (response, reached) = tokio::select! {
             biased; // the entries were sent first, so their rejection comes before an accepted heartbeat

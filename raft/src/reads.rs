@@ -66,10 +66,10 @@ where
     W: Fn() -> F + Send + 'static,
     F: Future<Output = ReadIndex> + Send + 'static,
 {
-    let places = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
+    let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
     let last: Arc<Mutex<Option<(Instant, u64)>>> = Arc::default();
     while let Some(first) = callers.recv().await {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let mut gathered = vec![first];
         while let Ok(caller) = callers.try_recv() {
             gathered.push(caller);
@@ -84,7 +84,7 @@ where
             if planted(Bug::ReadIndexReuse) && old.is_none_or(|(since, _)| since.elapsed() >= RETRY_AFTER) {
                 *reused.lock() = result.as_ref().ok().map(|index| (Instant::now(), *index));
             }
-            drop(place);
+            drop(permit);
             for caller in gathered {
                 let _ = caller.send(result.clone());
             }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 /// The monotonic clock is read at least this often.
-pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(500);
+pub(crate) const CLOCK_READ_INTERVAL: Duration = Duration::from_millis(500);
 /// A longer step between two readings is a leap.
 const STEP_MAX: Duration = Duration::from_secs(2);
 
@@ -19,7 +19,7 @@ pub(crate) fn every(period: Duration) -> Interval {
     ticks
 }
 
-/// Counts the time that passes, provided that it is read at least every [`LOOK_EVERY`].
+/// Counts the time that passes, provided that it is read at least every [`CLOCK_READ_INTERVAL`].
 #[derive(Debug)]
 pub(crate) struct Ticker {
     seen: Mutex<(Instant, Ticks)>,
@@ -30,7 +30,7 @@ pub(crate) struct Ticks {
     /// Since the start of the ticker, without leaps.
     pub counted: Duration,
     /// The total length of all leaps. It is unknown whether this time really passed.
-    pub left_out: Duration,
+    pub skipped: Duration,
     /// The time counted since the last leap.
     pub since_leap: Duration,
 }
@@ -40,17 +40,17 @@ impl Ticker {
         Ticker { seen: Mutex::new((Instant::now(), Ticks::default())) }
     }
 
-    pub fn look(&self) -> Ticks {
-        self.look_at(Instant::now())
+    pub fn read(&self) -> Ticks {
+        self.read_at(Instant::now())
     }
 
-    /// [`Ticker::look`] at a given time, for tests.
-    pub fn look_at(&self, now: Instant) -> Ticks {
+    /// [`Ticker::read`] at a given time, for tests.
+    pub fn read_at(&self, now: Instant) -> Ticks {
         let mut seen = self.seen.lock();
         let (at, ticks) = &mut *seen;
         let step = now.saturating_duration_since(*at);
         if step > STEP_MAX {
-            ticks.left_out += step;
+            ticks.skipped += step;
             ticks.since_leap = Duration::ZERO;
         } else {
             ticks.counted += step;
@@ -71,19 +71,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leap_is_not_counted_and_what_follows_is() {
+    fn counting_skips_a_leap_and_continues_after_it() {
         let ticker = Ticker::new();
         let (mut now, step) = (ticker.seen.lock().0, Duration::from_millis(400));
-        let mut look_after = |after| {
+        let mut read_after = |after| {
             now += after;
-            ticker.look_at(now)
+            ticker.read_at(now)
         };
-        assert_eq!(look_after(step), Ticks { counted: step, since_leap: step, ..Ticks::default() });
-        assert_eq!(look_after(STEP_MAX).counted, step + STEP_MAX, "a slow process");
+        assert_eq!(read_after(step), Ticks { counted: step, since_leap: step, ..Ticks::default() });
+        assert_eq!(read_after(STEP_MAX).counted, step + STEP_MAX, "a slow process");
         let hour = Duration::from_secs(3_600);
-        let after = look_after(hour);
-        assert_eq!(after, Ticks { counted: step + STEP_MAX, left_out: hour, since_leap: Duration::ZERO });
-        assert_eq!(look_after(step), Ticks { counted: after.counted + step, since_leap: step, ..after });
-        assert_eq!(ticker.look_at(now - step), ticker.look_at(now), "a late look");
+        let after = read_after(hour);
+        assert_eq!(after, Ticks { counted: step + STEP_MAX, skipped: hour, since_leap: Duration::ZERO });
+        assert_eq!(read_after(step), Ticks { counted: after.counted + step, since_leap: step, ..after });
+        assert_eq!(
+            ticker.read_at(now - step),
+            ticker.read_at(now),
+            "a reading from the past changes nothing"
+        );
     }
 }

@@ -57,18 +57,18 @@ pub async fn reading<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'stati
     if SIMULATED {
         return blocking(read).await;
     }
-    let (tell, told) = oneshot::channel();
+    let (reply, result) = oneshot::channel();
     // Not a semaphore: it would give a permit to the next waiting future even if that future is no longer
     // polled, because its client has stopped reading.
     let read = move || {
-        if !tell.is_closed() {
+        if !reply.is_closed() {
             // The caller may have stopped waiting meanwhile.
-            drop(tell.send(read()));
+            drop(reply.send(read()));
         }
     };
     let asked = READS.as_ref().map_err(|_| WorkAborted)?.send(Box::new(read));
     asked.map_err(|_| WorkAborted)?;
-    told.await.map_err(|_| WorkAborted)
+    result.await.map_err(|_| WorkAborted)
 }
 
 #[cfg(test)]

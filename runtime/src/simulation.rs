@@ -2,7 +2,7 @@
 //! simulation decides how long disk writes take. In other programs these functions do nothing.
 
 #[cfg(feature = "simulation")]
-mod told {
+mod hooks {
     use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
     use tokio::runtime::{Handle, Id};
@@ -66,7 +66,7 @@ mod told {
 }
 
 #[cfg(not(feature = "simulation"))]
-mod told {
+mod hooks {
     /// A node has granted its vote in this term.
     pub fn vote_given(_node: u64, _term: u64, _candidate: u64) {}
 
@@ -80,4 +80,4 @@ mod told {
     pub async fn disk_write() {}
 }
 
-pub use told::*;
+pub use hooks::*;

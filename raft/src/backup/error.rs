@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The version of this program.
-const OWN: &str = env!("CARGO_PKG_VERSION");
+const PROGRAM_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -37,7 +37,7 @@ pub enum BackupError {
     #[error("{path} is damaged at {at}: copy it again, or take another backup")]
     Damaged { path: PathBuf, at: String },
     #[error(
-        "{path} was made by {maker}, and this is orc {OWN}, which cannot read it: restore it with that version or a newer one"
+        "{path} was made by {maker}, and this is orc {PROGRAM_VERSION}, which cannot read it: restore it with that version or a newer one"
     )]
     TooNew {
         path: PathBuf,

@@ -33,17 +33,17 @@ pub fn name_begins(cluster: Uuid) -> String {
 
 /// Deletes the partial backups that `node` left in a folder when it ended during a backup.
 pub async fn remove_unfinished(folder: &Path, node: u64) -> Result<(), BackupError> {
-    let (begins, path) = (unfinished_begins(node), folder.to_owned());
+    let (prefix, path) = (unfinished_prefix(node), folder.to_owned());
     let remove = move || {
         let names = if path.exists() { file_names(&path)? } else { Vec::new() };
-        let mut left = names.iter().filter(|name| name.starts_with(&begins) && name.ends_with(UNFINISHED));
+        let mut left = names.iter().filter(|name| name.starts_with(&prefix) && name.ends_with(UNFINISHED));
         left.try_for_each(|name| std::fs::remove_file(path.join(name)))
     };
     let removed = orc_runtime::blocking(remove).await.map_err(|_| BackupError::Stopped)?;
     removed.map_err(file(folder))
 }
 
-fn unfinished_begins(node: u64) -> String {
+fn unfinished_prefix(node: u64) -> String {
     format!("orc-node-{node}-")
 }
 
@@ -174,8 +174,8 @@ struct Unfinished {
 impl Unfinished {
     /// Chooses a name in a folder, which is created if it is missing.
     async fn begin(folder: &Path, node: u64) -> Result<Unfinished, BackupError> {
-        let begins = unfinished_begins(node);
-        let path = folder.join(format!("{begins}{}{UNFINISHED}", Uuid::new_v4().simple()));
+        let prefix = unfinished_prefix(node);
+        let path = folder.join(format!("{prefix}{}{UNFINISHED}", Uuid::new_v4().simple()));
         let parent = folder.to_owned();
         let made = orc_runtime::blocking(move || create_folder(&parent)).await;
         made.map_err(|_| BackupError::Stopped)?.map_err(file(folder))?;

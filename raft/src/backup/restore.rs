@@ -95,7 +95,7 @@ fn build(mut source: Source, path: &Path, data: &Path, node_id: u64) -> Result<R
     let manifest = source.manifest().clone();
     // The node tells the cluster its addresses when it starts.
     let member = Member { incarnation: identity.incarnation, ..Member::default() };
-    adopt(&folders, &state, &manifest, (node_id, member)).map_err(|error| match error {
+    adopt(&folders, &state, &manifest, node_id, member).map_err(|error| match error {
         AdoptError::Database(source) => BackupError::Database { path: path.to_owned(), source },
         AdoptError::Rows(error) => BackupError::rows(path, &manifest.maker(), error),
         AdoptError::Folder(error) => BackupError::Folder(error),

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_kept() {
+    fn oversized_batches_are_rejected() {
         let none = Bytes::new();
         assert_eq!(Batch::pack(Timestamp(0), &vec![none; 5_000]), Err(BatchError::TooMany(5_000)));
         let large = Bytes::from(vec![0; BATCH_BYTES_MAX]);

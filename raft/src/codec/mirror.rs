@@ -150,7 +150,7 @@ impl Position {
     }
 
     /// Makes the rows the beginning of a new cluster with one member.
-    pub fn found_with(&mut self, node: u64, member: Member) {
+    pub fn reset_membership(&mut self, node: u64, member: Member) {
         self.membership_at = self.applied;
         self.members = Members { configs: vec![[node].into()], nodes: [(node, member)].into() };
         self.installed = self.applied.map(|place| place.index);

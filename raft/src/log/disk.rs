@@ -30,7 +30,7 @@ pub struct LogDisk {
 
 /// What the disk has at startup.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct Recovered {
     pub vote: Option<Vote>,
     /// The last entry known to be committed; may lag behind.
     pub committed: Option<LogId>,
@@ -41,7 +41,7 @@ pub struct Found {
     pub last: Option<LogId>,
 }
 
-impl Found {
+impl Recovered {
     /// The last index that the log ever reached, whether it is purged or not.
     pub fn reached(&self) -> Option<u64> {
         self.last.or(self.purged).map(|id| id.index)
@@ -132,8 +132,8 @@ impl LogDisk {
     }
 
     /// Reads everything once, and checks that the entries follow each other.
-    pub fn scan(&self) -> Result<Found, StartError> {
-        let mut found = Found {
+    pub fn scan(&self) -> Result<Recovered, StartError> {
+        let mut found = Recovered {
             vote: self.fact::<VoteRow>(VOTE)?.map(Vote::from),
             committed: self.fact::<Place>(COMMITTED)?.map(LogId::from),
             purged: self.fact::<Place>(PURGED)?.map(LogId::from),

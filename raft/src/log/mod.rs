@@ -20,7 +20,7 @@ use tokio::sync::{oneshot, watch};
 use uuid::Uuid;
 
 use self::{
-    disk::{Found, LogDisk},
+    disk::{LogDisk, Recovered},
     quorum_of_one::QuorumOfOne,
     tail::{Cached, Tail},
     writer::{Handle, Job, Writer},
@@ -38,7 +38,7 @@ const INSTALL_MAX: Duration = Duration::from_secs(60);
 
 pub struct OpenedLog {
     disk: LogDisk,
-    found: Found,
+    found: Recovered,
 }
 
 impl OpenedLog {
@@ -79,7 +79,7 @@ impl OpenedLog {
         self,
         node: u64,
         cache_bytes: usize,
-        drainer: FlusherHandle,
+        flusher: FlusherHandle,
         fatal: FatalHandler,
     ) -> Result<LogStore, StartError> {
         let OpenedLog { disk, found } = self;
@@ -99,7 +99,7 @@ impl OpenedLog {
         let writer = writer.start().map_err(start_error("the log's thread"))?;
         let vote = Mutex::new(found.vote.map(|vote| without_leadership(node, vote)));
         let quorum_of_one = QuorumOfOne::new(node);
-        let shared = Shared { disk, tail, committed, vote, quorum_of_one, synced, writer, drainer, fatal };
+        let shared = Shared { disk, tail, committed, vote, quorum_of_one, synced, writer, flusher, fatal };
         Ok(LogStore { shared: Arc::new(shared) })
     }
 }
@@ -138,7 +138,7 @@ struct Shared {
     quorum_of_one: QuorumOfOne,
     /// The last entry that is on the disk together with all entries before it.
     synced: watch::Sender<Option<u64>>,
-    drainer: FlusherHandle,
+    flusher: FlusherHandle,
     fatal: FatalHandler,
 }
 
@@ -165,7 +165,7 @@ impl LogStore {
 
     /// Learns from the membership at `index` which nodes vote.
     pub fn observe_membership(&self, index: Option<u64>, membership: &Membership) {
-        self.shared.quorum_of_one.see(index, membership);
+        self.shared.quorum_of_one.observe(index, membership);
     }
 
     /// Whether this node leads other voters. Their answers count only once the entry is on this node's own
@@ -230,7 +230,7 @@ impl LogStore {
         if let Some(base) = first.checked_sub(1) {
             let installing = purged.is_some_and(|purged| purged.index == base);
             let wait = if installing { INSTALL_MAX } else { Duration::ZERO };
-            let applied = self.shared.drainer.durable(base, wait).await;
+            let applied = self.shared.flusher.durable(base, wait).await;
             if let Some(base) = purged.into_iter().chain(applied).find(|id| id.index == base) {
                 return Ok(Some(base));
             }
@@ -330,7 +330,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             tail.append(&entries);
         }
         if (planted(Bug::PublishUncommitted) || planted(Bug::DispatchBeforeCommit)) && self.leads_others() {
-            self.shared.drainer.publish_speculative(entries.clone()).await;
+            self.shared.flusher.publish_speculative(entries.clone()).await;
         }
         // The followers write at the same time as this node (`docs/internals/decisions/007`).
         let (now, done) = if self.leads_others() { (Some(callback), None) } else { (None, Some(callback)) };
@@ -357,7 +357,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.shared.tail.write().hide(log_id);
         self.shared.synced.send_modify(|synced| *synced = (*synced).max(Some(log_id.index)));
-        if self.shared.drainer.durable(log_id.index, Duration::ZERO).await.is_none() {
+        if self.shared.flusher.durable(log_id.index, Duration::ZERO).await.is_none() {
             return Ok(());
         }
         self.shared.tail.write().purge(log_id);

@@ -22,7 +22,7 @@ impl QuorumOfOne {
     }
 
     /// Learns a membership; one that is older than the last one is ignored.
-    pub fn see(&self, index: Option<u64>, membership: &Membership) {
+    pub fn observe(&self, index: Option<u64>, membership: &Membership) {
         let mut seen = self.seen.lock();
         if index >= seen.index {
             let mut configs = membership.get_joint_config().iter();
@@ -60,7 +60,7 @@ mod tests {
         ] {
             let quorum_of_one = QuorumOfOne::new(1);
             assert!(quorum_of_one.is_alone(), "one voter is assumed until the membership is known");
-            quorum_of_one.see(None, &membership(configs));
+            quorum_of_one.observe(None, &membership(configs));
             assert_eq!(quorum_of_one.is_alone(), alone, "{configs:?}");
         }
     }
@@ -68,10 +68,10 @@ mod tests {
     #[test]
     fn the_newest_membership_counts() {
         let quorum_of_one = QuorumOfOne::new(1);
-        quorum_of_one.see(Some(7), &membership(&[&[1]]));
-        quorum_of_one.see(Some(3), &membership(&[&[1, 2, 3]]));
+        quorum_of_one.observe(Some(7), &membership(&[&[1]]));
+        quorum_of_one.observe(Some(3), &membership(&[&[1, 2, 3]]));
         assert!(quorum_of_one.is_alone());
-        quorum_of_one.see(Some(9), &membership(&[&[1, 2, 3]]));
+        quorum_of_one.observe(Some(9), &membership(&[&[1, 2, 3]]));
         assert!(!quorum_of_one.is_alone());
     }
 }

@@ -3,7 +3,7 @@
 
 use std::{collections::VecDeque, ops::Range};
 
-use super::disk::Found;
+use super::disk::Recovered;
 use crate::types::{LogEntry, LogId, LogState, Payload};
 
 #[derive(Debug)]
@@ -31,8 +31,8 @@ pub struct Cached {
 }
 
 impl Tail {
-    pub fn new(found: &Found, bytes_max: usize) -> Tail {
-        let Found { first, last, purged, .. } = *found;
+    pub fn new(found: &Recovered, bytes_max: usize) -> Tail {
+        let Recovered { first, last, purged, .. } = *found;
         let synced = last.map(|id| id.index);
         Tail {
             entries: VecDeque::new(),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     fn tail(indexes: Range<u64>, bytes_max: usize) -> Tail {
-        let mut tail = Tail::new(&Found::default(), bytes_max);
+        let mut tail = Tail::new(&Recovered::default(), bytes_max);
         tail.append(&indexes.map(blank).collect::<Vec<_>>());
         tail
     }
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn records_leave_only_once_synced() {
+    fn entries_are_evicted_only_after_they_are_synced() {
         let mut tail = tail(0..10, 3 * 128);
         assert_eq!(seen(&tail, 0..100), (0..0, (0..10).collect()));
         tail.synced(4);
@@ -221,7 +221,7 @@ mod tests {
         assert!(!tail.is_next(31), "the disk would have a hole");
         tail.purge(id(30));
         assert!(tail.is_next(31));
-        let mut empty = Tail::new(&Found::default(), 1 << 20);
+        let mut empty = Tail::new(&Recovered::default(), 1 << 20);
         assert!(empty.is_next(0));
         empty.hide(id(30));
         assert!(!empty.is_next(31), "the disk would lack the entries before");

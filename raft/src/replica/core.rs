@@ -122,10 +122,10 @@ impl Core {
         }
     }
 
-    pub(super) async fn wait_applied(&self, index: u64, patience: Duration) -> Result<(), Unavailable> {
+    pub(super) async fn wait_applied(&self, index: u64, time_limit: Duration) -> Result<(), Unavailable> {
         let mut applied = self.reader.applied();
         let reached = applied.wait_for(|applied| applied.map_or(0, |id| id.index) >= index);
-        match tokio::time::timeout(patience, reached).await {
+        match tokio::time::timeout(time_limit, reached).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(Unavailable::ShuttingDown),
             Err(_) => Err(Unavailable::Overloaded { retry_after: RETRY_AFTER }),

@@ -18,11 +18,11 @@ use super::{Inner, core::Core};
 use crate::{transport::message::Request, types::Membership};
 
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(4);
-const DRAIN_PATIENCE: Duration = Duration::from_secs(2);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const ELECTION_REQUEST_TIMEOUT: Duration = Duration::from_millis(300);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A successor that lacks more log entries than this would keep the cluster waiting.
 const LAG_MAX: u64 = 1_000;
 /// A node that has been silent for this long cannot become the successor.
@@ -67,7 +67,7 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
         Ok(_) | Err(TransferError::NotLeader | TransferError::NobodyElse) => {}
         Err(error) => tracing::warn!(%error, "leadership was not transferred"),
     }
-    settle(core).await;
+    wait_until_idle(core).await;
     // Until every node knows the new leader, others may still send proposals and reads to this one. From now
     // on it does not answer.
     drop(inner.alive.lock().take());
@@ -81,24 +81,24 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
 }
 
 /// Without a majority that answered within this time, pending proposals cannot be committed.
-const SILENCE: Duration = Duration::from_secs(1);
+const QUORUM_SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Waits until everything in flight is answered, up to a time limit.
-async fn settle(core: &Core) {
-    let until = Instant::now() + DRAIN_PATIENCE;
-    while Instant::now() < until && !core.batcher.is_idle() && !core.lacks_majority(SILENCE) {
-        sleep(LOOK_EVERY).await;
+async fn wait_until_idle(core: &Core) {
+    let until = Instant::now() + IDLE_TIMEOUT;
+    while Instant::now() < until && !core.batcher.is_idle() && !core.lacks_majority(QUORUM_SILENCE_MAX) {
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Runs on the leader: makes another voter the leader, and waits until it leads. `None` selects the voter
 /// with the longest log. Nothing is proposed or read meanwhile; callers wait for the next leader.
 pub(super) async fn transfer(core: &Core, to: Option<u64>) -> Result<NodeId, TransferError> {
-    let _turn = core.handing_over.lock().await;
+    let _guard = core.handing_over.lock().await;
     if !core.raft.server_metrics().borrow().state.is_leader() {
         return Err(TransferError::NotLeader);
     }
-    let heir = heir(core, to)?;
+    let successor = select_successor(core, to)?;
     let voters: Vec<u64> = core.members.voters();
     if voters.len() <= SMALL_CLUSTER_VOTERS_MAX {
         // For some time after its election, the leader itself votes for no other node.
@@ -106,19 +106,19 @@ pub(super) async fn transfer(core: &Core, to: Option<u64>) -> Result<NodeId, Tra
     }
     core.handing_off.store(true, Ordering::Relaxed);
     let handing_off = HandoverGuard(core);
-    settle(core).await;
-    caught_up(core, heir).await?;
+    wait_until_idle(core).await;
+    caught_up(core, successor).await?;
     // An append or a heartbeat would renew the lease, during which a follower votes for no other node.
     core.raft.runtime_config().heartbeat(false);
     if voters.len() > SMALL_CLUSTER_VOTERS_MAX {
         wait_out_leases(core, &voters).await;
     }
-    let elected = elect(core, heir).await;
+    let elected = elect(core, successor).await;
     drop(handing_off);
     match elected {
-        Some(leader) if leader == heir || to.is_none() => Ok(NodeId(leader)),
-        Some(leader) => Err(TransferError::OtherElected { node: heir, leader }),
-        None => Err(TransferError::NotElected { node: heir }),
+        Some(leader) if leader == successor || to.is_none() => Ok(NodeId(leader)),
+        Some(leader) => Err(TransferError::OtherElected { node: successor, leader }),
+        None => Err(TransferError::NotElected { node: successor }),
     }
 }
 
@@ -134,17 +134,17 @@ impl Drop for HandoverGuard<'_> {
 }
 
 /// Chooses the voter that will lead.
-fn heir(core: &Core, to: Option<u64>) -> Result<u64, TransferError> {
+fn select_successor(core: &Core, to: Option<u64>) -> Result<u64, TransferError> {
     let metrics = core.raft.metrics().borrow().clone();
     let last_log = metrics.last_log_index.unwrap_or(0);
     let matched = metrics.replication.unwrap_or_default();
-    let standing = |node: u64| {
-        let heard = core.peers.silent_for(node).is_some_and(|silence| silence < SILENCE_MAX);
+    let lag_of = |node: u64| {
+        let is_alive = core.peers.silent_for(node).is_some_and(|silence| silence < SILENCE_MAX);
         let matched = matched.get(&node).copied().flatten().map_or(0, |id| id.index);
-        (node, heard.then(|| last_log.saturating_sub(matched)))
+        (node, is_alive.then(|| last_log.saturating_sub(matched)))
     };
     let membership = metrics.membership_config.membership();
-    let lags = membership.voter_ids().map(standing).collect();
+    let lags = membership.voter_ids().map(lag_of).collect();
     choose(core.node.0, to, membership, &lags)
 }
 
@@ -178,15 +178,15 @@ fn choose(
 }
 
 /// Waits until the successor has every log entry of this node, because it would not be elected without them.
-async fn caught_up(core: &Core, heir: u64) -> Result<(), TransferError> {
+async fn caught_up(core: &Core, successor: u64) -> Result<(), TransferError> {
     let mut metrics = core.raft.metrics();
     let has_all = |metrics: &crate::types::RaftMetrics| {
-        let matched = metrics.replication.as_ref().and_then(|all| *all.get(&heir)?);
+        let matched = metrics.replication.as_ref().and_then(|all| *all.get(&successor)?);
         matched.map(|id| id.index) >= metrics.last_log_index
     };
     match timeout(CATCH_UP_TIMEOUT, metrics.wait_for(has_all)).await {
         Ok(Ok(_)) => Ok(()),
-        Ok(Err(_)) | Err(_) => Err(TransferError::Behind { node: heir }),
+        Ok(Err(_)) | Err(_) => Err(TransferError::Behind { node: successor }),
     }
 }
 
@@ -195,25 +195,25 @@ async fn caught_up(core: &Core, heir: u64) -> Result<(), TransferError> {
 async fn wait_out_leases(core: &Core, voters: &[u64]) {
     let ahead = core.timings.heartbeat;
     sleep(core.timings.election_min.saturating_sub(ahead)).await;
-    let mut told = JoinSet::new();
+    let mut calls = JoinSet::new();
     for node in voters.iter().copied().filter(|node| *node != core.node.0) {
         let peers = core.peers.clone();
         // A node that is down does not stand anyway.
-        told.spawn(async move { drop(peers.call(node, &Request::PostponeElection, ahead).await) });
+        calls.spawn(async move { drop(peers.call(node, &Request::PostponeElection, ahead).await) });
     }
-    told.join_all().await;
+    calls.join_all().await;
     sleep(ahead).await;
 }
 
 /// Asks the successor to stand until another node leads; returns the new leader.
-async fn elect(core: &Core, heir: u64) -> Option<u64> {
+async fn elect(core: &Core, successor: u64) -> Option<u64> {
     let until = Instant::now() + HANDOVER_TIMEOUT;
     while Instant::now() < until {
         if core.raft.server_metrics().borrow().state.is_leader() {
-            tracing::info!(heir, "transferring leadership");
+            tracing::info!(heir = successor, "transferring leadership");
             // If the request does not arrive, the successor does not stand. Without heartbeats, another node
             // soon would.
-            match core.peers.call(heir, &Request::Elect, ELECTION_REQUEST_TIMEOUT).await {
+            match core.peers.call(successor, &Request::Elect, ELECTION_REQUEST_TIMEOUT).await {
                 Err(error) if error.is_certainly_not_sent() => return None,
                 // The successor may be standing: its disk may be slow, or its answer was lost.
                 Ok(_) | Err(_) => {}

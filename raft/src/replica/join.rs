@@ -28,14 +28,14 @@ const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
 pub(super) async fn discover(
     addresses: &[String],
     node: u64,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<Uuid, StartFailure> {
-    let nobody = Local { node, incarnation: Uuid::nil(), cluster: None };
-    let until = Instant::now() + patience;
+    let unjoined = Local { node, incarnation: Uuid::nil(), cluster: None };
+    let until = Instant::now() + time_limit;
     let mut last = String::from("no address was given");
     loop {
         for address in addresses {
-            match ask_once(address, nobody, &Request::Cluster { node }, JOIN_REQUEST_TIMEOUT).await {
+            match ask_once(address, unjoined, &Request::Cluster { node }, JOIN_REQUEST_TIMEOUT).await {
                 Ok(Response::Cluster { known: true, .. }) => {
                     return Err(StartFailure::Refused(MembershipError::IdInUse { node }));
                 }
@@ -52,11 +52,15 @@ pub(super) async fn discover(
 }
 
 /// Asks the nodes at these addresses to admit this node, until one confirms it, the applied membership shows
-/// it, or `patience` is over. An answer may be lost, and this node may even become the leader meanwhile.
-pub(super) async fn join(core: &Core, addresses: &[String], patience: Duration) -> Result<(), StartFailure> {
+/// it, or `time_limit` is over. An answer may be lost, and this node may even become the leader meanwhile.
+pub(super) async fn join(
+    core: &Core,
+    addresses: &[String],
+    time_limit: Duration,
+) -> Result<(), StartFailure> {
     let node = core.node.0;
     let request = Request::Join(Joiner { node, member: core.me.clone() });
-    let until = Instant::now() + patience;
+    let until = Instant::now() + time_limit;
     let mut last = String::from("no address was given");
     loop {
         for address in addresses {

@@ -10,7 +10,7 @@ use crate::{
     clock::{Clock, TimeEstimate},
     gate::Gate,
     log::LogStore,
-    ticker::LOOK_EVERY,
+    ticker::CLOCK_READ_INTERVAL,
     transport::{
         Peers,
         message::{Request, Response},
@@ -40,7 +40,7 @@ pub(super) struct Observer {
     pub clock: Arc<Clock>,
     pub applied: watch::Receiver<Option<LogId>>,
     /// Whether the leader has been silent for too long.
-    pub unheard: watch::Receiver<bool>,
+    pub leader_silent: watch::Receiver<bool>,
     pub leadership: watch::Sender<Leadership>,
 }
 
@@ -51,9 +51,9 @@ impl Observer {
         loop {
             server.mark_unchanged();
             gate.mark_unchanged();
-            self.unheard.mark_unchanged();
-            self.place_peers();
-            let (now, confirmed) = self.look();
+            self.leader_silent.mark_unchanged();
+            self.update_peers();
+            let (now, confirmed) = self.current();
             // This also reads the clock, which every node must do regularly.
             let knows_time = self.clock.known().is_some();
             if now.is_leader && !knows_time {
@@ -64,10 +64,10 @@ impl Observer {
             let ended = tokio::select! {
                 changed = server.changed() => changed.is_err(),
                 changed = gate.changed() => changed.is_err(),
-                changed = self.unheard.changed() => changed.is_err(),
+                changed = self.leader_silent.changed() => changed.is_err(),
                 changed = self.applied.changed(), if !confirmed => changed.is_err(),
                 // Check whether the clock has leapt.
-                () = sleep(LOOK_EVERY) => false,
+                () = sleep(CLOCK_READ_INTERVAL) => false,
             };
             if ended {
                 self.leadership.send_replace(Leadership { term: now.term, ..Leadership::default() });
@@ -78,7 +78,7 @@ impl Observer {
 
     /// The current leadership, and whether it is final. It is not while a new leader still has to apply older
     /// log entries.
-    fn look(&mut self) -> (Leadership, bool) {
+    fn current(&mut self) -> (Leadership, bool) {
         let (state, vote, leader) = {
             let server = self.raft.server_metrics();
             let metrics = server.borrow();
@@ -90,7 +90,7 @@ impl Observer {
         }
         if state != ServerState::Leader {
             let me = self.peers.local().node;
-            let leader = leader.filter(|leader| *leader != me && !*self.unheard.borrow()).map(NodeId);
+            let leader = leader.filter(|leader| *leader != me && !*self.leader_silent.borrow()).map(NodeId);
             return (Leadership { leader, term, is_leader: false }, true);
         }
         // The first log entry of a leader is blank. Once an entry of its own is applied, so is everything
@@ -111,13 +111,13 @@ impl Observer {
             let (peers, node) = (peers.clone(), *node);
             calls.spawn(async move { peers.call(node, &Request::Time, TIME_REQUEST_TIMEOUT).await });
         }
-        let (mut heard, mut guesses) = (false, Vec::new());
+        let (mut adopted, mut guesses) = (false, Vec::new());
         while let Some(answer) = calls.join_next().await {
             match answer {
                 // Adopted at once, because it would get old while a silent node is waited for.
                 Ok(Ok(Response::Time(time))) => {
-                    self.clock.hear(time, asked);
-                    heard = true;
+                    self.clock.adopt(time, asked);
+                    adopted = true;
                 }
                 Ok(Ok(Response::Guess(guess))) => {
                     guesses.push(TimeEstimate::new(guess, self.clock.ticks().counted));
@@ -125,28 +125,28 @@ impl Observer {
                 _ => {}
             }
         }
-        if heard {
+        if adopted {
             return;
         }
         // Most voters elected this leader, so one of them will answer. A learner may be gone for good.
         let has_others = membership.voter_ids().any(|voter| voter != me);
         if !has_others || !guesses.is_empty() {
-            self.clock.begin(&guesses, asked);
+            self.clock.adopt_median(&guesses, asked);
         } else {
             sleep(TIME_REQUEST_TIMEOUT).await;
         }
     }
 
-    fn place_peers(&self) {
+    fn update_peers(&self) {
         let membership = self.raft.server_metrics().borrow().membership_config.clone();
         self.log.observe_membership(membership.log_id().map(|id| id.index), membership.membership());
         let me = self.peers.local().node;
         for (node, member) in membership.nodes().filter(|(node, _)| **node != me) {
-            self.peers.place(*node, &member.peer_addr);
+            self.peers.set_address(*node, &member.peer_addr);
         }
         let members: BTreeSet<u64> = membership.nodes().map(|(node, _)| *node).collect();
         if !members.is_empty() {
-            self.peers.keep(&members);
+            self.peers.retain(&members);
         }
     }
 }

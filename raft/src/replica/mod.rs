@@ -1,7 +1,6 @@
 //! The public interface of this crate: a node of the cluster that is started, used and stopped through one
 //! handle.
 
-mod backup;
 mod core;
 mod handover;
 mod join;
@@ -34,6 +33,7 @@ pub use self::{
     options::{Limits, Mode, ReplicaOptions, StartFailure, Timings},
 };
 use crate::{
+    backup::{Backup, BackupError},
     membership::{Change, MembershipError},
     reads::{ReadIndex, SharedRead},
     status::{ClusterStatus, NodeStatus},
@@ -121,8 +121,8 @@ impl Replica {
     }
 
     /// Waits until `rev` is applied here, so that callers can read their own writes.
-    pub async fn wait_applied(&self, rev: u64, patience: Duration) -> Result<(), Unavailable> {
-        self.inner.core.wait_applied(rev, patience).await
+    pub async fn wait_applied(&self, rev: u64, time_limit: Duration) -> Result<(), Unavailable> {
+        self.inner.core.wait_applied(rev, time_limit).await
     }
 
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
@@ -166,14 +166,14 @@ impl Replica {
         &self,
         node: NodeId,
         request: Vec<u8>,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Vec<u8>, Unavailable> {
         let request = Bytes::from(request);
         if node == self.node() {
             let answer = self.inner.service.handle_ask(node, request).ok_or(Unavailable::ShuttingDown)?;
-            return timeout(patience, answer).await.map_err(|_| Unavailable::Unknown);
+            return timeout(time_limit, answer).await.map_err(|_| Unavailable::Unknown);
         }
-        match self.inner.core.peers.call(node.0, &Request::Ask(request), patience).await {
+        match self.inner.core.peers.call(node.0, &Request::Ask(request), time_limit).await {
             Ok(Response::Ask(answer)) => Ok(answer.into()),
             Ok(_) => Err(Unavailable::Unknown),
             Err(CallError::Busy { .. }) => {
@@ -253,7 +253,7 @@ impl Replica {
                 (_, Err(MembershipError::NotLeader)) if Instant::now() < give_up => core.pause().await,
                 // A leader that removes itself may stop before it has answered.
                 (Change::Remove(node), Err(MembershipError::Unknown))
-                    if core.members.lacks(*node, REMOVAL_TIMEOUT).await =>
+                    if core.members.wait_until_removed(*node, REMOVAL_TIMEOUT).await =>
                 {
                     return Ok(());
                 }
@@ -268,7 +268,7 @@ impl Replica {
         let core = &self.inner.core;
         let to = to.map(|node| node.0);
         let give_up = core.give_up();
-        let led = loop {
+        let new_leader = loop {
             let result = match core.way() {
                 LeaderRoute::Here => handover::transfer(core, to).await,
                 LeaderRoute::Nowhere => Err(TransferError::NotLeader),
@@ -288,11 +288,17 @@ impl Replica {
             }
         };
         let mut leadership = core.leadership.clone();
-        let known = leadership.wait_for(|now| now.leader == Some(led));
+        let known = leadership.wait_for(|now| now.leader == Some(new_leader));
         match timeout(MEMBERSHIP_CHANGE_TIMEOUT, known).await {
-            Ok(Ok(_)) => Ok(led),
+            Ok(Ok(_)) => Ok(new_leader),
             Ok(Err(_)) | Err(_) => Err(TransferError::Unknown),
         }
+    }
+
+    /// Starts a backup of what is applied here now, without delaying the node. To include everything that was
+    /// acknowledged, call [`Replica::read_barrier`] first.
+    pub async fn backup(&self) -> Result<Backup, BackupError> {
+        Backup::make(self.reader(), self.cluster(), self.node().0, self.now().0).await
     }
 
     /// Starts a snapshot, unless one is being built.

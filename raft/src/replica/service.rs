@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     membership::{Change, MembershipError},
-    network::reaches,
+    network::last_index,
     reads::SharedRead,
     store::verify_snapshot,
     transport::{
@@ -86,11 +86,11 @@ impl NodeService {
         let raft = &self.core.raft;
         Ok(match request {
             Request::Append(rpc) => {
-                let reaches = reaches(&rpc);
+                let last_index = last_index(&rpc);
                 let response = raft.append_entries(rpc).await.map_err(io::Error::other)?;
                 if response.is_success() {
                     // Log entries that this node appended as a leader may not be on its disk yet.
-                    self.core.log.synced(reaches).await;
+                    self.core.log.synced(last_index).await;
                     orc_runtime::fail_point("append.answered");
                 }
                 Response::Append(response)
@@ -111,7 +111,7 @@ impl NodeService {
                 Response::Done
             }
             Request::PostponeElection => {
-                self.core.elections.give_way();
+                self.core.elections.postpone();
                 Response::Done
             }
             Request::ReadIndex => Response::ReadIndex(match self.core.way() {
@@ -189,8 +189,8 @@ impl NodeService {
             return Ok(vote);
         }
         let mut receiving = self.receiving.lock().await;
-        if let Some(broken_off) = receiving.take() {
-            broken_off.discard().await;
+        if let Some(interrupted) = receiving.take() {
+            interrupted.discard().await;
         }
         let folder = self.core.raft.begin_receiving_snapshot().await.map_err(io::Error::other)?;
         tracing::info!(snapshot = %offer.meta.snapshot_id, files = offer.files.len(), "a snapshot arrives");
@@ -234,7 +234,7 @@ mod tests {
         options.peer_listen.set_port(0);
         let replica = Replica::start(options).await.unwrap();
         let (service, raft) = (&replica.inner.service, &replica.inner.core.raft);
-        raft.wait(None).applied_index_at_least(Some(1), "it leads").await.unwrap();
+        raft.wait(None).applied_index_at_least(Some(1), "the node leads").await.unwrap();
         replica.trigger_snapshot().await;
         raft.wait(None).metrics(|now| now.snapshot.is_some(), "a snapshot exists").await.unwrap();
         let made = raft.get_snapshot().await.unwrap().unwrap();

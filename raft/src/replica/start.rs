@@ -38,7 +38,7 @@ use crate::{
     network::Network,
     reads::{SharedRead, prove_leadership},
     store::{self, OpenOptions, Opened},
-    ticker::{self, LOOK_EVERY},
+    ticker::{self, CLOCK_READ_INTERVAL},
     transport::{
         Local, Peers, Server,
         message::{Request, Response},
@@ -98,15 +98,15 @@ pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailu
         caught_up: AtomicBool::new(false),
     });
     let (log, applied) = (core.log.clone(), core.reader.applied());
-    let unheard = core.elections.unheard();
-    let observer = Observer { raft, log, gate, peers, clock, applied, unheard, leadership: observed };
+    let leader_silent = core.elections.leader_silent();
+    let observer = Observer { raft, log, gate, peers, clock, applied, leader_silent, leadership: observed };
     tasks.spawn(observer.run());
-    let (service, barrier) = gather(&core, &mut tasks);
+    let (service, barrier) = spawn_shared_reads(&core, &mut tasks);
     let server = Server::start(listener, local, Arc::new(PeerService(service.clone())));
-    tend(&core, &options, &mut tasks);
+    spawn_background_tasks(&core, &options, &mut tasks);
     let alive = Mutex::new(Some(BackgroundTasks { _server: server, _tasks: tasks }));
     let replica = Replica { inner: Arc::new(Inner { core, barrier, service, address, alive }) };
-    if let Err(failure) = enter(&replica.inner.core, &options).await {
+    if let Err(failure) = bootstrap_or_join(&replica.inner.core, &options).await {
         replica.shutdown().await;
         return Err(failure);
     }
@@ -133,7 +133,7 @@ async fn open(options: &ReplicaOptions) -> Result<Opened, StartFailure> {
 }
 
 /// Starts the shared reads: proofs of leadership for other nodes, and read barriers for this one.
-fn gather(core: &Arc<Core>, tasks: &mut JoinSet<()>) -> (Arc<NodeService>, SharedRead) {
+fn spawn_shared_reads(core: &Arc<Core>, tasks: &mut JoinSet<()>) -> (Arc<NodeService>, SharedRead) {
     let (raft, gate) = (core.raft.clone(), core.gate.clone());
     let (proofs, proving) = SharedRead::new(move || {
         let (raft, gate) = (raft.clone(), gate.clone());
@@ -146,11 +146,11 @@ fn gather(core: &Arc<Core>, tasks: &mut JoinSet<()>) -> (Arc<NodeService>, Share
     (NodeService::new(core.clone(), proofs), barrier)
 }
 
-fn tend(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mut JoinSet<()>) {
+fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mut JoinSet<()>) {
     let gate_limit = 2 * options.timings.election_max;
     tasks.spawn(core.gate.clone().run(core.raft.clone(), core.peers.clone(), gate_limit));
     tasks.spawn(core.elections.clone().run());
-    tasks.spawn(core.members.clone().tend(core.leadership.clone()));
+    tasks.spawn(core.members.clone().maintain(core.leadership.clone()));
     tasks.spawn(watch_consensus(core.clone(), options.fatal.clone()));
     tasks.spawn(make_snapshots(core.clone(), options.limits.clone()));
     tasks.spawn(catch_up(core.clone()));
@@ -162,7 +162,7 @@ fn tend(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mut JoinSet<()>) {
 }
 
 /// A member continues. A new node founds its cluster, or is admitted to one.
-async fn enter(core: &Core, options: &ReplicaOptions) -> Result<(), StartFailure> {
+async fn bootstrap_or_join(core: &Core, options: &ReplicaOptions) -> Result<(), StartFailure> {
     let failed = |error: String| StartFailure::Raft(error);
     if core.raft.is_initialized().await.map_err(|error| failed(error.to_string()))? {
         return Ok(());
@@ -197,7 +197,7 @@ async fn watch_consensus(core: Arc<Core>, fatal: FatalHandler) {
 /// Makes a snapshot of the state every `every` log entries, behind which the log is purged. While another
 /// node receives a snapshot or the entries behind one, the log must keep them, so it may grow much longer.
 async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, records_kept, .. }: Limits) {
-    let mut tick = ticker::every(LOOK_EVERY);
+    let mut tick = ticker::every(CLOCK_READ_INTERVAL);
     loop {
         tick.tick().await;
         let now = core.raft.metrics().borrow().clone();
@@ -233,7 +233,7 @@ async fn catch_up(core: Arc<Core>) {
     }
     core.caught_up.store(true, Ordering::Relaxed);
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(CLOCK_READ_INTERVAL).await;
         if core.clock.known().is_none() {
             ask_leader_for_time(&core).await;
         }
@@ -245,7 +245,7 @@ async fn ask_leader_for_time(core: &Core) -> bool {
     let (LeaderRoute::To(leader), asked) = (core.way(), core.clock.ticks()) else { return false };
     let answer = core.peers.call(leader, &Request::Time, TIME_REQUEST_TIMEOUT).await;
     let Ok(Response::Time(now)) = answer else { return false };
-    core.clock.hear(now, asked);
+    core.clock.adopt(now, asked);
     true
 }
 
@@ -263,14 +263,14 @@ mod tests {
         options.limits.snapshot_every = 10;
         let replica = Replica::start(options).await.unwrap();
         let Core { raft, peers, .. } = &*replica.inner.core;
-        raft.wait(None).applied_index_at_least(Some(1), "it leads").await.unwrap();
+        raft.wait(None).applied_index_at_least(Some(1), "the node leads").await.unwrap();
         let sending = peers.transfers().read().await;
         for _ in 0..20 {
             let key = "a".parse().unwrap();
             let write = Command::SetState { key, value: Some(Json::from("1")), expect: Expect::Any };
             replica.submit(vec![write.into()]).await.remove(0).unwrap();
         }
-        sleep(3 * LOOK_EVERY).await;
+        sleep(3 * CLOCK_READ_INTERVAL).await;
         assert_eq!(raft.metrics().borrow().snapshot, None);
         drop(sending);
         raft.wait(None).metrics(|now| now.snapshot.is_some(), "a snapshot exists").await.unwrap();

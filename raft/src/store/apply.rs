@@ -48,24 +48,24 @@ impl AppliedPosition {
 }
 
 /// Reads the state between two log entries.
-pub type Look = Box<dyn FnOnce(&State) + Send>;
+pub type Inspection = Box<dyn FnOnce(&State) + Send>;
 
 pub enum Job {
     Apply(Vec<Record>, oneshot::Sender<Vec<BatchOutcome>>),
     /// Publish the results of uncommitted log entries: a planted bug, see [`SpeculativeState`].
     PublishSpeculative(Vec<Record>),
-    Inspect(Look),
+    Inspect(Inspection),
     /// Report the log position of the state.
-    Stand(oneshot::Sender<AppliedPosition>),
+    ReportPosition(oneshot::Sender<AppliedPosition>),
     /// Hand over the changes since the last call.
-    Take(oneshot::Sender<Changes>),
+    TakeChanges(oneshot::Sender<Changes>),
     /// Continue with the state of an installed snapshot.
     Replace(Box<Replacement>, oneshot::Sender<()>),
 }
 
 pub struct Replacement {
     pub state: State,
-    pub standing: AppliedPosition,
+    pub applied_position: AppliedPosition,
     /// Number of the first event that can still be read.
     pub events_first: u64,
 }
@@ -73,12 +73,12 @@ pub struct Replacement {
 /// The results of one log entry.
 pub(super) struct ApplyResult {
     pub outcomes: Vec<Outcome>,
-    pub news: Vec<Arc<Recorded>>,
+    pub new_events: Vec<Arc<Recorded>>,
     pub effects: Vec<Effect>,
 }
 
 /// Applies the proposals of a log entry to a state.
-pub(super) fn lead(state: &mut State, id: LogId, content: Content) -> ApplyResult {
+pub(super) fn apply_entry(state: &mut State, id: LogId, content: Content) -> ApplyResult {
     let known = state.journal.events.len();
     let (mut outcomes, mut effects) = (Vec::new(), Vec::new());
     if let Content::Batch(Unpacked { proposed_at, proposals }) = content {
@@ -90,12 +90,12 @@ pub(super) fn lead(state: &mut State, id: LogId, content: Content) -> ApplyResul
             outcomes.push(outcome);
         }
     }
-    ApplyResult { outcomes, news: state.journal.events[known..].to_vec(), effects }
+    ApplyResult { outcomes, new_events: state.journal.events[known..].to_vec(), effects }
 }
 
 pub struct Applier {
     pub state: State,
-    pub standing: AppliedPosition,
+    pub applied_position: AppliedPosition,
     pub published: Arc<Published>,
     pub fatal: FatalHandler,
     /// The state with uncommitted log entries applied; only used by a planted bug.
@@ -120,12 +120,12 @@ impl Applier {
                     let _ = answer.send(outcomes);
                 }
                 Job::PublishSpeculative(records) => self.publish_speculative(records),
-                Job::Inspect(look) => look(&self.state),
-                Job::Stand(answer) => {
-                    let _ = answer.send(self.standing.clone());
+                Job::Inspect(inspection) => inspection(&self.state),
+                Job::ReportPosition(answer) => {
+                    let _ = answer.send(self.applied_position.clone());
                 }
-                Job::Take(answer) => {
-                    let _ = answer.send(Changes::take(&mut self.state, self.standing.clone()));
+                Job::TakeChanges(answer) => {
+                    let _ = answer.send(Changes::take(&mut self.state, self.applied_position.clone()));
                 }
                 Job::Replace(replacement, done) => {
                     self.replace(*replacement);
@@ -138,20 +138,20 @@ impl Applier {
     fn apply(&mut self, record: Record) -> BatchOutcome {
         let Record { id, content } = record;
         if let Content::Membership(membership) = &content {
-            self.standing.change(StoredMembership::new(Some(id), membership.clone()));
+            self.applied_position.change(StoredMembership::new(Some(id), membership.clone()));
         }
-        let ApplyResult { outcomes, news, effects } = lead(&mut self.state, id, content);
-        self.standing.applied = Some(id);
+        let ApplyResult { outcomes, new_events, effects } = apply_entry(&mut self.state, id, content);
+        self.applied_position.applied = Some(id);
         simulation::applied(id.index, (id.leader_id.term, id.leader_id.node_id));
-        self.published.show(&mut self.state, id, &news, effects);
+        self.published.publish(&mut self.state, id, &new_events, effects);
         BatchOutcome(outcomes)
     }
 
     fn replace(&mut self, replacement: Replacement) {
-        let Replacement { state, standing, events_first } = replacement;
+        let Replacement { state, applied_position, events_first } = replacement;
         self.state = state;
-        self.standing = standing;
-        if let Some(applied) = self.standing.applied {
+        self.applied_position = applied_position;
+        if let Some(applied) = self.applied_position.applied {
             self.published.replace(&self.state, applied, events_first);
         }
     }

@@ -9,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{
     disk::StateDisk,
     files::{remove_folder, sync_folder},
-    flusher::{FlusherHandle, Order},
+    flusher::{FlusherHandle, Request},
     folders::Folders,
     keys,
     reader::StateReader,
@@ -59,8 +59,9 @@ impl StateReader {
         let permit = self.core.copies.clone().try_acquire_owned().map_err(|_| BackupError::Busy)?;
         let path = self.snapshots.backup_folder();
         let mut copy = StateCopy { path: path.clone(), position: Position::default(), _permit: permit };
-        let drainer = FlusherHandle::new(self.core.clone());
-        let made = drainer.order(|done| Order::Checkpoint(path, done)).await.ok_or(BackupError::Stopped)?;
+        let flusher = FlusherHandle::new(self.core.clone());
+        let made =
+            flusher.request(|done| Request::Checkpoint(path, done)).await.ok_or(BackupError::Stopped)?;
         copy.position = made.map_err(BackupError::Copy)?;
         Ok(copy)
     }
@@ -71,7 +72,8 @@ pub(crate) fn adopt(
     folders: &Folders,
     folder: &Path,
     manifest: &BackupManifest,
-    (node, member): (u64, Member),
+    node: u64,
+    member: Member,
 ) -> Result<(), AdoptError> {
     let disk = StateDisk::open(folder).map_err(AdoptError::Database)?;
     let loaded = disk.load().map_err(AdoptError::Rows)?;
@@ -79,7 +81,7 @@ pub(crate) fn adopt(
     if !manifest.describes(&position) || disk.hash_rows().map_err(AdoptError::Rows)? != position.hash {
         return Err(AdoptError::Rows(Corrupt { what: Kind::Position, why: Why::Parts }.into()));
     }
-    position.found_with(node, member);
+    position.reset_membership(node, member);
     let (mut writes, mut options) = (WriteBatch::default(), WriteOptions::default());
     writes.put(keys::POSITION, codec::encode(&position));
     writes.delete(keys::GONE);

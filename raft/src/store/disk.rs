@@ -95,7 +95,7 @@ impl StateDisk {
         })?;
         state.restore_indexes();
         let events_first = self.events_first(0)?.unwrap_or(state.meta.seq + 1);
-        Ok(Loaded { state, encoder: Encoder::new((position, gone), hashes, events_first) })
+        Ok(Loaded { state, encoder: Encoder::new(position, gone, hashes, events_first) })
     }
 
     /// The planted bug [`Bug::SnapshotMissesLeases`](orc_domain::Bug::SnapshotMissesLeases).

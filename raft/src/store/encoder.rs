@@ -55,12 +55,12 @@ pub struct Changes {
     pub answers: Vec<AnswerRecord>,
     pub meta: Meta,
     pub answers_rev_min: u64,
-    pub standing: AppliedPosition,
+    pub applied_position: AppliedPosition,
 }
 
 impl Changes {
-    /// Takes the changes out of a state at the log position `standing`.
-    pub fn take(state: &mut State, standing: AppliedPosition) -> Changes {
+    /// Takes the changes out of a state at the log position `applied_position`.
+    pub fn take(state: &mut State, applied_position: AppliedPosition) -> Changes {
         Changes {
             runs: state.runs.drain(),
             tasks: state.tasks.drain(),
@@ -83,7 +83,7 @@ impl Changes {
             answers: std::mem::take(&mut state.journal.answers),
             meta: state.meta.clone(),
             answers_rev_min: state.answers_rev_min(),
-            standing,
+            applied_position,
         }
     }
 }
@@ -106,11 +106,7 @@ pub struct Encoder {
 
 impl Encoder {
     /// For a database at `position`, with the removed nodes `gone` and the `hashes` of its live rows.
-    pub fn new(
-        (position, gone): (Position, Gone),
-        hashes: HashMap<Vec<u8>, u64>,
-        events_first: u64,
-    ) -> Encoder {
+    pub fn new(position: Position, gone: Gone, hashes: HashMap<Vec<u8>, u64>, events_first: u64) -> Encoder {
         Encoder {
             position,
             gone,
@@ -130,7 +126,7 @@ impl Encoder {
     }
 
     /// The same position in the form that the apply thread uses.
-    pub fn standing(&self) -> AppliedPosition {
+    pub fn applied_position(&self) -> AppliedPosition {
         let (applied, membership) = (self.position.applied(), self.position.membership());
         AppliedPosition { applied, membership, gone: self.gone.clone() }
     }
@@ -177,7 +173,7 @@ impl Encoder {
         self.journal(&mut batch, changes);
         self.trim_events(disk, &mut batch, &changes.meta, events_kept)?;
         self.trim_answers(&mut batch, changes.answers_rev_min);
-        let AppliedPosition { applied, membership, gone } = &changes.standing;
+        let AppliedPosition { applied, membership, gone } = &changes.applied_position;
         self.position.advance(*applied, membership);
         codec::encode_into(&self.position, &mut self.value);
         batch.put(keys::POSITION, &self.value);
@@ -213,17 +209,17 @@ impl Encoder {
                     // between, which differs between nodes. The hash therefore leaves out archived
                     // definitions.
                     if rows.archive != keys::DEFINITIONS.archive {
-                        self.remove_archived::<K, V>(disk, batch, (rows, key))?;
+                        self.remove_archived::<K, V>(disk, batch, rows, key)?;
                         self.count(row_hash(&self.key, &self.value));
                     }
                     batch.put(&self.key, &self.value);
                     if let (Some(index), Some(entries)) = (rows.index, row.entries()) {
-                        entries.put(batch, &mut self.counts, (index, key));
+                        entries.put(batch, &mut self.counts, index, key);
                     }
                 }
                 Change::Forget(key) => {
                     self.set_key(rows.archive, key);
-                    self.remove_archived::<K, V>(disk, batch, (rows, key))?;
+                    self.remove_archived::<K, V>(disk, batch, rows, key)?;
                     batch.delete(&self.key);
                 }
             }
@@ -267,14 +263,15 @@ impl Encoder {
         &mut self,
         disk: &StateDisk,
         batch: &mut WriteBatch,
-        (rows, key): (Rows, &K),
+        rows: Rows,
+        key: &K,
     ) -> Result<(), ReadError> {
         let Some(before) = disk.bytes(&self.key)? else { return Ok(()) };
         self.uncount(row_hash(&self.key, &before));
         if let Some(index) = rows.index
             && let Some(entries) = codec::decode::<V>(&before)?.entries()
         {
-            entries.delete(batch, &mut self.counts, (index, key));
+            entries.delete(batch, &mut self.counts, index, key);
         }
         Ok(())
     }

@@ -45,8 +45,8 @@ impl Ring {
         self.next - self.events.len() as u64
     }
 
-    pub(super) fn push(&mut self, news: &[Arc<Recorded>]) {
-        for event in news {
+    pub(super) fn push(&mut self, new_events: &[Arc<Recorded>]) {
+        for event in new_events {
             debug_assert_eq!(event.seq, self.next, "events are numbered without gaps");
             self.bytes += event.weight();
             self.events.push_back(event.clone());
@@ -97,7 +97,8 @@ pub(super) fn page(
     published: &Published,
     disk: &StateDisk,
     after: u64,
-    (limit, bytes_max): (usize, usize),
+    limit: usize,
+    bytes_max: usize,
     filter: &dyn Fn(&Recorded) -> bool,
 ) -> Result<EventPage, EventsError> {
     let first_seq = || published.events_first.load(Ordering::Acquire);
@@ -200,22 +201,22 @@ mod tests {
         }
         machine.apply([record(16, 6)]).await.unwrap();
         let (core, first) = (reader.core.clone(), reader.first_seq());
-        let draining = {
+        let flushing = {
             // Nothing can be written while this lock is held.
             let _moving = core.published.moving.read();
-            let draining = tokio::spawn({
+            let flushing = tokio::spawn({
                 let reader = reader.clone();
                 async move { reader.flush().await.is_ok() }
             });
-            let patience = Instant::now() + Duration::from_secs(30);
-            while reader.first_seq() == first && Instant::now() < patience {
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while reader.first_seq() == first && Instant::now() < deadline {
                 std::thread::yield_now();
             }
             assert!(reader.first_seq() > first, "readers know of the deletion before it happens");
             assert_eq!(core.disk.read().events_first(0).unwrap(), Some(first), "the event is still on disk");
-            draining
+            flushing
         };
-        assert!(draining.await.unwrap());
+        assert!(flushing.await.unwrap());
         assert_eq!(core.disk.read().events_first(0).unwrap(), Some(reader.first_seq()));
     }
 }

@@ -8,8 +8,8 @@ use tokio::sync::{broadcast, oneshot, watch};
 use super::{
     Core,
     apply::{AppliedPosition, Job},
-    flusher::{FlusherHandle, Order},
-    hand_over,
+    enqueue,
+    flusher::{FlusherHandle, Request},
     published::{Effects, Events},
     reader::StateReader,
 };
@@ -36,23 +36,23 @@ impl StateReader {
 
     /// The time that this process has counted.
     pub(crate) fn ticks(&self) -> Ticks {
-        self.core.published.ticker.look()
+        self.core.published.ticker.read()
     }
 
     /// Moves the monotonic clock forward in one step, which is a leap if it is long.
     #[cfg(test)]
     pub(crate) fn leap(&self, by: Duration) {
-        self.core.published.ticker.look_at(std::time::Instant::now() + by);
+        self.core.published.ticker.read_at(std::time::Instant::now() + by);
     }
 
     /// The cluster time since 1970, as this node estimates it, when it had counted `at`.
-    pub(crate) fn reckoned(&self, at: Duration) -> Duration {
-        self.core.published.reckoned.lock().at(at)
+    pub(crate) fn estimated_time(&self, at: Duration) -> Duration {
+        self.core.published.estimated_time.lock().at(at)
     }
 
     /// Adopts the time that a leader reported.
     pub(crate) fn adopt_time(&self, time: Timestamp) {
-        self.core.published.reckoned.lock().hear(TimeEstimate::new(time, self.ticks().counted));
+        self.core.published.estimated_time.lock().adopt(TimeEstimate::new(time, self.ticks().counted));
     }
 
     pub fn last_seq(&self) -> u64 {
@@ -88,36 +88,36 @@ impl StateReader {
         self.core.published.waiting.load(Ordering::Relaxed)
     }
 
-    /// Reads the whole state between two log entries. `look` must be short, because no entry is applied
+    /// Reads the whole state between two log entries. `inspection` must be short, because no entry is applied
     /// meanwhile.
     pub async fn inspect<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&State) -> T + Send + 'static,
+        inspection: impl FnOnce(&State) -> T + Send + 'static,
     ) -> Result<T, ReadError> {
         let (answer, answered) = oneshot::channel();
-        let look = Box::new(move |state: &State| {
+        let inspection = Box::new(move |state: &State| {
             // The caller may have stopped waiting.
-            let _ = answer.send(look(state));
+            let _ = answer.send(inspection(state));
         });
-        hand_over(&self.core, Core::jobs, Job::Inspect(look))?;
+        enqueue(&self.core, Core::jobs, Job::Inspect(inspection))?;
         answered.await.map_err(|_| ReadError::Stopped)
     }
 
     /// The log position of the state; `None` once the node is stopping.
-    pub(crate) async fn standing(&self) -> Option<AppliedPosition> {
+    pub(crate) async fn applied_position(&self) -> Option<AppliedPosition> {
         let (answer, answered) = oneshot::channel();
-        hand_over(&self.core, Core::jobs, Job::Stand(answer)).ok()?;
+        enqueue(&self.core, Core::jobs, Job::ReportPosition(answer)).ok()?;
         answered.await.ok()
     }
 
     /// Writes all changes, so that the database has everything that was applied before the call.
     pub async fn flush(&self) -> Result<Position, ReadError> {
-        self.drainer().order(Order::Flusher).await.ok_or(ReadError::Stopped)
+        self.flusher().request(Request::Flush).await.ok_or(ReadError::Stopped)
     }
 
     /// Writes and syncs all changes. A node calls this before it exits, to make its next start quick.
     pub async fn sync(&self) -> Result<Position, ReadError> {
-        self.drainer().order(Order::Sync).await.ok_or(ReadError::Stopped)
+        self.flusher().request(Request::Sync).await.ok_or(ReadError::Stopped)
     }
 
     /// Log index and hash of all rows that replicas share. At equal index, the hash is equal on all nodes.
@@ -131,7 +131,7 @@ impl StateReader {
         self.snapshots.current().map(|snapshot| snapshot.snapshot.path)
     }
 
-    pub(crate) fn drainer(&self) -> FlusherHandle {
+    pub(crate) fn flusher(&self) -> FlusherHandle {
         FlusherHandle::new(self.core.clone())
     }
 }

@@ -16,9 +16,9 @@ use super::{
     apply::{Job, Replacement},
     disk::{Loaded, StateDisk},
     encoder::{Changes, Encoder},
+    enqueue,
     files::remove_folder,
     guard::PanicGuard,
-    hand_over,
     open::EventsKept,
     published::Published,
     rocks::settle,
@@ -29,11 +29,11 @@ use crate::{
     types::LogId,
 };
 
-const ORDERS_MAX: usize = 256;
+const REQUESTS_MAX: usize = 256;
 
-pub enum Order {
+pub enum Request {
     /// Write all changes.
-    Flusher(oneshot::Sender<Position>),
+    Flush(oneshot::Sender<Position>),
     /// Write all changes and make them durable.
     Sync(oneshot::Sender<Position>),
     /// Write all changes and copy the database into a new folder. The caller decides what a failed copy
@@ -62,17 +62,17 @@ struct Stop;
 
 impl Flusher {
     /// The thread ends when every sender is dropped.
-    pub fn start(self) -> std::io::Result<(mpsc::Sender<Order>, BackgroundThread)> {
-        let (orders, waiting) = mpsc::channel(ORDERS_MAX);
+    pub fn start(self) -> std::io::Result<(mpsc::Sender<Request>, BackgroundThread)> {
+        let (requests, waiting) = mpsc::channel(REQUESTS_MAX);
         let thread = BackgroundThread::start("orc-drain", self.run(waiting))?;
-        Ok((orders, thread))
+        Ok((requests, thread))
     }
 
-    async fn run(mut self, mut waiting: mpsc::Receiver<Order>) {
+    async fn run(mut self, mut waiting: mpsc::Receiver<Request>) {
         let _guard = PanicGuard::new("drain", self.fatal.clone());
         loop {
             let result = match timeout(self.interval, waiting.recv()).await {
-                Ok(Some(order)) => self.obey(order).await,
+                Ok(Some(request)) => self.handle(request).await,
                 Err(_) => self.flush().await,
                 Ok(None) => return,
             };
@@ -83,20 +83,20 @@ impl Flusher {
     }
 
     /// Callers may have stopped waiting, so failed sends are ignored.
-    async fn obey(&mut self, order: Order) -> Result<(), Stop> {
-        match order {
-            Order::Flusher(done) => {
+    async fn handle(&mut self, request: Request) -> Result<(), Stop> {
+        match request {
+            Request::Flush(done) => {
                 self.flush().await?;
                 let _ = done.send(self.encoder.position().clone());
             }
-            Order::Sync(done) => {
+            Request::Sync(done) => {
                 self.flush().await?;
                 let disk = self.disk.read().clone();
                 self.written(disk.db.flush_wal(true))?;
                 self.durable();
                 let _ = done.send(self.encoder.position().clone());
             }
-            Order::Checkpoint(folder, done) => {
+            Request::Checkpoint(folder, done) => {
                 self.flush().await?;
                 let disk = self.disk.read().clone();
                 let made = settle(&disk.db)
@@ -111,7 +111,7 @@ impl Flusher {
                     let _ = remove_folder(&folder);
                 }
             }
-            Order::Replace(other, done) => {
+            Request::Replace(other, done) => {
                 let (disk, loaded) = *other;
                 self.replace(disk, loaded).await?;
                 let _ = done.send(());
@@ -149,7 +149,7 @@ impl Flusher {
 
     async fn take(&self) -> Result<Changes, Stop> {
         let (answer, changes) = oneshot::channel();
-        self.jobs.send(Job::Take(answer)).await.map_err(|_| Stop)?;
+        self.jobs.send(Job::TakeChanges(answer)).await.map_err(|_| Stop)?;
         changes.await.map_err(|_| Stop)
     }
 
@@ -183,9 +183,9 @@ impl Flusher {
 
     async fn replace(&mut self, disk: Arc<StateDisk>, loaded: Loaded) -> Result<(), Stop> {
         let Loaded { state, encoder } = loaded;
-        let standing = encoder.standing();
-        let replacement = Replacement { state, standing, events_first: encoder.events_first() };
-        self.published.announce(replacement.standing.applied, replacement.events_first);
+        let applied_position = encoder.applied_position();
+        let replacement = Replacement { state, applied_position, events_first: encoder.events_first() };
+        self.published.announce(replacement.applied_position.applied, replacement.events_first);
         // Ended rows of the old view are in the new database as well, but rows of the new view are not in the
         // old database. A reader that combines both therefore reads again.
         *self.disk.write() = disk;
@@ -208,9 +208,9 @@ impl FlusherHandle {
     }
 
     /// Waits until the thread has carried out an order; `None` once the node is stopping.
-    pub(super) async fn order<T>(&self, order: impl FnOnce(oneshot::Sender<T>) -> Order) -> Option<T> {
+    pub(super) async fn request<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
         let (done, answer) = oneshot::channel();
-        hand_over(&self.core, super::Core::orders, order(done)).ok()?;
+        enqueue(&self.core, super::Core::requests, request(done)).ok()?;
         answer.await.ok()
     }
 
@@ -227,6 +227,6 @@ impl FlusherHandle {
         if reached(&durable) {
             return durable;
         }
-        self.order(Order::Sync).await?.applied()
+        self.request(Request::Sync).await?.applied()
     }
 }

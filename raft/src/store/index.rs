@@ -50,7 +50,7 @@ impl Group {
 #[derive(Debug)]
 pub struct Entries {
     ended_at: Timestamp,
-    kept_until: Option<Timestamp>,
+    expires_at: Option<Timestamp>,
     status: u8,
     /// Empty if lists hide the row. Otherwise [`Group::ALL`], then the group for which rows are counted, then
     /// the others.
@@ -99,8 +99,8 @@ fn entries_of<V: Listed>(row: &V) -> Option<Entries> {
         groups.extend(row.facets().iter().map(Group::of));
     }
     let ended_at = row.ended_at()?;
-    let kept_until = row.retention().map(|retention| ended_at + retention);
-    Some(Entries { ended_at, kept_until, status: row.status_number(), groups })
+    let expires_at = row.retention().map(|retention| ended_at + retention);
+    Some(Entries { ended_at, expires_at, status: row.status_number(), groups })
 }
 
 /// Groups of a row for which rows are counted: all rows, and the first facet.
@@ -110,17 +110,12 @@ const COUNTED: usize = 2;
 pub type CountChanges = BTreeMap<Vec<u8>, i64>;
 
 impl Entries {
-    pub fn put<K: RowKey>(
-        &self,
-        batch: &mut WriteBatch,
-        counts: &mut CountChanges,
-        (index, key): (Index, &K),
-    ) {
+    pub fn put<K: RowKey>(&self, batch: &mut WriteBatch, counts: &mut CountChanges, index: Index, key: &K) {
         for group in &self.groups {
             batch.put(group_key(index, *group, self.status, key), []);
         }
         batch.put(self.end_key(index, key), self.end_value());
-        if let Some(until) = self.kept_until {
+        if let Some(until) = self.expires_at {
             batch.put([expiry_prefix(index), end_place(until, key)].concat(), []);
         }
         self.count(counts, index, 1);
@@ -130,13 +125,14 @@ impl Entries {
         &self,
         batch: &mut WriteBatch,
         counts: &mut CountChanges,
-        (index, key): (Index, &K),
+        index: Index,
+        key: &K,
     ) {
         for group in &self.groups {
             batch.delete(group_key(index, *group, self.status, key));
         }
         batch.delete(self.end_key(index, key));
-        if let Some(until) = self.kept_until {
+        if let Some(until) = self.expires_at {
             batch.delete([expiry_prefix(index), end_place(until, key)].concat());
         }
         self.count(counts, index, -1);
@@ -144,7 +140,7 @@ impl Entries {
 
     /// Every archived row counts in the total. Rows that lists show also count in their groups.
     fn count(&self, counts: &mut CountChanges, index: Index, change: i64) {
-        *counts.entry(kept_key(index)).or_default() += change;
+        *counts.entry(total_key(index)).or_default() += change;
         for group in self.groups.iter().take(COUNTED) {
             *counts.entry(count_key(index, *group, self.status)).or_default() += change;
         }
@@ -158,7 +154,7 @@ impl Entries {
     /// if lists show it, and whether the row has a retention time of its own.
     fn end_value(&self) -> Vec<u8> {
         let mut value = self.groups.get(1).map_or_else(Vec::new, |group| group.0.to_be_bytes().to_vec());
-        value.extend(self.kept_until.map(|_| OWN_RETENTION));
+        value.extend(self.expires_at.map(|_| OWN_RETENTION));
         value
     }
 }
@@ -221,7 +217,7 @@ fn count_key(index: Index, group: Group, status: u8) -> Vec<u8> {
 }
 
 /// The key for the number of all archived rows, including those that lists hide.
-fn kept_key(index: Index) -> Vec<u8> {
+fn total_key(index: Index) -> Vec<u8> {
     vec![index.counts]
 }
 
@@ -243,8 +239,8 @@ pub fn count(db: &DB, index: Index, group: Group, status: u8) -> Result<u64, roc
 }
 
 /// The number of all archived rows.
-pub fn count_kept(db: &DB, index: Index) -> Result<u64, rocksdb::Error> {
-    stored_count(db, &kept_key(index))
+pub fn count_total(db: &DB, index: Index) -> Result<u64, rocksdb::Error> {
+    stored_count(db, &total_key(index))
 }
 
 fn stored_count(db: &DB, key: &[u8]) -> Result<u64, rocksdb::Error> {
@@ -273,7 +269,7 @@ fn rebuild<K: RowKey, V: Stored + Indexed>(disk: &StateDisk, rows: Rows) -> Resu
     disk.each(rows.archive, |key, value| {
         let (key, row) = disk.row::<K, V>(key, value)?;
         if let Some(entries) = row.entries() {
-            entries.put(&mut batch, &mut counts, (index, &key));
+            entries.put(&mut batch, &mut counts, index, &key);
         }
         if batch.len() >= REBUILD_STEP {
             disk.db.write(std::mem::take(&mut batch))?;

@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_sort_like_what_they_stand_for() {
+    fn encoded_keys_sort_like_the_original_keys() {
         let id = |number| Uuid::from_u128(number);
         check(&[RunId(id(1)), RunId(id(2)), RunId(id(u128::MAX))]);
         check(&[
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_bytes_are_no_keys() {
+    fn invalid_bytes_do_not_decode_as_keys() {
         assert_eq!(TaskId::read(&[0; 17]), None);
         assert_eq!(<(StateKey, u64)>::read(&[1; 9]), None);
         assert_eq!(StateKey::read(b"\xff"), None);

@@ -26,7 +26,9 @@ pub struct Page<K, V> {
 
 /// At most `limit` rows of a span that pass the filter, last key first.
 pub(super) fn page<K: RowKey, V: Stored + Clone>(
-    (view, disk, rows): (&Shards<K, V>, &StateDisk, Rows),
+    view: &Shards<K, V>,
+    disk: &StateDisk,
+    rows: Rows,
     span: Span<K>,
     limit: usize,
     filter: &dyn Fn(&V) -> bool,

@@ -10,7 +10,7 @@ use super::{
     Core,
     apply::{Content, Job, Record},
     files::remove_folder,
-    flusher::{FlusherHandle, Order},
+    flusher::{FlusherHandle, Request},
     snapshot::Snapshots,
 };
 use crate::{
@@ -50,9 +50,9 @@ impl StateMachine {
         let (snapshots, meta) = (self.snapshots.clone(), meta.clone());
         let installed = blocking(move || snapshots.install(&meta, &folder.path, applied)).await?;
         let old = self.core.disk.read().path.clone();
-        let drainer = FlusherHandle::new(self.core.clone());
+        let flusher = FlusherHandle::new(self.core.clone());
         let installed = Box::new(installed);
-        drainer.order(|done| Order::Replace(installed, done)).await.ok_or(SnapshotError::Stopped)?;
+        flusher.request(|done| Request::Replace(installed, done)).await.ok_or(SnapshotError::Stopped)?;
         orc_runtime::fail_point("install.replaced");
         // Readers may still have the old folder open. If it cannot be deleted, the next start deletes it.
         blocking(move || {
@@ -67,8 +67,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
-        let standing = self.ask(Job::Stand).await?;
-        Ok((standing.applied, standing.membership))
+        let applied_position = self.ask(Job::ReportPosition).await?;
+        Ok((applied_position.applied, applied_position.membership))
     }
 
     async fn apply<I>(&mut self, entries: I) -> Result<Vec<BatchOutcome>, StorageError>
@@ -83,8 +83,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             answer
         })?;
         if self.core.published.waiting.load(Ordering::Relaxed) > WAITING_MAX {
-            let drainer = FlusherHandle::new(self.core.clone());
-            drainer.order(Order::Flusher).await.ok_or_else(stopped)?;
+            let flusher = FlusherHandle::new(self.core.clone());
+            flusher.request(Request::Flush).await.ok_or_else(stopped)?;
         }
         self.ask(|answer| Job::Apply(records, answer)).await
     }
@@ -119,8 +119,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 impl SnapshotBuilder {
     pub(super) async fn build(&self) -> Result<Snapshot, SnapshotError> {
         let (snapshots, folder) = (self.snapshots.clone(), self.snapshots.unfinished());
-        let drainer = FlusherHandle::new(self.core.clone());
-        let checkpoint = drainer.order(|done| Order::Checkpoint(folder.clone(), done)).await;
+        let flusher = FlusherHandle::new(self.core.clone());
+        let checkpoint = flusher.request(|done| Request::Checkpoint(folder.clone(), done)).await;
         let position = checkpoint.ok_or(SnapshotError::Stopped)?.map_err(SnapshotError::Database)?;
         blocking(move || snapshots.finish(&folder, &position)).await
     }

@@ -2,9 +2,7 @@
 //! thread can read. [`open`] is the only entry point.
 
 mod apply;
-mod both;
 mod copy;
-mod cut;
 mod disk;
 mod encoder;
 mod events;
@@ -19,13 +17,14 @@ mod keys;
 mod lists;
 mod machine;
 mod open;
-mod overdue;
 mod published;
 mod reader;
+mod retention;
 pub(crate) mod rocks;
 mod search;
 mod snapshot;
 mod speculative;
+mod state_keys;
 mod tally;
 mod view;
 mod walk;
@@ -46,18 +45,18 @@ pub(crate) use self::{
     folders::Folders,
 };
 pub use self::{
-    cut::{KeyDifference, Keys},
     events::{EventPage, EventsError},
     flusher::FlusherHandle,
     index::Group,
     lists::Page,
     machine::{SnapshotBuilder, StateMachine},
     open::{EventsKept, OpenOptions, Opened, open},
-    overdue::{Kept, RetentionCursor},
     published::{Effects, Events},
     reader::StateReader,
+    retention::{Kept, RetentionCursor},
     search::{Found, Order, Place, Query},
     snapshot::{MANIFEST, snapshot_damage, verify_snapshot},
+    state_keys::{KeyDifference, Keys},
 };
 
 /// The folder of the only Raft group.
@@ -69,7 +68,7 @@ struct Core {
     published: Arc<published::Published>,
     disk: Arc<RwLock<Arc<disk::StateDisk>>>,
     jobs: Option<mpsc::Sender<apply::Job>>,
-    orders: Option<mpsc::Sender<flusher::Order>>,
+    requests: Option<mpsc::Sender<flusher::Request>>,
     /// Limits the number of copies of the database.
     copies: Arc<Semaphore>,
     threads: Vec<BackgroundThread>,
@@ -82,15 +81,15 @@ impl Core {
         self.jobs.as_ref().expect("the field is only emptied on drop")
     }
 
-    fn orders(&self) -> &mpsc::Sender<flusher::Order> {
-        self.orders.as_ref().expect("the field is only emptied on drop")
+    fn requests(&self) -> &mpsc::Sender<flusher::Request> {
+        self.requests.as_ref().expect("the field is only emptied on drop")
     }
 }
 
 /// Queues work for a thread. If the queue is full, a separate task waits for room: a caller whose client
 /// reads no answers could otherwise be given a slot and not use it. Each such task belongs to a pending call,
 /// and the number of those is limited.
-fn hand_over<T: Send + 'static>(
+fn enqueue<T: Send + 'static>(
     core: &Arc<Core>,
     queue: fn(&Core) -> &mpsc::Sender<T>,
     item: T,
@@ -111,7 +110,7 @@ fn hand_over<T: Send + 'static>(
 
 impl Drop for Core {
     fn drop(&mut self) {
-        drop(self.orders.take());
+        drop(self.requests.take());
         drop(self.jobs.take());
         // The last handle may be dropped on one of these threads, which then does not wait for itself.
         self.threads.drain(..).for_each(BackgroundThread::join);

@@ -121,12 +121,12 @@ fn open_state(folders: &Folders, current: Option<PathBuf>) -> Result<(StateDisk,
 
 fn start(disk: StateDisk, loaded: Loaded, options: &OpenOptions) -> std::io::Result<Core> {
     let Loaded { state, encoder } = loaded;
-    let standing = encoder.standing();
-    let published = Arc::new(Published::new(&state, standing.applied, encoder.events_first()));
+    let applied_position = encoder.applied_position();
+    let published = Arc::new(Published::new(&state, applied_position.applied, encoder.events_first()));
     let disk = Arc::new(RwLock::new(Arc::new(disk)));
     let applier = Applier {
         state,
-        standing,
+        applied_position,
         published: published.clone(),
         fatal: options.fatal.clone(),
         speculative: None,
@@ -141,14 +141,14 @@ fn start(disk: StateDisk, loaded: Loaded, options: &OpenOptions) -> std::io::Res
         interval: options.drain_interval,
         events_kept: options.events_kept,
     };
-    let (orders, drain_thread) = flusher.start()?;
+    let (requests, flush_thread) = flusher.start()?;
     Ok(Core {
         published,
         disk,
         jobs: Some(jobs),
-        orders: Some(orders),
+        requests: Some(requests),
         copies: Arc::new(Semaphore::new(COPIES_MAX)),
-        threads: vec![drain_thread, apply_thread],
+        threads: vec![flush_thread, apply_thread],
         fatal: options.fatal.clone(),
     })
 }

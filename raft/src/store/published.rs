@@ -45,8 +45,8 @@ pub struct Published {
     /// The cluster time of the last log entry, in milliseconds since 1970.
     pub now: AtomicU64,
     /// The cluster time as this node estimates it.
-    pub reckoned: Mutex<TimeEstimate>,
-    /// Counts the time by which `reckoned` advances.
+    pub estimated_time: Mutex<TimeEstimate>,
+    /// Counts the time by which `estimated_time` advances.
     pub ticker: Ticker,
     pub config: RwLock<Arc<ClusterConfig>>,
     /// The version of the rules in use.
@@ -70,7 +70,7 @@ impl Published {
             durable: watch::Sender::new(applied),
             next_due: watch::Sender::new(state.next_due()),
             now: AtomicU64::new(state.meta.now.0),
-            reckoned: Mutex::new(TimeEstimate::new(state.meta.now, Duration::ZERO)),
+            estimated_time: Mutex::new(TimeEstimate::new(state.meta.now, Duration::ZERO)),
             ticker: Ticker::new(),
             config: RwLock::new(state.config().clone()),
             rules: RwLock::new(state.rules()),
@@ -82,23 +82,23 @@ impl Published {
     }
 
     /// Publishes the results of one log entry. Rows come first, so that a receiver of an effect finds them.
-    pub(super) fn show(
+    pub(super) fn publish(
         &self,
         state: &mut State,
         applied: LogId,
-        news: &[Arc<Recorded>],
+        new_events: &[Arc<Recorded>],
         effects: Vec<Effect>,
     ) {
         self.newest.store(applied.index, Ordering::Release);
         self.view.refresh(state);
-        if !news.is_empty() {
-            self.ring.write().push(news);
+        if !new_events.is_empty() {
+            self.ring.write().push(new_events);
             if self.events.receiver_count() > 0 {
                 // An error means that the receivers have gone.
-                let _ = self.events.send(news.into());
+                let _ = self.events.send(new_events.into());
             }
         }
-        self.show_facts(state, applied);
+        self.publish_meta(state, applied);
         if !effects.is_empty() && self.effects.receiver_count() > 0 {
             let _ = self.effects.send(effects.into());
         }
@@ -123,13 +123,13 @@ impl Published {
         *self.ring.write() = Ring::new(state.meta.seq + 1);
         self.events_first.store(events_first, Ordering::Release);
         self.durable.send_replace(Some(applied));
-        self.show_facts(state, applied);
+        self.publish_meta(state, applied);
         // An error means that there is no receiver.
         let _ = self.events.send(Arc::new([]));
         let _ = self.effects.send(Arc::new([]));
     }
 
-    fn show_facts(&self, state: &State, applied: LogId) {
+    fn publish_meta(&self, state: &State, applied: LogId) {
         self.waiting.store(state.waiting(), Ordering::Relaxed);
         let config = state.config();
         if !Arc::ptr_eq(config, &self.config.read()) {
@@ -140,7 +140,7 @@ impl Published {
         }
         self.applied.send_replace(Some(applied));
         self.now.store(state.meta.now.0, Ordering::Release);
-        self.reckoned.lock().hear(TimeEstimate::new(state.meta.now, self.ticker.look().counted));
+        self.estimated_time.lock().adopt(TimeEstimate::new(state.meta.now, self.ticker.read().counted));
         let due = state.next_due();
         self.next_due.send_if_modified(|shown| {
             let changed = *shown != due;

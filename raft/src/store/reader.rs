@@ -16,12 +16,15 @@ use super::{
     events::{self, EventPage, EventsError},
     keys::{self, RowKey, Rows},
     lists::{self, Page},
-    overdue::{self, Kept, RetentionCursor},
+    retention::{self, Kept, RetentionCursor},
     search::{self, Found, Query, Sources},
     snapshot::Snapshots,
     view::{Ledger, Shards, Span, View},
 };
-use crate::{codec::Stored, error::ReadError};
+use crate::{
+    codec::Stored,
+    error::{Fatal, ReadError},
+};
 
 /// Read access to the state. Clones are cheap.
 #[derive(Clone)]
@@ -31,7 +34,7 @@ pub struct StateReader {
 }
 
 /// Selects what a search reads in memory.
-type Searched<K, V> = fn(&View) -> (&Shards<K, V>, &Ledger<K>);
+type SelectTable<K, V> = fn(&View) -> (&Shards<K, V>, &Ledger<K>);
 
 /// Rows in memory. These reads never wait.
 impl StateReader {
@@ -212,7 +215,7 @@ impl StateReader {
     ) -> Result<Page<(WorkflowName, u64), WorkflowVersion>, ReadError> {
         let span = Span { lower: Some((name.clone(), 0)), upper: Some((name, before.unwrap_or(u64::MAX))) };
         let all = |_: &WorkflowVersion| true;
-        self.list(|view| &view.workflow_versions, keys::WORKFLOW_VERSIONS, span, (limit, all)).await
+        self.list(|view| &view.workflow_versions, keys::WORKFLOW_VERSIONS, span, limit, all).await
     }
 
     /// A row of items of a `foreach`, live or ended.
@@ -239,7 +242,7 @@ impl StateReader {
         &self,
         query: Query<RunId, Run>,
     ) -> Result<(Found<RunId, Run>, Option<u64>), ReadError> {
-        self.search((|view| (&view.runs, &view.run_ledger), keys::RUNS), query).await
+        self.search(|view| (&view.runs, &view.run_ledger), keys::RUNS, query).await
     }
 
     /// A page of live and ended tasks, and the number of all matching tasks if it is known.
@@ -247,7 +250,7 @@ impl StateReader {
         &self,
         query: Query<TaskId, Task>,
     ) -> Result<(Found<TaskId, Task>, Option<u64>), ReadError> {
-        self.search((|view| (&view.tasks, &view.task_ledger), keys::TASKS), query).await
+        self.search(|view| (&view.tasks, &view.task_ledger), keys::TASKS, query).await
     }
 
     /// Archived runs that have been kept long enough, ordered by end time, from where the last search has
@@ -279,7 +282,7 @@ impl StateReader {
         limit: usize,
     ) -> Result<(Vec<K>, RetentionCursor<K>), ReadError> {
         let overdue = move |_: &Core, disk: &StateDisk| {
-            let found = overdue::overdue::<K, V>((disk, rows), kept, &mut reached, limit)?;
+            let found = retention::overdue::<K, V>(disk, rows, kept, &mut reached, limit)?;
             Ok((found, reached))
         };
         self.blocking(overdue).await
@@ -297,7 +300,7 @@ impl StateReader {
             lower: Some((key.clone(), record.version_min)),
             upper: Some((key, before.unwrap_or(u64::MAX))),
         };
-        self.list(|view| &view.versions, keys::VERSIONS, span, (limit, |_: &VersionRecord| true)).await
+        self.list(|view| &view.versions, keys::VERSIONS, span, limit, |_: &VersionRecord| true).await
     }
 
     /// At most `limit` events after number `after` that pass the filter, oldest first.
@@ -318,17 +321,19 @@ impl StateReader {
         most: (usize, usize),
         filter: impl Fn(&Recorded) -> bool + Send + 'static,
     ) -> Result<EventPage, EventsError> {
+        let (limit, bytes_max) = most;
         let read = move |core: &Core, disk: &StateDisk| match events::page(
             &core.published,
             disk,
             after,
-            most,
+            limit,
+            bytes_max,
             &filter,
         ) {
             Err(EventsError::Read(error)) => Err(error),
             answer => Ok(answer),
         };
-        self.both(read).await?
+        self.read_memory_and_disk(read).await?
     }
 
     async fn find<K: RowKey, V: Stored + Clone + Send + Sync + 'static>(
@@ -349,31 +354,113 @@ impl StateReader {
         shards: fn(&View) -> &Shards<K, V>,
         rows: Rows,
         span: Span<K>,
-        (limit, filter): (usize, impl Fn(&V) -> bool + Send + 'static),
+        limit: usize,
+        filter: impl Fn(&V) -> bool + Send + 'static,
     ) -> Result<Page<K, V>, ReadError> {
         let read = move |core: &Core, disk: &StateDisk| {
-            lists::page((shards(&core.published.view), disk, rows), span.clone(), limit, &filter)
+            lists::page(shards(&core.published.view), disk, rows, span.clone(), limit, &filter)
         };
-        self.both(read).await
+        self.read_memory_and_disk(read).await
     }
 
     async fn search<K: RowKey, V: Stored + Listed + Clone + Send + Sync + 'static>(
         &self,
-        (of, rows): (Searched<K, V>, Rows),
+        select: SelectTable<K, V>,
+        rows: Rows,
         query: Query<K, V>,
     ) -> Result<(Found<K, V>, Option<u64>), ReadError> {
         let read = move |core: &Core, disk: &StateDisk| {
-            let (shards, ledger) = of(&core.published.view);
+            let (shards, ledger) = select(&core.published.view);
             let sources = Sources { shards, ledger, disk, rows };
             let found = search::search(&sources, &query)?;
             let _still = core.published.moving.read();
             Ok((found, search::count(&sources, &query)?))
         };
-        self.both(read).await
+        self.read_memory_and_disk(read).await
+    }
+}
+
+/// Runs disk reads on a shared pool of threads, or on a dedicated thread if they take long.
+impl StateReader {
+    /// Reads on one of a few shared threads, so `read` must not wait for anything except the disk.
+    pub(super) async fn blocking<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Core, &StateDisk) -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let found = orc_runtime::reading(self.bind_to_disk(read)).await;
+        self.checked(found.map_err(|_| ReadError::Stopped)?)
+    }
+
+    /// Reads on a thread of its own, so `read` may wait for the consumer of the rows.
+    pub(super) async fn read_on_own_thread<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Core, &StateDisk) -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let found = orc_runtime::blocking(self.bind_to_disk(read)).await;
+        self.checked(found.map_err(|_| ReadError::Stopped)?)
+    }
+
+    fn bind_to_disk<T, R: FnOnce(&Core, &StateDisk) -> Result<T, ReadError>>(
+        &self,
+        read: R,
+    ) -> impl FnOnce() -> Result<T, ReadError> + use<T, R> {
+        let core = self.core.clone();
+        move || {
+            let disk = core.disk.read().clone();
+            read(&core, &disk)
+        }
+    }
+
+    /// A disk that cannot be read or shows damage stops the node, and no caller gets an answer from it.
+    fn checked<T>(&self, read: Result<T, ReadError>) -> Result<T, ReadError> {
+        read.map_err(|error| {
+            if let Some(fatal) = Fatal::of(error) {
+                (self.core.fatal)(&fatal);
+            }
+            ReadError::Stopped
+        })
+    }
+
+    /// Reads memory and disk as one. If a snapshot replaces the disk meanwhile, the read is repeated, because
+    /// rows may have moved from memory to the new disk.
+    async fn read_memory_and_disk<T: Send + 'static>(
+        &self,
+        read: impl Fn(&Core, &StateDisk) -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let read_settled = move |core: &Core, _: &StateDisk| {
+            loop {
+                let disk = core.disk.read().clone();
+                let found = read(core, &disk);
+                // Every further round needs another installed snapshot, so this ends.
+                if Arc::ptr_eq(&disk, &core.disk.read()) {
+                    return found;
+                }
+            }
+        };
+        self.blocking(read_settled).await
     }
 }
 
 fn rows_after<K: RowKey, V: Clone>(rows: &Shards<K, V>, after: Option<&K>, limit: usize) -> Vec<Arc<V>> {
     let from = after.map_or(Bound::Unbounded, Bound::Excluded);
     rows.first(from, limit).into_iter().map(|(_, row)| row).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{OpenOptions, open};
+    use super::*;
+
+    #[tokio::test]
+    async fn a_read_is_repeated_when_a_snapshot_replaces_the_database() {
+        let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let opened = open(folders[0].path(), OpenOptions::new(1)).unwrap();
+        let snapshot = Arc::new(StateDisk::open(folders[1].path()).unwrap());
+        let path = snapshot.path.clone();
+        let read = move |core: &Core, disk: &StateDisk| {
+            *core.disk.write() = snapshot.clone();
+            Ok(disk.path.clone())
+        };
+        assert_eq!(opened.reader.read_memory_and_disk(read).await.unwrap(), path);
+    }
 }

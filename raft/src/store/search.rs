@@ -121,10 +121,10 @@ impl<K, V> Sources<'_, K, V> {
     }
 }
 
-/// Rows of one source in order. Nothing is known about rows behind `broken_off`.
+/// Rows of one source in order. Nothing is known about rows behind `stopped_at`.
 struct Part<K, V> {
     rows: Vec<(Place<K>, Arc<V>)>,
-    broken_off: Option<Place<K>>,
+    stopped_at: Option<Place<K>>,
 }
 
 pub(super) fn search<K: RowKey, V: Stored + Listed + Clone>(
@@ -142,13 +142,13 @@ pub(super) fn search<K: RowKey, V: Stored + Listed + Clone>(
         false => rows.sort_by(|one, other| other.0.cmp(&one.0)),
     }
     rows.dedup_by(|later, earlier| later.0.key == earlier.0.key);
-    if let Some(end) = &archived.broken_off {
+    if let Some(end) = &archived.stopped_at {
         let is_known = |place: &Place<K>| if query.order.is_forward() { place <= end } else { place >= end };
         rows.retain(|(place, _)| is_known(place));
     }
     let next = match rows.get(query.limit) {
         Some(_) => query.limit.checked_sub(1).map(|last| rows[last].0.clone()),
-        None => archived.broken_off,
+        None => archived.stopped_at,
     };
     rows.truncate(query.limit);
     Ok(Found { rows: rows.into_iter().map(|(_, row)| row).collect(), next })
@@ -232,7 +232,7 @@ fn by_group<K: RowKey, V: Stored + Listed + Clone>(
             .collect()
     };
     let mut walk = Walk::new(facets.iter().map(branches).collect(), forward);
-    let mut part = Part { rows: Vec::new(), broken_off: None };
+    let mut part = Part { rows: Vec::new(), stopped_at: None };
     let mut read = 0;
     while part.rows.len() <= query.limit {
         let Some((bytes, _)) = walk.next()? else { break };
@@ -243,12 +243,12 @@ fn by_group<K: RowKey, V: Stored + Listed + Clone>(
             part.rows.push((place.clone(), row));
         }
         if read >= ROWS_MAX || walk.is_exhausted() {
-            part.broken_off = Some(place);
+            part.stopped_at = Some(place);
             break;
         }
     }
-    if let Some(bytes) = walk.gave_up_at() {
-        part.broken_off = Some(Place { ended_at: Timestamp(0), key: key_of::<K, V>(bytes)? });
+    if let Some(bytes) = walk.stopped_at() {
+        part.stopped_at = Some(Place { ended_at: Timestamp(0), key: key_of::<K, V>(bytes)? });
     }
     Ok(part)
 }
@@ -269,7 +269,7 @@ fn by_end<K: RowKey, V: Stored + Listed + Clone>(
         .filter(|status| query.has_status(*status))
         .map(|status| Branch::new(&snapshot, index::end_prefix(index, status), bounds.clone(), forward));
     let mut walk = Walk::new(vec![branches.collect()], forward);
-    let mut part = Part { rows: Vec::new(), broken_off: None };
+    let mut part = Part { rows: Vec::new(), stopped_at: None };
     let mut read = 0;
     while part.rows.len() <= query.limit {
         let Some((bytes, value)) = walk.next()? else { break };
@@ -285,7 +285,7 @@ fn by_end<K: RowKey, V: Stored + Listed + Clone>(
             }
         }
         if read >= ROWS_MAX || walk.is_exhausted() {
-            part.broken_off = Some(place);
+            part.stopped_at = Some(place);
             break;
         }
     }

@@ -4,7 +4,7 @@
 use orc_domain::{Bug, Effect, State, planted};
 
 use super::{
-    apply::{Applier, ApplyResult, Job, Record, lead},
+    apply::{Applier, ApplyResult, Job, Record, apply_entry},
     flusher::FlusherHandle,
     machine::record,
 };
@@ -31,15 +31,15 @@ impl Applier {
     pub(super) fn publish_speculative(&mut self, records: Vec<Record>) {
         for Record { id, content } in records {
             let follows = |before: LogId| before.index + 1 == id.index;
-            let mut state = match (self.speculative.take(), self.standing.applied) {
+            let mut state = match (self.speculative.take(), self.applied_position.applied) {
                 (_, Some(applied)) if follows(applied) => self.state.clone(),
                 (Some(speculative), _) if follows(speculative.upto) => speculative.state,
                 (_, _) => return,
             };
-            let ApplyResult { news, effects, .. } = lead(&mut state, id, content);
-            if planted(Bug::PublishUncommitted) && !news.is_empty() {
+            let ApplyResult { new_events, effects, .. } = apply_entry(&mut state, id, content);
+            if planted(Bug::PublishUncommitted) && !new_events.is_empty() {
                 // An error means that there is no receiver.
-                let _ = self.published.events.send(news.into());
+                let _ = self.published.events.send(new_events.into());
             }
             if planted(Bug::DispatchBeforeCommit) {
                 self.dispatch(&state, effects);

@@ -113,19 +113,19 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
             let mut rest = Some(range.clone());
             while let Some(range) = rest.take().filter(|range| found < count && !is_empty(range)) {
                 let shard = shard.read();
-                let mut looked = 0;
-                let mut look = |(key, row): (&K, &Arc<V>)| {
-                    looked += 1;
+                let mut visited = 0;
+                let mut visit = |(key, row): (&K, &Arc<V>)| {
+                    visited += 1;
                     if wanted(row) {
                         found += 1;
                         rows.push((key.clone(), row.clone()));
                     }
-                    (looked == PIECE || found == count).then(|| Bound::Excluded(key.clone()))
+                    (visited == PIECE || found == count).then(|| Bound::Excluded(key.clone()))
                 };
                 let mut piece = shard.range(range.clone());
                 rest = match forward {
-                    true => piece.find_map(&mut look).map(|last| (last, range.1)),
-                    false => piece.rev().find_map(&mut look).map(|last| (range.0, last)),
+                    true => piece.find_map(&mut visit).map(|last| (last, range.1)),
+                    false => piece.rev().find_map(&mut visit).map(|last| (range.0, last)),
                 };
             }
         }

@@ -117,13 +117,13 @@ pub struct Walk<'a> {
     parts: Vec<Merged<'a>>,
     forward: bool,
     steps: usize,
-    gave_up_at: Option<Vec<u8>>,
+    stopped_at: Option<Vec<u8>>,
 }
 
 impl<'a> Walk<'a> {
     /// Each part is a list of branches that are united.
     pub fn new(parts: Vec<Vec<Branch<'a>>>, forward: bool) -> Walk<'a> {
-        Walk { parts: parts.into_iter().map(Merged).collect(), forward, steps: 0, gave_up_at: None }
+        Walk { parts: parts.into_iter().map(Merged).collect(), forward, steps: 0, stopped_at: None }
     }
 
     /// The next key that is in every part, with its value from the first part; `None` at the end, or at the
@@ -146,7 +146,7 @@ impl<'a> Walk<'a> {
                 agreed = 1;
                 self.steps += 1;
                 if self.is_exhausted() {
-                    self.gave_up_at = Some(not_in_all);
+                    self.stopped_at = Some(not_in_all);
                     return Ok(None);
                 }
             }
@@ -165,8 +165,8 @@ impl<'a> Walk<'a> {
     }
 
     /// Where the walk stopped at its limit. Every key up to this one was examined.
-    pub fn gave_up_at(&self) -> Option<&[u8]> {
-        self.gave_up_at.as_deref()
+    pub fn stopped_at(&self) -> Option<&[u8]> {
+        self.stopped_at.as_deref()
     }
 
     /// The end of the keys, or the error that looks like one.

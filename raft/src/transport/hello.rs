@@ -108,8 +108,8 @@ pub async fn reply(writer: &mut (impl AsyncWrite + Unpin), answer: Result<(), Re
     timeout(HANDSHAKE_TIMEOUT, send(writer, &answer)).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
-async fn send(writer: &mut (impl AsyncWrite + Unpin), words: &impl Serialize) -> io::Result<()> {
-    let body = codec::encode_message(words);
+async fn send(writer: &mut (impl AsyncWrite + Unpin), content: &impl Serialize) -> io::Result<()> {
+    let body = codec::encode_message(content);
     let length = u16::try_from(body.len()).expect("a greeting is short");
     let mut message = Vec::with_capacity(8 + body.len());
     message.extend_from_slice(&MAGIC.to_le_bytes());

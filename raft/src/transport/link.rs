@@ -28,7 +28,7 @@ use super::{
 use crate::ticker;
 
 const QUEUE: usize = 1024;
-const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// Shorter than an election timeout, so that the leader reaches a node that comes back before that node
 /// stands.
@@ -38,7 +38,7 @@ const TICK: Duration = Duration::from_millis(500);
 const PING_AFTER: Duration = Duration::from_secs(1);
 /// If nothing arrives for this long, not even an answer to a ping, the connection is dead. TCP itself would
 /// wait for minutes.
-const CUT_AFTER: Duration = Duration::from_millis(2500);
+const DEAD_AFTER: Duration = Duration::from_millis(2500);
 /// The slowest pace, in bytes per millisecond, at which a long request may travel while other connections
 /// show that the node is alive.
 const TRANSFER_BYTES_PER_MS_MIN: usize = 100;
@@ -58,7 +58,7 @@ pub struct Target {
     pub node: u64,
     pub address: RwLock<String>,
     /// When the node last sent anything on any connection, in milliseconds since `epoch`; zero if never.
-    pub heard: AtomicU64,
+    pub last_received: AtomicU64,
     pub epoch: Instant,
 }
 
@@ -68,8 +68,8 @@ impl Target {
         u64::try_from(self.epoch.elapsed().as_millis()).expect("the uptime fits into 64 bits").max(1)
     }
 
-    fn hear(&self) {
-        self.heard.store(self.now(), Ordering::Relaxed);
+    fn mark_received(&self) {
+        self.last_received.store(self.now(), Ordering::Relaxed);
     }
 
     fn since(&self, then: u64) -> Duration {
@@ -92,7 +92,7 @@ impl Link {
     pub fn start(target: Arc<Target>, class: Class, local: Local) -> Link {
         let (queue, requests) = mpsc::channel(QUEUE);
         let hello = Hello::new(local, class, Some(target.node));
-        tokio::spawn(Driver { target, hello, requests, said: None }.run());
+        tokio::spawn(Driver { target, hello, requests, logged_refusal: None }.run());
         Link { queue }
     }
 
@@ -107,7 +107,7 @@ struct Driver {
     hello: Hello,
     requests: mpsc::Receiver<Outgoing>,
     /// The refusal that was already logged.
-    said: Option<Refusal>,
+    logged_refusal: Option<Refusal>,
 }
 
 impl Driver {
@@ -135,14 +135,14 @@ impl Driver {
         let address = self.target.address.read().clone();
         let unreachable =
             |error: io::Error| CallError::Unreachable { node, reason: format!("{address}: {error}") };
-        let (mut reader, mut writer) = connect(&address, CONNECT_PATIENCE).await.map_err(unreachable)?;
+        let (mut reader, mut writer) = connect(&address, CONNECT_TIMEOUT).await.map_err(unreachable)?;
         match greet(&mut reader, &mut writer, &self.hello).await.map_err(unreachable)? {
             Ok(()) => {
-                self.said = None;
+                self.logged_refusal = None;
                 Ok((reader, writer))
             }
             Err(refusal) => {
-                if self.said.replace(refusal) != Some(refusal) {
+                if self.logged_refusal.replace(refusal) != Some(refusal) {
                     tracing::warn!(peer = node, %address, class = ?self.hello.class, %refusal, "peer rejects the connection");
                 }
                 Err(CallError::Refused { node, refusal })
@@ -173,7 +173,7 @@ struct Session {
     next_id: u64,
     buffer: BytesMut,
     /// How long the longest request without an answer may travel.
-    travel: Duration,
+    transfer_time: Duration,
 }
 
 /// Requests without an answer. If a caller gives up, its answer is still due from the other side.
@@ -186,11 +186,11 @@ struct Pending {
 
 impl Session {
     fn new(target: Arc<Target>, reader: Reader, writer: Writer) -> Session {
-        target.hear();
+        target.mark_received();
         let pending = Arc::new(Pending::default());
         let answers = tokio::spawn(read_answers(reader, target.clone(), pending.clone()));
-        let (buffer, travel) = Default::default();
-        Session { target, writer, pending, answers, next_id: 0, buffer, travel }
+        let (buffer, transfer_time) = Default::default();
+        Session { target, writer, pending, answers, next_id: 0, buffer, transfer_time }
     }
 
     async fn run(mut self, first: Outgoing, requests: &mut mpsc::Receiver<Outgoing>) {
@@ -226,12 +226,12 @@ impl Session {
     fn take(&mut self, batch: &mut Vec<Outgoing>) {
         let mut replies = self.pending.replies.lock();
         if replies.is_empty() {
-            self.travel = Duration::ZERO;
+            self.transfer_time = Duration::ZERO;
         }
         for request in batch.drain(..).filter(|request| !request.reply.is_closed()) {
             self.next_id += 1;
-            self.travel = self
-                .travel
+            self.transfer_time = self
+                .transfer_time
                 .max(Duration::from_millis((request.body.len() / TRANSFER_BYTES_PER_MS_MIN) as u64));
             Frame { kind: request.kind, id: self.next_id, body: request.body }.put(&mut self.buffer);
             replies.insert(self.next_id, request.reply);
@@ -252,14 +252,14 @@ impl Session {
         if quiet >= PING_AFTER {
             Frame { kind: Kind::Ping, id: 0, body: Bytes::new() }.put(&mut self.buffer);
         }
-        let is_there = self.target.since(self.target.heard.load(Ordering::Relaxed)) < CUT_AFTER;
-        quiet >= if is_there { CUT_AFTER + self.travel } else { CUT_AFTER }
+        let is_alive = self.target.since(self.target.last_received.load(Ordering::Relaxed)) < DEAD_AFTER;
+        quiet >= if is_alive { DEAD_AFTER + self.transfer_time } else { DEAD_AFTER }
     }
 }
 
 async fn read_answers(mut reader: Reader, target: Arc<Target>, pending: Arc<Pending>) {
     while let Ok(frame) = Frame::read(&mut reader).await {
-        target.hear();
+        target.mark_received();
         let reply = {
             let mut replies = pending.replies.lock();
             let reply = replies.remove(&frame.id);

@@ -56,9 +56,9 @@ pub struct Answer {
 }
 
 impl Answer {
-    pub async fn within(self, patience: Duration) -> Result<Response, CallError> {
+    pub async fn within(self, time_limit: Duration) -> Result<Response, CallError> {
         let lost = CallError::Lost { node: self.node };
-        let body = timeout(patience, self.body).await.map_err(|_| lost.clone())?.map_err(|_| lost)??;
+        let body = timeout(time_limit, self.body).await.map_err(|_| lost.clone())?.map_err(|_| lost)??;
         decode(&body).ok_or(CallError::Garbled { node: self.node })
     }
 }
@@ -80,13 +80,13 @@ impl Peers {
     }
 
     /// Sets the address of a node. A connection to an old address ends by itself.
-    pub fn place(&self, node: u64, address: &str) {
+    pub fn set_address(&self, node: u64, address: &str) {
         let known = self.inner.peers.read().get(&node).cloned();
         let Some(peer) = known else {
             let target = Target {
                 node,
                 address: RwLock::new(address.to_owned()),
-                heard: AtomicU64::new(0),
+                last_received: AtomicU64::new(0),
                 epoch: self.inner.epoch,
             };
             let peer = Peer { target: Arc::new(target), links: Mutex::default() };
@@ -100,7 +100,7 @@ impl Peers {
     }
 
     /// Forgets all nodes except these.
-    pub fn keep(&self, nodes: &BTreeSet<u64>) {
+    pub fn retain(&self, nodes: &BTreeSet<u64>) {
         self.inner.peers.write().retain(|node, _| nodes.contains(node));
     }
 
@@ -117,21 +117,22 @@ impl Peers {
         &self,
         node: u64,
         request: &Request,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Response, CallError> {
-        self.send(node, request)?.within(patience).await
+        self.send(node, request)?.within(time_limit).await
     }
 
     /// Whether the transport of a node answers. Its consensus may still hang.
-    pub async fn ping(&self, node: u64, patience: Duration) -> bool {
+    pub async fn ping(&self, node: u64, time_limit: Duration) -> bool {
         let Ok(answer) = self.queue(node, Class::Raft, Kind::Ping, Bytes::new()) else { return false };
-        matches!(timeout(patience, answer.body).await, Ok(Ok(Ok(_))))
+        matches!(timeout(time_limit, answer.body).await, Ok(Ok(Ok(_))))
     }
 
     /// How long ago a node last sent anything; `None` if it never did.
     pub fn silent_for(&self, node: u64) -> Option<Duration> {
-        let heard = self.inner.peers.read().get(&node)?.target.heard.load(Ordering::Relaxed);
-        (heard > 0).then(|| self.inner.epoch.elapsed().saturating_sub(Duration::from_millis(heard)))
+        let last_received = self.inner.peers.read().get(&node)?.target.last_received.load(Ordering::Relaxed);
+        (last_received > 0)
+            .then(|| self.inner.epoch.elapsed().saturating_sub(Duration::from_millis(last_received)))
     }
 
     fn queue(&self, node: u64, class: Class, kind: Kind, body: Bytes) -> Result<Answer, CallError> {
@@ -157,13 +158,13 @@ pub async fn ask_once(
     address: &str,
     local: Local,
     request: &Request,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<Response, CallError> {
     let node = 0;
     let unreachable =
         |error: std::io::Error| CallError::Unreachable { node, reason: format!("{address}: {error}") };
     let dialogue = async {
-        let (mut reader, mut writer) = connect(address, patience).await.map_err(unreachable)?;
+        let (mut reader, mut writer) = connect(address, time_limit).await.map_err(unreachable)?;
         let hello = Hello::new(local, request.class(), None);
         let greeted = greet(&mut reader, &mut writer, &hello).await.map_err(unreachable)?;
         greeted.map_err(|refusal| CallError::Refused { node, refusal })?;
@@ -173,5 +174,5 @@ pub async fn ask_once(
         let frame = Frame::read(&mut reader).await.map_err(|_| CallError::Lost { node })?;
         decode(&frame.body).ok_or(CallError::Garbled { node })
     };
-    timeout(patience, dialogue).await.map_err(|_| CallError::Lost { node })?
+    timeout(time_limit, dialogue).await.map_err(|_| CallError::Lost { node })?
 }

@@ -22,7 +22,7 @@ use super::{
 /// Connections at once: four for each peer, and a few that are being opened or have just broken.
 const CONNECTIONS_MAX: usize = 256;
 /// Requests of one connection in progress. More are read only after an answer was written.
-const IN_WORK_MAX: usize = 1024;
+const IN_FLIGHT_MAX: usize = 1024;
 const COALESCE: usize = 64;
 /// Distinct refusals that are logged, once each.
 const LOGGED_REFUSALS_MAX: usize = 64;
@@ -45,8 +45,8 @@ pub struct Server {
 impl Server {
     /// The socket is already bound.
     pub fn start(listener: TcpListener, local: Local, service: Arc<dyn Service>) -> Server {
-        let door = Arc::new(PeerServer { local, service, said: Mutex::default() });
-        Server { task: tokio::spawn(accept(listener, door)) }
+        let server = Arc::new(PeerServer { local, service, logged_refusals: Mutex::default() });
+        Server { task: tokio::spawn(accept(listener, server)) }
     }
 }
 
@@ -59,18 +59,18 @@ impl Drop for Server {
 struct PeerServer {
     local: Local,
     service: Arc<dyn Service>,
-    said: Mutex<BTreeSet<(u64, Refusal)>>,
+    logged_refusals: Mutex<BTreeSet<(u64, Refusal)>>,
 }
 
-async fn accept(listener: TcpListener, door: Arc<PeerServer>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+async fn accept(listener: TcpListener, server: Arc<PeerServer>) {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, address)) => {
-                    let place = places.clone().try_acquire_owned().ok();
-                    connections.spawn(take(stream, address, door.clone(), place));
+                    let permit = permits.clone().try_acquire_owned().ok();
+                    connections.spawn(take(stream, address, server.clone(), permit));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "a peer connection could not be taken");
@@ -85,25 +85,25 @@ async fn accept(listener: TcpListener, door: Arc<PeerServer>) {
 async fn take(
     stream: TcpStream,
     address: SocketAddr,
-    door: Arc<PeerServer>,
-    place: Option<OwnedSemaphorePermit>,
+    server: Arc<PeerServer>,
+    permit: Option<OwnedSemaphorePermit>,
 ) {
-    if place.is_none() {
+    if permit.is_none() {
         tracing::debug!(%address, "too many peer connections");
         return;
     }
-    if let Err(error) = converse(stream, &door).await {
+    if let Err(error) = serve_connection(stream, &server).await {
         tracing::debug!(%address, %error, "peer connection ended");
     }
 }
 
-async fn converse(stream: TcpStream, door: &PeerServer) -> io::Result<()> {
+async fn serve_connection(stream: TcpStream, server: &PeerServer) -> io::Result<()> {
     let (mut reader, mut writer) = split(stream)?;
     let greeting = listen(&mut reader).await?;
     let verdict = greeting.and_then(|hello| {
-        hello.check(door.local).and_then(|()| door.service.admit(&hello)).inspect_err(|refusal| {
-            let mut said = door.said.lock();
-            if said.len() < LOGGED_REFUSALS_MAX && said.insert((hello.node, *refusal)) {
+        hello.check(server.local).and_then(|()| server.service.admit(&hello)).inspect_err(|refusal| {
+            let mut logged_refusals = server.logged_refusals.lock();
+            if logged_refusals.len() < LOGGED_REFUSALS_MAX && logged_refusals.insert((hello.node, *refusal)) {
                 tracing::warn!(peer = hello.node, class = ?hello.class, ?refusal, "peer refused");
             }
         })?;
@@ -111,9 +111,9 @@ async fn converse(stream: TcpStream, door: &PeerServer) -> io::Result<()> {
     });
     reply(&mut writer, verdict.map(|_| ())).await?;
     let Ok(hello) = verdict else { return Ok(()) };
-    let (answers, outgoing) = mpsc::channel(IN_WORK_MAX);
+    let (answers, outgoing) = mpsc::channel(IN_FLIGHT_MAX);
     tokio::select! {
-        end = read_requests(reader, &hello, door, answers) => end,
+        end = read_requests(reader, &hello, server, answers) => end,
         end = write_answers(writer, outgoing) => end,
     }
 }
@@ -121,23 +121,23 @@ async fn converse(stream: TcpStream, door: &PeerServer) -> io::Result<()> {
 async fn read_requests(
     mut reader: Reader,
     hello: &Hello,
-    door: &PeerServer,
+    server: &PeerServer,
     answers: mpsc::Sender<Frame>,
 ) -> io::Result<()> {
     loop {
         let frame = Frame::read(&mut reader).await?;
-        let place = answers.clone().reserve_owned().await.map_err(|_| io::ErrorKind::BrokenPipe)?;
+        let permit = answers.clone().reserve_owned().await.map_err(|_| io::ErrorKind::BrokenPipe)?;
         let id = frame.id;
         match frame.kind {
             Kind::Ping => {
-                place.send(Frame { kind: Kind::Pong, id, body: Bytes::new() });
+                permit.send(Frame { kind: Kind::Pong, id, body: Bytes::new() });
             }
             Kind::Request => {
                 let request: Option<Request> = decode(&frame.body);
                 let Some(request) = request.filter(|request| request.class() == hello.class) else {
                     return Err(io::Error::new(io::ErrorKind::InvalidData, "a request that cannot be read"));
                 };
-                let (peer, work) = (hello.node, door.service.serve(hello, request));
+                let (peer, work) = (hello.node, server.service.serve(hello, request));
                 tokio::spawn(async move {
                     let mut body = encode(&work.await);
                     if body.len() > FRAME_MAX {
@@ -146,7 +146,7 @@ async fn read_requests(
                         tracing::warn!(peer, why);
                         body = encode(&Response::Unable(why));
                     }
-                    place.send(Frame { kind: Kind::Response, id, body });
+                    permit.send(Frame { kind: Kind::Response, id, body });
                 });
             }
             Kind::Response | Kind::Pong => {

@@ -83,8 +83,8 @@ pub async fn send(peers: &Peers, node: u64, vote: Vote, snapshot: &Snapshot) -> 
     ask(peers, node, &Request::SnapshotEnd { transfer }, INSTALL_TIMEOUT).await
 }
 
-async fn ask(peers: &Peers, node: u64, request: &Request, patience: Duration) -> Result<Vote, SendError> {
-    match peers.call(node, request, patience).await? {
+async fn ask(peers: &Peers, node: u64, request: &Request, time_limit: Duration) -> Result<Vote, SendError> {
+    match peers.call(node, request, time_limit).await? {
         Response::Snapshot(vote) => Ok(vote),
         Response::Unable(why) => Err(SendError::Unable(why)),
         _ => Err(CallError::Garbled { node }.into()),

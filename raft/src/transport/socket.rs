@@ -12,9 +12,9 @@ pub type Reader = BufReader<OwnedReadHalf>;
 pub type Writer = OwnedWriteHalf;
 
 /// `address` is `host:port`.
-pub async fn connect(address: &str, patience: Duration) -> io::Result<(Reader, Writer)> {
+pub async fn connect(address: &str, time_limit: Duration) -> io::Result<(Reader, Writer)> {
     let stream =
-        timeout(patience, TcpStream::connect(address)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+        timeout(time_limit, TcpStream::connect(address)).await.map_err(|_| io::ErrorKind::TimedOut)??;
     split(stream)
 }
 

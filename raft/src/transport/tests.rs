@@ -22,7 +22,7 @@ use super::{
     message::{Request, Response},
 };
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const US: u64 = 1;
 const THEM: u64 = 2;
 
@@ -64,7 +64,7 @@ async fn served_by(service: Arc<Echo>) -> (Server, Peers, String) {
     let address = listener.local_addr().unwrap().to_string();
     let server = Server::start(listener, local(THEM), service);
     let peers = Peers::new(local(US));
-    peers.place(THEM, &address);
+    peers.set_address(THEM, &address);
     (server, peers, address)
 }
 
@@ -73,7 +73,7 @@ fn ask(text: &'static str) -> Request {
 }
 
 async fn echo(peers: &Peers, text: &'static str) -> Result<String, CallError> {
-    match peers.call(THEM, &ask(text), PATIENCE).await? {
+    match peers.call(THEM, &ask(text), TIMEOUT).await? {
         Response::Ask(answer) => Ok(String::from_utf8(answer.into()).unwrap()),
         other => panic!("not an echo: {other:?}"),
     }
@@ -86,12 +86,12 @@ async fn answers_find_their_requests_in_any_order() {
     let (_server, peers, _) = served_by(service).await;
     let slow = peers.send(THEM, &ask("slow")).unwrap();
     assert_eq!(echo(&peers, "quick").await, Ok("quick".into()));
-    assert!(peers.silent_for(THEM).is_some_and(|silent| silent < PATIENCE));
+    assert!(peers.silent_for(THEM).is_some_and(|silent| silent < TIMEOUT));
     // Longer than a silent peer is tolerated: pings show that the node is alive.
     sleep(Duration::from_secs(4)).await;
     gate.add_permits(1);
-    assert!(matches!(slow.within(PATIENCE).await, Ok(Response::Ask(text)) if text == "slow"));
-    assert!(peers.ping(THEM, PATIENCE).await);
+    assert!(matches!(slow.within(TIMEOUT).await, Ok(Response::Ask(text)) if text == "slow"));
+    assert!(peers.ping(THEM, TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -100,10 +100,10 @@ async fn an_oversized_answer_does_not_fail_other_requests() {
     let service = Arc::new(Echo { gate: Some(gate.clone()), ..Echo::default() });
     let (_server, peers, _) = served_by(service).await;
     let slow = peers.send(THEM, &ask("slow")).unwrap();
-    let long = peers.call(THEM, &ask("long"), PATIENCE).await;
+    let long = peers.call(THEM, &ask("long"), TIMEOUT).await;
     assert!(matches!(&long, Ok(Response::Unable(why)) if why.contains("too long")), "{:?}", long.err());
     gate.add_permits(1);
-    assert!(matches!(slow.within(PATIENCE).await, Ok(Response::Ask(text)) if text == "slow"));
+    assert!(matches!(slow.within(TIMEOUT).await, Ok(Response::Ask(text)) if text == "slow"));
 }
 
 #[tokio::test]
@@ -113,14 +113,14 @@ async fn unsent_requests_are_distinguished_from_lost_ones() {
     let lost = peers.send(THEM, &ask("slow")).unwrap();
     assert_eq!(echo(&peers, "first").await, Ok("first".into()));
     drop(server);
-    assert_eq!(lost.within(PATIENCE).await.err(), Some(CallError::Lost { node: THEM }));
+    assert_eq!(lost.within(TIMEOUT).await.err(), Some(CallError::Lost { node: THEM }));
     let refused = echo(&peers, "second").await.unwrap_err();
     assert!(refused.is_certainly_not_sent(), "{refused}");
     assert!(echo(&Peers::new(local(US)), "third").await.unwrap_err().is_certainly_not_sent());
 
     let listener = TcpListener::bind(&address).await.unwrap();
     let _server = Server::start(listener, local(THEM), service);
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while echo(&peers, "again").await.is_err() {
         assert!(Instant::now() < until, "the connection is opened again");
         sleep(Duration::from_millis(20)).await;
@@ -131,7 +131,7 @@ async fn unsent_requests_are_distinguished_from_lost_ones() {
 async fn the_connection_to_a_silent_peer_is_closed() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let peers = Peers::new(local(US));
-    peers.place(THEM, &listener.local_addr().unwrap().to_string());
+    peers.set_address(THEM, &listener.local_addr().unwrap().to_string());
     let silent = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
         let (mut reader, mut writer) = stream.split();
@@ -151,8 +151,8 @@ async fn refusals_are_typed_and_requests_stay_in_their_class() {
     let (_server, _, address) = served_by(service.clone()).await;
     let refused = async |local: Local, node: u64| {
         let peers = Peers::new(local);
-        peers.place(node, &address);
-        match peers.call(node, &ask("x"), PATIENCE).await {
+        peers.set_address(node, &address);
+        match peers.call(node, &ask("x"), TIMEOUT).await {
             Err(CallError::Refused { refusal, .. }) => refusal,
             other => panic!("not refused: {other:?}"),
         }
@@ -164,6 +164,6 @@ async fn refusals_are_typed_and_requests_stay_in_their_class() {
     assert_eq!(service.served.load(Ordering::Relaxed), 0, "rejected peers are not served");
     let long = Request::Ask(Bytes::from(vec![0; super::FRAME_MAX + 1]));
     let peers = Peers::new(local(US));
-    peers.place(THEM, &address);
+    peers.set_address(THEM, &address);
     assert!(matches!(peers.send(THEM, &long), Err(CallError::TooLong { .. })));
 }

@@ -15,7 +15,7 @@ use orc_raft::{
 
 use uuid::Uuid;
 
-use crate::harness::{Cluster, Place, create_task, done, eventually, one, set, value};
+use crate::harness::{Cluster, TestNode, create_task, done, eventually, one, set, value};
 
 /// Writes until `stop` is set; returns the number of acknowledged writes.
 fn write_on(replica: Replica, stop: Arc<AtomicBool>) -> tokio::task::JoinHandle<u32> {
@@ -52,7 +52,7 @@ async fn a_restored_backup_is_replicated_to_all_nodes() {
     old.agree().await;
 
     let mut new = Cluster { root: tempfile::tempdir().unwrap(), places: Vec::new(), tune: |_| {} };
-    let mut first = Place { id: 1, folder: new.root.path().join("node-1"), address: None, replica: None };
+    let mut first = TestNode { id: 1, folder: new.root.path().join("node-1"), address: None, replica: None };
     let restored = restore(&path, &first.folder, 1).unwrap();
     // The mode does not matter, because the folder has data.
     first.start(first.options(Mode::Bootstrap)).await;
@@ -74,7 +74,7 @@ async fn a_restored_backup_is_replicated_to_all_nodes() {
         })
         .await;
     }
-    assert_eq!(hash(&first).await, begun, "neither a leader nor members change a row");
+    assert_eq!(hash(&first).await, begun, "elections and new members do not change the state hash");
     assert_eq!(value(&first, "key.49").await.as_deref(), Some("1"));
     done(new.places[2].node(), set("goes.on", "1")).await;
     new.agree().await;
@@ -128,7 +128,7 @@ async fn fencing_tokens_are_void_after_a_restore() {
     old.places[0].kill();
 
     let folder = tempfile::tempdir().unwrap();
-    let mut place = Place { id: 1, folder: folder.path().join("node-1"), address: None, replica: None };
+    let mut place = TestNode { id: 1, folder: folder.path().join("node-1"), address: None, replica: None };
     restore(&path, &place.folder, 1).unwrap();
     place.start(place.options(Mode::Restart)).await;
     let new = place.node().clone();
@@ -141,7 +141,7 @@ async fn fencing_tokens_are_void_after_a_restore() {
     let token = |task: &Task| task.assignment.as_ref().expect("the task was assigned").token;
     assert!(
         token(&again).0 > token(&before).0 + (1 << 32),
-        "no token of the old cluster will ever be one here"
+        "new tokens are far above those of the old cluster"
     );
     let late = done(&new, complete(&before)).await;
     assert!(matches!(late.result, Err(Rejection::StaleAttempt { .. })), "{late:?}");

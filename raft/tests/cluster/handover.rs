@@ -57,7 +57,8 @@ async fn check_leadership_transfers(size: u64) {
         assert_eq!(asked.transfer_leadership(Some(id)).await, Ok(id));
         moves += 1;
         let knows = |replica: &Replica| replica.leadership().borrow().leader == Some(id);
-        eventually("all know", async || cluster.running().all(knows).then_some(())).await;
+        eventually("all nodes know the new leader", async || cluster.running().all(knows).then_some(()))
+            .await;
         let written: Vec<u64> = writers.iter().map(Writer::written).collect();
         let wrote = || writers.iter().zip(&written).all(|(writer, before)| writer.written() > *before);
         eventually("the cluster accepts writes", async || wrote().then_some(())).await;
@@ -100,9 +101,9 @@ async fn a_leader_stays_if_its_successor_cannot_lead() {
         let refused = asked.transfer_leadership(Some(NodeId(id))).await.expect_err("the target is stopped");
         (refused == TransferError::Silent { node: id }).then_some(())
     };
-    eventually("the leader misses it", silent).await;
+    eventually("the leader notices that the target is down", silent).await;
     assert_eq!(asked.transfer_leadership(Some(NodeId(9))).await, Err(TransferError::NotAMember { node: 9 }));
     assert_eq!(cluster.leader().await, leader, "the leader does not change");
     one(asked, set("led.on", "1")).await.expect("the leader accepts writes");
-    assert_eq!(asked.transfer_leadership(None).await, Ok(asked.node()), "the one that is up is the best");
+    assert_eq!(asked.transfer_leadership(None).await, Ok(asked.node()), "the running follower is chosen");
 }

@@ -12,13 +12,13 @@ use orc_raft::{
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-const PATIENCE: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Waits until `look` returns a value.
-pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let until = Instant::now() + PATIENCE;
+/// Waits until `probe` returns a value.
+pub async fn eventually<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
+    let until = Instant::now() + TIMEOUT;
     loop {
-        if let Some(found) = look().await {
+        if let Some(found) = probe().await {
             return found;
         }
         assert!(Instant::now() < until, "this did not happen in time: {what}");
@@ -27,16 +27,16 @@ pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>)
 }
 
 /// The folder and the port of a node, which survive its restarts.
-pub struct Place {
+pub struct TestNode {
     pub id: u64,
     pub folder: PathBuf,
     pub address: Option<SocketAddr>,
     pub replica: Option<Replica>,
 }
 
-impl Place {
+impl TestNode {
     pub fn node(&self) -> &Replica {
-        self.replica.as_ref().expect("it runs")
+        self.replica.as_ref().expect("the node is running")
     }
 
     pub fn options(&self, mode: Mode) -> ReplicaOptions {
@@ -70,7 +70,7 @@ impl Place {
 
 pub struct Cluster {
     pub root: tempfile::TempDir,
-    pub places: Vec<Place>,
+    pub places: Vec<TestNode>,
     pub tune: fn(&mut ReplicaOptions),
 }
 
@@ -93,7 +93,7 @@ impl Cluster {
     pub async fn grow(&mut self) -> usize {
         let id = self.places.len() as u64 + 1;
         let folder = self.root.path().join(format!("node-{id}"));
-        let mut place = Place { id, folder, address: None, replica: None };
+        let mut place = TestNode { id, folder, address: None, replica: None };
         let mode = self.places.first().map_or(Mode::Bootstrap, |_| Mode::Join(self.addresses()));
         let mut options = place.options(mode);
         (self.tune)(&mut options);
@@ -127,17 +127,17 @@ impl Cluster {
 
     /// The index of the running leader in `places`.
     pub async fn leader(&self) -> usize {
-        let leads = |place: &Place| {
+        let leads = |place: &TestNode| {
             place.replica.as_ref().is_some_and(|replica| replica.leadership().borrow().is_leader)
         };
-        eventually("one of them leads", async || self.places.iter().position(leads)).await
+        eventually("a node leads", async || self.places.iter().position(leads)).await
     }
 
     pub async fn follower(&self) -> usize {
         let leader = self.leader().await;
         (0..self.places.len())
             .find(|place| *place != leader && self.places[*place].replica.is_some())
-            .expect("more than one runs")
+            .expect("a follower is running")
     }
 
     /// Waits until all running nodes have applied the same log entries and have the same hash.
@@ -189,7 +189,7 @@ pub async fn one(replica: &Replica, proposal: Proposal) -> Result<Outcome, Unava
 
 /// Proposes until there is an outcome, so the proposal must be safe to repeat.
 pub async fn done(replica: &Replica, proposal: Proposal) -> Outcome {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         match one(replica, proposal.clone()).await {
             Ok(outcome) => return outcome,

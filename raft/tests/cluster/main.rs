@@ -1,10 +1,10 @@
 //! Clusters on loopback with real disks: elections, forwarding, snapshots, membership and restarts. Tests
 //! with processes and power cuts are in `tests/` of the workspace.
 
-mod apart;
 mod backup;
 mod handover;
 mod harness;
+mod reachability;
 
 use std::{
     sync::{
@@ -27,7 +27,7 @@ use orc_raft::{
 };
 use uuid::Uuid;
 
-use crate::harness::{Cluster, Place, create_task, done, eventually, one, set, value};
+use crate::harness::{Cluster, TestNode, create_task, done, eventually, one, set, value};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_forward_and_all_agree() {
@@ -193,7 +193,7 @@ async fn a_restart_of_all_keeps_everything() {
     }
     drop(replica);
     cluster.places[0].node().shutdown().await;
-    cluster.places.iter_mut().for_each(Place::kill);
+    cluster.places.iter_mut().for_each(TestNode::kill);
     for place in 0..3 {
         cluster.restart(place).await;
     }
@@ -205,7 +205,7 @@ async fn a_restart_of_all_keeps_everything() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_come_move_and_go() {
+async fn members_join_change_their_address_and_leave() {
     let mut cluster = Cluster::of(3).await;
     let fourth = cluster.grow().await;
     done(cluster.places[fourth].node(), set("from.the.fourth", "1")).await;
@@ -371,7 +371,10 @@ async fn a_leader_without_a_majority_refuses_and_recovers_with_the_longest_log()
         let alone = alone.clone();
         async move { one(&alone, set("only.here", "1")).await }
     });
-    eventually("it notices", async || (alone.ready() == Err(NotReady::CutOff)).then_some(())).await;
+    eventually("the node notices that it is cut off", async || {
+        (alone.ready() == Err(NotReady::CutOff)).then_some(())
+    })
+    .await;
     assert_eq!(one(&alone, set("refused", "1")).await, Err(Unavailable::NoLeader));
     assert_eq!(alone.read_barrier().await, Err(Unavailable::NoLeader));
     // Only the old leader has the log entry `only.here`. It therefore denies this follower every pre-vote,

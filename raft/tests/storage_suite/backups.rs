@@ -19,7 +19,7 @@ use crate::node::{Node, cancel_run, create_run, options, set};
 
 const CLUSTER: Uuid = Uuid::from_u128(0xabc);
 
-async fn lively(folder: &Path) -> Node {
+async fn node_with_history(folder: &Path) -> Node {
     let mut node = Node::open(folder).await;
     node.add_history(0, 6).await;
     node.fail_tasks(900..903).await;
@@ -35,7 +35,7 @@ async fn begin(node: &Node) -> Backup {
 /// A backup of a node with some history, in a folder.
 async fn file_in(folder: &Path) -> PathBuf {
     let data = folder.join("data");
-    let node = lively(&data).await;
+    let node = node_with_history(&data).await;
     begin(&node).await.write_into(&folder.join("backups")).await.unwrap()
 }
 
@@ -55,7 +55,7 @@ fn copies_in(data: &Path) -> usize {
 async fn no_copies_in(data: &Path) {
     let until = tokio::time::Instant::now() + std::time::Duration::from_secs(20);
     while copies_in(data) > 0 {
-        assert!(tokio::time::Instant::now() < until, "copies stay");
+        assert!(tokio::time::Instant::now() < until, "the copies of the state were not deleted");
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
 }
@@ -64,7 +64,7 @@ async fn no_copies_in(data: &Path) {
 async fn a_restored_backup_is_the_same_state_in_a_new_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let (old, new) = (folder.path().join("old"), folder.path().join("new"));
-    let mut node = lively(&old).await;
+    let mut node = node_with_history(&old).await;
     let backup = begin(&node).await;
     let (index, hash) = node.reader.state_hash().await.unwrap();
     let expected = node.reader.inspect(rows).await.unwrap();
@@ -116,10 +116,10 @@ async fn a_restored_backup_is_the_same_state_in_a_new_cluster() {
 }
 
 #[tokio::test]
-async fn a_backup_leaves_snapshots_alone_and_nothing_behind() {
+async fn a_backup_creates_no_snapshot_and_leaves_no_temporary_files() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
-    let mut node = lively(&data).await;
+    let mut node = node_with_history(&data).await;
     let first = begin(&node).await;
     let second = begin(&node).await;
     assert!(matches!(Backup::make(&node.reader, CLUSTER, 1, 0).await, Err(BackupError::Busy)));

@@ -71,7 +71,7 @@ async fn unflushed_changes_are_applied_again_from_the_log() {
     let mut node = Node::open(folder.path()).await;
     node.add_history(0, 4).await;
     node.reader.flush().await.unwrap();
-    let drained = node.reader.applied().borrow().unwrap().index;
+    let flushed = node.reader.applied().borrow().unwrap().index;
     node.add_history(4, 4).await;
     let applied = *node.reader.applied().borrow();
     // The expected hash is from a second node, because reading it on this one would write its state to the
@@ -83,7 +83,7 @@ async fn unflushed_changes_are_applied_again_from_the_log() {
     drop(node);
 
     let opened = open(folder.path(), options(1)).unwrap();
-    assert_eq!(opened.reader.applied().borrow().unwrap().index, drained);
+    assert_eq!(opened.reader.applied().borrow().unwrap().index, flushed);
     drop(opened);
     let mut node = Node::open(folder.path()).await;
     node.catch_up().await;
@@ -286,16 +286,19 @@ async fn truncated_records_do_not_come_back() {
 #[tokio::test]
 async fn holes_and_unknown_commands_are_fatal() {
     let folder = tempfile::tempdir().unwrap();
-    let heard = Arc::new(Mutex::new(Vec::new()));
+    let fatal_errors = Arc::new(Mutex::new(Vec::new()));
     let mut options = options(1);
-    let ears = heard.clone();
-    options.fatal = Arc::new(move |fatal| ears.lock().push(fatal.to_string()));
+    let recorder = fatal_errors.clone();
+    options.fatal = Arc::new(move |fatal| recorder.lock().push(fatal.to_string()));
     let mut node = Node::open_with(folder.path(), options).await.unwrap();
     node.log.blocking_append([entry(40, &[])]).await.unwrap_err();
     let unknown = Batch::from_bytes(vec![1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 250].into());
     let entry = LogEntry { log_id: place(1), payload: Payload::Normal(unknown) };
     node.machine.apply([entry]).await.unwrap_err();
-    assert_eq!(*heard.lock(), ["log record 40 was appended after 0", "stored data cannot be understood"]);
+    assert_eq!(
+        *fatal_errors.lock(),
+        ["log record 40 was appended after 0", "stored data cannot be understood"]
+    );
 }
 
 #[tokio::test]
@@ -306,10 +309,10 @@ async fn a_row_damaged_at_runtime_stops_the_node() {
     node.reader.sync().await.unwrap();
     drop(node);
     // After a restart the rows are in table files, and only the first block of the events is in memory.
-    let (heard, mut with_ears) = (Arc::new(Mutex::new(Vec::new())), options(1));
-    let ears = heard.clone();
-    with_ears.fatal = Arc::new(move |fatal| ears.lock().push(fatal.to_string()));
-    let node = Node::open_with(folder.path(), with_ears).await.unwrap();
+    let (fatal_errors, mut recording_options) = (Arc::new(Mutex::new(Vec::new())), options(1));
+    let recorder = fatal_errors.clone();
+    recording_options.fatal = Arc::new(move |fatal| recorder.lock().push(fatal.to_string()));
+    let node = Node::open_with(folder.path(), recording_options).await.unwrap();
     let state = fs::read_dir(folder.path().join("group-0")).unwrap().map(|entry| entry.unwrap().path());
     let state = state.filter(|path| path.file_name().unwrap().to_string_lossy().starts_with("state-"));
     let tables = fs::read_dir(state.max().unwrap()).unwrap().map(|entry| entry.unwrap().path());
@@ -320,5 +323,5 @@ async fn a_row_damaged_at_runtime_stops_the_node() {
         file.write_all_at(&bytes, 0).unwrap();
     }
     node.reader.events_since(0, 10_000, |_| true).await.unwrap_err();
-    assert_eq!(*heard.lock(), ["the disk cannot be read"]);
+    assert_eq!(*fatal_errors.lock(), ["the disk cannot be read"]);
 }

@@ -143,11 +143,11 @@ impl Node {
     }
 
     pub async fn running(&self) -> Vec<(TaskId, Token)> {
-        let look = |state: &orc_domain::State| {
+        let inspection = |state: &orc_domain::State| {
             let running = state.tasks.iter();
             running.filter_map(|(id, task)| Some((*id, task.assignment.as_ref()?.token))).collect()
         };
-        self.reader.inspect(look).await.unwrap()
+        self.reader.inspect(inspection).await.unwrap()
     }
 }
 

@@ -223,14 +223,14 @@ async fn events_deleted_during_a_read_do_not_look_like_the_end() {
     let mut node = Node::open_with(folder.path(), options).await.unwrap();
     node.add_history(40, 1).await;
     let (reader, runtime) = (node.reader.clone(), tokio::runtime::Handle::current());
-    let drained = AtomicBool::new(false);
-    let drains = move |_: &orc_domain::Recorded| {
-        if !drained.swap(true, Ordering::Relaxed) {
+    let flushed = AtomicBool::new(false);
+    let flush_once = move |_: &orc_domain::Recorded| {
+        if !flushed.swap(true, Ordering::Relaxed) {
             runtime.block_on(reader.flush()).unwrap();
         }
         true
     };
-    let page = node.reader.events_since(0, 10_000, drains).await.unwrap();
+    let page = node.reader.events_since(0, 10_000, flush_once).await.unwrap();
     let first = node.reader.first_seq();
     assert!(page.upto > 0 && page.upto + 1 < first, "{} before {first}", page.upto);
     assert!(page.more, "there are events after {}", page.upto);
@@ -251,7 +251,7 @@ async fn old_events_are_deleted() {
         kept.push(node.reader.last_seq() + 1 - node.reader.first_seq());
     }
     assert!(node.reader.last_seq() > 50, "{kept:?}");
-    assert!(kept.iter().all(|count| *count <= 20), "only the latest are young: {kept:?}");
+    assert!(kept.iter().all(|count| *count <= 20), "only the latest events are kept: {kept:?}");
 }
 
 #[tokio::test]
@@ -281,20 +281,20 @@ async fn reads_are_not_newer_than_reported() {
     let mut node = Node::open(folder.path()).await;
     let (reader, over) = (node.reader.clone(), Arc::new(AtomicBool::new(false)));
     let ended = over.clone();
-    let looking = std::thread::spawn(move || {
+    let reading = std::thread::spawn(move || {
         let key: StateKey = "a".parse().unwrap();
-        let mut looks = 0u64;
+        let mut reads = 0u64;
         while !ended.load(Ordering::Relaxed) {
             let read = reader.key(&key).map_or(0, |record| record.rev);
             let newest = reader.newest();
             assert!(read <= newest, "{read} was read where {newest} is the newest");
-            looks += 1;
+            reads += 1;
         }
-        looks
+        reads
     });
     for value in 0..2_000 {
         node.commit(&[set("a", value)]).await;
     }
     over.store(true, Ordering::Relaxed);
-    assert!(looking.join().expect("nothing newer") > 1_000);
+    assert!(reading.join().expect("no read was newer than reported") > 1_000);
 }

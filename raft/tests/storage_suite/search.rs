@@ -150,29 +150,29 @@ async fn every_run(node: &Node) -> BTreeMap<RunId, Arc<Run>> {
 fn expected_searches() -> Vec<ExpectedSearch> {
     let mut expected_searches = Vec::new();
     for order in [Order::Newest, Order::Oldest, Order::EndedLast, Order::EndedFirst] {
-        let wish = || ExpectedSearch::new(order);
+        let search = || ExpectedSearch::new(order);
         expected_searches.extend([
-            wish(),
-            ExpectedSearch { statuses: vec!["cancelled"], ..wish() },
+            search(),
+            ExpectedSearch { statuses: vec!["cancelled"], ..search() },
             ExpectedSearch {
                 statuses: vec!["cancelled", "failed", "waiting"],
                 workflows: vec!["flow-1"],
-                ..wish()
+                ..search()
             },
-            ExpectedSearch { statuses: vec!["failed"], ..wish() },
-            ExpectedSearch { workflows: vec!["flow-0", "flow-4", "flow-0", "nobody"], ..wish() },
-            ExpectedSearch { labels: vec![("team", "team-1")], ..wish() },
-            ExpectedSearch { labels: vec![("team", "team-1"), ("rare", "true")], ..wish() },
+            ExpectedSearch { statuses: vec!["failed"], ..search() },
+            ExpectedSearch { workflows: vec!["flow-0", "flow-4", "flow-0", "nobody"], ..search() },
+            ExpectedSearch { labels: vec![("team", "team-1")], ..search() },
+            ExpectedSearch { labels: vec![("team", "team-1"), ("rare", "true")], ..search() },
             ExpectedSearch {
                 labels: vec![("team", "team-2")],
                 workflows: vec!["flow-2"],
                 odd: true,
-                ..wish()
+                ..search()
             },
-            ExpectedSearch { labels: vec![("team", "nobody")], ..wish() },
-            ExpectedSearch { from: Some(10), before: Some(33), ..wish() },
-            ExpectedSearch { from: Some(31), workflows: vec!["flow-3"], odd: true, ..wish() },
-            ExpectedSearch { from: Some(40), before: Some(40), ..wish() },
+            ExpectedSearch { labels: vec![("team", "nobody")], ..search() },
+            ExpectedSearch { from: Some(10), before: Some(33), ..search() },
+            ExpectedSearch { from: Some(31), workflows: vec!["flow-3"], odd: true, ..search() },
+            ExpectedSearch { from: Some(40), before: Some(40), ..search() },
         ]);
     }
     expected_searches
@@ -184,17 +184,17 @@ async fn a_search_matches_a_scan_of_all_rows() {
     let mut node = filled(folder.path()).await;
     for round in 0..3 {
         let all = every_run(&node).await;
-        for wish in expected_searches() {
+        for search in expected_searches() {
             for limit in [3, 1_000] {
-                let expected = wish.expected(&all);
-                assert_eq!(wish.found(&node, limit).await, expected, "round {round}: {:?}", wish.order);
-                let (_, total) = node.reader.list_runs(wish.query(limit)).await.unwrap();
+                let expected = search.expected(&all);
+                assert_eq!(search.found(&node, limit).await, expected, "round {round}: {:?}", search.order);
+                let (_, total) = node.reader.list_runs(search.query(limit)).await.unwrap();
                 assert!(
                     total.is_none_or(|total| total == expected.len() as u64),
                     "{total:?} {:?}",
-                    wish.statuses
+                    search.statuses
                 );
-                let is_known = wish.labels.is_empty() && wish.from.is_none() && !wish.odd;
+                let is_known = search.labels.is_empty() && search.from.is_none() && !search.odd;
                 assert_eq!(total.is_some(), is_known);
             }
         }

@@ -217,14 +217,14 @@ async fn check_entry_after_snapshot(mut follower: Node, data: &std::path::Path) 
 #[tokio::test]
 async fn old_and_damaged_snapshots_are_refused() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let heard = Arc::new(Mutex::new(Vec::new()));
-    let mut with_ears = options(1);
-    let ears = heard.clone();
-    with_ears.fatal = Arc::new(move |fatal| ears.lock().push(Chain(fatal).to_string()));
+    let fatal_errors = Arc::new(Mutex::new(Vec::new()));
+    let mut recording_options = options(1);
+    let recorder = fatal_errors.clone();
+    recording_options.fatal = Arc::new(move |fatal| recorder.lock().push(Chain(fatal).to_string()));
     let mut leader = Node::open(folders[0].path()).await;
     leader.add_history(0, 3).await;
     let snapshot = build(&mut leader).await;
-    let mut follower = Node::open_with(folders[1].path(), with_ears).await.unwrap();
+    let mut follower = Node::open_with(folders[1].path(), recording_options).await.unwrap();
 
     let folder = receive(&mut follower, &snapshot).await;
     let table = fs::read_dir(&folder.path).unwrap().map(|entry| entry.unwrap().path());
@@ -248,7 +248,7 @@ async fn old_and_damaged_snapshots_are_refused() {
     let expected = follower.reader.state_hash().await.unwrap();
     let folder = receive(&mut follower, &snapshot).await;
     follower.machine.install_snapshot(&snapshot.meta, folder).await.unwrap_err();
-    assert!(heard.lock()[0].contains("does not follow"), "{:?}", heard.lock());
+    assert!(fatal_errors.lock()[0].contains("does not follow"), "{:?}", fatal_errors.lock());
     assert_eq!(follower.reader.state_hash().await.unwrap(), expected);
 }
 

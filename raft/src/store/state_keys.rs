@@ -108,7 +108,8 @@ impl View<'_> {
     /// The selected keys that differ, in order.
     fn differences(
         &self,
-        (from, to): (u64, Option<u64>),
+        from: u64,
+        to: Option<u64>,
         wanted: &Keys,
         limit: usize,
     ) -> Result<Vec<KeyDifference>, ReadError> {
@@ -166,7 +167,8 @@ impl StateReader {
         limit: usize,
     ) -> Result<Vec<KeyDifference>, ReadError> {
         self.flush().await?;
-        self.blocking(move |_, disk| View::of(disk).differences(numbers, &wanted, limit)).await
+        let (from, to) = numbers;
+        self.blocking(move |_, disk| View::of(disk).differences(from, to, &wanted, limit)).await
     }
 
     /// Passes every key that has a value, now or when a snapshot was made, to `with`, in order, until `with`

@@ -42,13 +42,14 @@ impl<K> Default for RetentionCursor<K> {
 
 /// Keys of rows that have been kept long enough, ordered by end time.
 pub(super) fn overdue<K: RowKey, V: Stored + Listed>(
-    (disk, rows): (&StateDisk, Rows),
+    disk: &StateDisk,
+    rows: Rows,
     kept: Kept,
     reached: &mut RetentionCursor<K>,
     limit: usize,
 ) -> Result<Vec<K>, ReadError> {
     let index = rows.index.expect("only tables with an index have ends");
-    let too_many = index::count_kept(&disk.db, index)?.saturating_sub(kept.max);
+    let too_many = index::count_total(&disk.db, index)?.saturating_sub(kept.max);
     let snapshot = disk.db.snapshot();
     let walk = |prefixes: Vec<Vec<u8>>, after: &Option<Vec<u8>>| {
         let from = after.clone().map_or(Bound::Unbounded, Bound::Excluded);
@@ -75,8 +76,8 @@ pub(super) fn overdue<K: RowKey, V: Stored + Listed>(
     while found.len() < limit
         && let Some((place, _)) = by_expiry.next()?
     {
-        let (kept_until, key) = end_of::<K, V>(&place)?;
-        if kept_until > kept.now {
+        let (expires_at, key) = end_of::<K, V>(&place)?;
+        if expires_at > kept.now {
             break;
         }
         found.push(key);

@@ -75,11 +75,11 @@ async fn a_slow_append_is_committed_without_an_election() {
     far.start(options).await;
     tokio::spawn(slow_proxy(listener, far.address.unwrap(), 300));
     let near = cluster.places[0].node().clone();
-    eventually("the far one is reached", async || {
+    eventually("the node behind the proxy is reachable", async || {
         near.status().await.nodes.iter().all(|node| node.role != Role::Down).then_some(())
     })
     .await;
-    eventually("the near one leads", async || {
+    eventually("the first node leads", async || {
         let led = near.transfer_leadership(Some(near.node())).await;
         matches!(led, Ok(_) | Err(TransferError::LeadsAlready { .. })).then_some(())
     })
@@ -103,7 +103,10 @@ async fn a_follower_without_heartbeats_reports_no_leader() {
         .filter(|(place, _)| *place != follower)
         .for_each(|(_, place)| place.kill());
     let alone = cluster.places[follower].node().clone();
-    eventually("it notices", async || (alone.ready() == Err(NotReady::NoLeader)).then_some(())).await;
+    eventually("the node notices that it is cut off", async || {
+        (alone.ready() == Err(NotReady::NoLeader)).then_some(())
+    })
+    .await;
     assert_eq!(alone.read_barrier().await.map(drop), Err(Unavailable::NoLeader));
     for place in (0..3).filter(|place| *place != follower) {
         cluster.restart(place).await;

@@ -78,7 +78,10 @@ fn damaged_messages_do_not_crash_a_node() {
 #[test]
 fn damaged_batches_do_not_crash_a_node() {
     let proposals: Vec<Bytes> = golden::proposals().iter().map(encode_proposal).collect();
-    let batch = Batch::pack(orc_domain::Timestamp(1), &proposals).expect("it fits").as_bytes().to_vec();
+    let batch = Batch::pack(orc_domain::Timestamp(1), &proposals)
+        .expect("the proposals fit into a batch")
+        .as_bytes()
+        .to_vec();
     let seeds: Vec<Vec<u8>> = proposals.iter().map(|proposal| proposal.to_vec()).chain([batch]).collect();
     try_all(&seeds, |bytes| parsers::batch(&bytes));
 }
@@ -92,17 +95,17 @@ fn damaged_rows_do_not_crash_a_node() {
 /// The inputs with which `make fuzz` starts, including those that it found.
 #[tokio::test]
 async fn inputs_found_by_fuzzing_do_not_crash_a_node() {
-    let kept = |target: &str| {
+    let corpus = |target: &str| {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/");
         let files = std::fs::read_dir(format!("{folder}{target}")).expect("the corpus is there");
         let files: Vec<_> = files.map(|file| std::fs::read(file.unwrap().path()).unwrap()).collect();
         assert!(!files.is_empty(), "{target}");
         files
     };
-    for bytes in kept("frames") {
+    for bytes in corpus("frames") {
         parsers::frames(&bytes).await;
     }
-    kept("message").iter().for_each(|bytes| parsers::message(bytes));
-    kept("batch").iter().for_each(|bytes| parsers::batch(bytes));
-    kept("row").iter().for_each(|bytes| parsers::row(bytes));
+    corpus("message").iter().for_each(|bytes| parsers::message(bytes));
+    corpus("batch").iter().for_each(|bytes| parsers::batch(bytes));
+    corpus("row").iter().for_each(|bytes| parsers::row(bytes));
 }
