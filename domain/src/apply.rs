@@ -14,11 +14,11 @@ use crate::{
         rejection::Rejection,
     },
     decide::{
-        assign::{admit, assign, rest},
+        assign::{admit, assign, suspend_idle},
         decide, deliver, due, follow, live_duplicate,
     },
     effect::Effect,
-    event::{Event, recorded::Recorded},
+    event::{Event, Recorded},
     evolve::evolve,
     model::{
         ids::{RunId, Token},
@@ -58,7 +58,7 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
         return Applied { outcome, effects: Vec::new() };
     }
     let (command, seq_before) = (&entry.proposal.command, state.meta.seq);
-    let twin = match command {
+    let duplicate = match command {
         Command::CreateRun(create) => live_duplicate(state, create),
         _ => None,
     };
@@ -69,10 +69,7 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
             return Applied { outcome, effects: Vec::new() };
         }
     };
-    if let Command::StartFromBackup { token_min } = command {
-        // No event records this: the follow-ups below already issue tokens.
-        state.meta.token = (*token_min).max(Token(state.meta.token.0 + TOKENS_SKIPPED));
-    }
+    write_without_event(state, command);
     let first = state.journal.events.len();
     let mut transition = Transition { state, effects: Vec::new(), follow_ups: VecDeque::new() };
     transition.record(events);
@@ -81,15 +78,26 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
         transition.advance();
     }
     let effects = transition.effects;
-    if let Command::FollowEvents { upto, .. } = command {
-        // No event records this: it would have to be followed, too.
-        state.meta.followed = state.meta.followed.max(*upto);
-    }
-    let answer = answer(state, command, (twin, first, seq_before));
+    let answer = answer(state, command, duplicate, first, seq_before);
     if let Some(idempotency) = entry.proposal.idempotency {
-        keep(state, idempotency, answer.clone());
+        store_answer(state, idempotency, answer.clone());
     }
     Applied { outcome: Outcome { rev: entry.rev, replayed: false, result: Ok(answer) }, effects }
+}
+
+/// Applies the two exceptions to the rule that a command changes the state only through events. Both writes
+/// depend only on the command and the state, so all nodes still agree.
+fn write_without_event(state: &mut State, command: &Command) {
+    match command {
+        // The counter must jump before the command's follow-ups issue new tokens. An additional event would
+        // change the event numbers that existing log entries produce.
+        Command::StartFromBackup { token_min } => {
+            state.meta.token = (*token_min).max(Token(state.meta.token.0 + TOKENS_SKIPPED));
+        }
+        // If moving the leader's event cursor recorded an event, the cursor would never catch up.
+        Command::FollowEvents { upto, .. } => state.meta.followed = state.meta.followed.max(*upto),
+        _ => {}
+    }
 }
 
 /// Number of entries that this process has applied. It differs between nodes, as the planted bug requires.
@@ -109,7 +117,7 @@ fn replay(state: &State, idempotency: Idempotency) -> Option<Outcome> {
     Some(Outcome { rev: state.meta.rev, replayed: false, result: Err(Rejection::IdempotencyKeyReused) })
 }
 
-fn keep(state: &mut State, idempotency: Idempotency, answer: Answer) {
+fn store_answer(state: &mut State, idempotency: Idempotency, answer: Answer) {
     let record = AnswerRecord { idempotency, rev: state.meta.rev, at: state.meta.now, answer };
     state.journal.answers.push(record.clone());
     state.answers.insert(record);
@@ -142,7 +150,7 @@ impl Transition<'_> {
                 let events = follow(self.state, &follow_up);
                 self.record(events);
             }
-            let next = admit(self.state).or_else(|| rest(self.state)).or_else(|| assign(self.state));
+            let next = admit(self.state).or_else(|| suspend_idle(self.state)).or_else(|| assign(self.state));
             match next.or_else(|| deliver(self.state)) {
                 Some(event) => self.record(alloc::vec![event]),
                 None => return,
@@ -176,7 +184,9 @@ fn affected(event: &Event) -> usize {
 fn answer(
     state: &State,
     command: &Command,
-    (twin, first, seq_before): (Option<RunId>, usize, u64),
+    duplicate: Option<RunId>,
+    first: usize,
+    seq_before: u64,
 ) -> Answer {
     let run_answer = |id| {
         let status = state.runs.latest(&id).map_or(RunStatus::Completed, |run| run.status);
@@ -190,7 +200,7 @@ fn answer(
     let workflow_version = |name| state.workflows.get(name).map(|workflow| workflow.version);
     let schedule_version = |id| state.schedules.get(id).map(|schedule| schedule.version);
     match command {
-        Command::CreateRun(create) => run_answer(twin.unwrap_or(create.id)),
+        Command::CreateRun(create) => run_answer(duplicate.unwrap_or(create.id)),
         Command::CancelRun { run, .. }
         | Command::PauseRun { run }
         | Command::ResumeRun { run }

@@ -54,7 +54,7 @@ pub fn outstanding(state: &State) -> Box<dyn Iterator<Item = Effect> + '_> {
     });
     let schedules = state.schedules.iter().filter(|(_, schedule)| schedule.awaits_plan());
     let plans = schedules.map(|(id, _)| Effect::PlanSchedule { schedule: id.clone() });
-    let queues = state.indexes.messages.with_components();
+    let queues = state.indexes.messages.recipients_in_flight();
     let messages = queues.map(|component| Effect::DeliverMessages { component: component.clone() });
     Box::new(attempts.chain(evaluations).chain(plans).chain(messages))
 }

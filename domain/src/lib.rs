@@ -18,166 +18,57 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub use crate::apply::Applied;
-pub use crate::apply::apply;
-pub use crate::command::Command;
-pub use crate::command::Entry;
-pub use crate::command::Idempotency;
-pub use crate::command::Proposal;
-pub use crate::command::answer::Answer;
-pub use crate::command::answer::Outcome;
-pub use crate::command::answer::Unavailable;
-pub use crate::command::rejection::Limited;
-pub use crate::command::rejection::Rejection;
-pub use crate::command::rejection::RequestedTransition;
-pub use crate::command::request::ApplyWorkflow;
-pub use crate::command::request::CreateRun;
-pub use crate::command::request::DeadSelection;
-pub use crate::command::request::DeleteEnded;
-pub use crate::command::request::Dependency;
-pub use crate::command::request::Expect;
-pub use crate::command::request::NewTask;
-pub use crate::command::request::RegisterComponent;
-pub use crate::decide::printed::shorten_printed;
-pub use crate::effect::Effect;
-pub use crate::effect::outstanding;
-pub use crate::event::Event;
-pub use crate::event::recorded::Recorded;
-pub use crate::model::cache::CacheEvent;
-pub use crate::model::cache::CacheKey;
-pub use crate::model::cache::CachedOutput;
-pub use crate::model::child::CHUNK_ITEMS;
-pub use crate::model::child::Earlier;
-pub use crate::model::child::ForEachItem;
-pub use crate::model::child::ForEachItems;
-pub use crate::model::child::ForEachItemsKey;
-pub use crate::model::child::ForEachProgress;
-pub use crate::model::child::Handling;
-pub use crate::model::child::Item;
-pub use crate::model::child::Job;
-pub use crate::model::child::KeptItems;
-pub use crate::model::child::Parent;
-pub use crate::model::child::Repeat;
-pub use crate::model::child::Role;
-pub use crate::model::component::Component;
-pub use crate::model::component::ComponentStatus;
-pub use crate::model::component::HeldAttempt;
-pub use crate::model::component::Session;
-pub use crate::model::component::SessionEnd;
-pub use crate::model::config::ClusterConfig;
-pub use crate::model::config::ConfigError;
-pub use crate::model::config::Switches;
-pub use crate::model::definition::Cache;
-pub use crate::model::definition::Concurrency;
-pub use crate::model::definition::Definition;
-pub use crate::model::definition::Handlers;
-pub use crate::model::definition::OnConflict;
-pub use crate::model::definition::OnFalse;
-pub use crate::model::definition::OnTimeout;
-pub use crate::model::definition::Retry;
-pub use crate::model::definition::StepDef;
-pub use crate::model::definition::StepKind;
-pub use crate::model::evaluation::ChildStart;
-pub use crate::model::evaluation::ContinuedChild;
-pub use crate::model::evaluation::Evaluation;
-pub use crate::model::following::AwaitedEvent;
-pub use crate::model::following::EventWait;
-pub use crate::model::following::Followed;
-pub use crate::model::following::Following;
-pub use crate::model::following::SkippedStartCause;
-pub use crate::model::following::SkippedStarts;
-pub use crate::model::ids::ActionName;
-pub use crate::model::ids::BadId;
-pub use crate::model::ids::BlockIx;
-pub use crate::model::ids::ComponentId;
-pub use crate::model::ids::DefinitionId;
-pub use crate::model::ids::IdempotencyKey;
-pub use crate::model::ids::Json;
-pub use crate::model::ids::Labels;
-pub use crate::model::ids::NodeId;
-pub use crate::model::ids::Priority;
-pub use crate::model::ids::RunId;
-pub use crate::model::ids::SessionId;
-pub use crate::model::ids::StateKey;
-pub use crate::model::ids::StepIx;
-pub use crate::model::ids::TaskId;
-pub use crate::model::ids::Text;
-pub use crate::model::ids::Timestamp;
-pub use crate::model::ids::Token;
-pub use crate::model::key::ChangeOrigin;
-pub use crate::model::key::KeyChange;
-pub use crate::model::key::KeyRecord;
-pub use crate::model::key::KeyWrite;
-pub use crate::model::key::Transaction;
-pub use crate::model::key::VersionRecord;
-pub use crate::model::message::DeadMessage;
-pub use crate::model::message::DeadMessages;
-pub use crate::model::message::MessageCommand;
-pub use crate::model::message::MessageDelivery;
-pub use crate::model::message::MessageEvent;
-pub use crate::model::message::MessageId;
-pub use crate::model::message::MessagePlace;
-pub use crate::model::message::NewMessage;
-pub use crate::model::message::QueuedMessage;
-pub use crate::model::names::ScheduleId;
-pub use crate::model::names::WorkflowName;
-pub use crate::model::run::Conclusion;
-pub use crate::model::run::Failure;
-pub use crate::model::run::Group;
-pub use crate::model::run::Run;
-pub use crate::model::run::RunStatus;
-pub use crate::model::schedule::DueReason;
-pub use crate::model::schedule::Missed;
-pub use crate::model::schedule::Overlap;
-pub use crate::model::schedule::Schedule;
-pub use crate::model::schedule::ScheduleEvent;
-pub use crate::model::schedule::ScheduleSpec;
-pub use crate::model::schedule::SkipCause;
-pub use crate::model::schedule::Started;
-pub use crate::model::snapshot::NewSnapshot;
-pub use crate::model::snapshot::RestoreSnapshot;
-pub use crate::model::snapshot::SavedKey;
-pub use crate::model::snapshot::SavedPlace;
-pub use crate::model::snapshot::Snapshot;
-pub use crate::model::snapshot::SnapshotEvent;
-pub use crate::model::snapshot::SnapshotId;
-pub use crate::model::step::Decision;
-pub use crate::model::step::EvalPoint;
-pub use crate::model::step::Skip;
-pub use crate::model::step::Step;
-pub use crate::model::step::StepCache;
-pub use crate::model::step::StepOutcome;
-pub use crate::model::step::StepStatus;
-pub use crate::model::step::Work;
-pub use crate::model::task::Assignment;
-pub use crate::model::task::Attempt;
-pub use crate::model::task::CancelRequest;
-pub use crate::model::task::DeadTask;
-pub use crate::model::task::Task;
-pub use crate::model::task::TaskStatus;
-pub use crate::model::task::WakeUp;
-pub use crate::model::trouble::Concerned;
-pub use crate::model::trouble::HealthReport;
-pub use crate::model::trouble::TroubleEvent;
-pub use crate::model::workflow::Origin;
-pub use crate::model::workflow::RunLabels;
-pub use crate::model::workflow::StartedBy;
-pub use crate::model::workflow::Workflow;
-pub use crate::model::workflow::WorkflowEvent;
-pub use crate::model::workflow::WorkflowRef;
-pub use crate::model::workflow::WorkflowVersion;
-pub use crate::planted::Bug;
-pub use crate::planted::plant;
-pub use crate::planted::planted;
+pub use crate::apply::{Applied, apply};
+pub use crate::command::answer::{Answer, Outcome, Unavailable};
+pub use crate::command::rejection::{Limited, Rejection, RequestedTransition};
+pub use crate::command::request::{
+    ApplyWorkflow, CreateRun, DeadSelection, DeleteEnded, Dependency, Expect, NewTask, RegisterComponent,
+};
+pub use crate::command::{Command, Entry, Idempotency, Proposal};
+pub use crate::decide::truncate::shorten_printed;
+pub use crate::effect::{Effect, outstanding};
+pub use crate::event::{Event, Recorded};
+pub use crate::model::cache::{CacheEvent, CacheKey, CachedOutput};
+pub use crate::model::child::{
+    CHUNK_ITEMS, Earlier, ForEachItem, ForEachItems, ForEachItemsKey, ForEachProgress, Handling, Item, Job,
+    KeptItems, Parent, Repeat, Role,
+};
+pub use crate::model::component::{Component, ComponentStatus, HeldAttempt, Session, SessionEnd};
+pub use crate::model::config::{ClusterConfig, ConfigError, Switches};
+pub use crate::model::definition::{
+    Cache, Concurrency, Definition, Handlers, OnConflict, OnFalse, OnTimeout, Retry, StepDef, StepKind,
+};
+pub use crate::model::evaluation::{ChildStart, ContinuedChild, Evaluation};
+pub use crate::model::following::{
+    AwaitedEvent, EventWait, Followed, Following, SkippedStartCause, SkippedStarts,
+};
+pub use crate::model::health::{Concerned, HealthReport, TroubleEvent};
+pub use crate::model::ids::{
+    ActionName, BadId, BlockIx, ComponentId, DefinitionId, IdempotencyKey, Json, Labels, NodeId, Priority,
+    RunId, SessionId, StateKey, StepIx, TaskId, Text, Timestamp, Token,
+};
+pub use crate::model::key::{ChangeOrigin, KeyChange, KeyRecord, KeyWrite, Transaction, VersionRecord};
+pub use crate::model::message::{
+    DeadMessage, DeadMessages, MessageCommand, MessageDelivery, MessageEvent, MessageId, MessagePlace,
+    NewMessage, QueuedMessage,
+};
+pub use crate::model::names::{ScheduleId, WorkflowName};
+pub use crate::model::run::{Conclusion, Failure, Group, Run, RunStatus};
+pub use crate::model::schedule::{
+    DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, Started,
+};
+pub use crate::model::snapshot::{
+    NewSnapshot, RestoreSnapshot, SavedKey, SavedPlace, Snapshot, SnapshotEvent, SnapshotId,
+};
+pub use crate::model::step::{Decision, EvalPoint, Skip, Step, StepCache, StepOutcome, StepStatus, Work};
+pub use crate::model::task::{Assignment, Attempt, CancelRequest, DeadTask, Task, TaskStatus, WakeUp};
+pub use crate::model::workflow::{
+    Origin, RunLabels, StartedBy, Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,
+};
+pub use crate::planted::{Bug, plant, planted};
 pub use crate::rules::Rules;
-pub use crate::state::AnswerRecord;
-pub use crate::state::Journal;
-pub use crate::state::Meta;
-pub use crate::state::State;
 pub use crate::state::backlog::ActionBacklog;
 pub use crate::state::indexes::Counts;
-pub use crate::state::listed::Facet;
-pub use crate::state::listed::Listed;
-pub use crate::state::table::Change;
-pub use crate::state::table::Row;
-pub use crate::state::table::Table;
+pub use crate::state::listed::{Facet, Listed};
+pub use crate::state::table::{Change, Row, Table};
+pub use crate::state::{AnswerRecord, Journal, Meta, State};

@@ -40,7 +40,7 @@ pub(crate) enum FollowUp {
     /// Start the next handler of a run, or end the run.
     NextHandler(RunId),
     /// Give the signals of a run to steps that wait for them.
-    HandOverSignals(RunId),
+    DeliverSignals(RunId),
     /// The component lost its attempts, except for those in `held`.
     LoseAttempts { component: ComponentId, held: Vec<HeldAttempt> },
     /// Shorten dead-letter lists that exceed their limits.
@@ -95,7 +95,7 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         Event::RunSignalled { run, .. }
         | Event::SignalAwaited { run, .. }
         | Event::SignalTaken { run, .. } => {
-            vec![FollowUp::HandOverSignals(*run)]
+            vec![FollowUp::DeliverSignals(*run)]
         }
         Event::RunCancelRequested { run, .. } | Event::RunTimedOut { run } => {
             vec![FollowUp::WindDown(*run), FollowUp::ContinueChildren(*run)]

@@ -17,6 +17,7 @@ use crate::{
         config::ClusterConfig,
         evaluation::Evaluation,
         following::{Followed, SkippedStarts},
+        health::TroubleEvent,
         ids::{
             ActionName, ComponentId, IdempotencyKey, Json, Labels, NodeId, Priority, RunId, SessionId,
             StateKey, StepIx, TaskId, Text, Timestamp, Token,
@@ -28,7 +29,6 @@ use crate::{
         schedule::{Missed, ScheduleSpec},
         snapshot::{NewSnapshot, RestoreSnapshot, SnapshotId},
         step::EvalPoint,
-        trouble::TroubleEvent,
     },
     rules::Rules,
 };

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The next run that only waits and can give up its place to others.
-pub(crate) fn rest(state: &State) -> Option<Event> {
+pub(crate) fn suspend_idle(state: &State) -> Option<Event> {
     state.indexes.next_idle_run().map(|run| Event::RunWaits { run })
 }
 

@@ -17,7 +17,8 @@ use crate::{
     decide::{
         child,
         key::{create_snapshot, write},
-        run::{counted_as, make_room},
+        run::{concurrency_name, make_room},
+        step,
     },
     event::Event,
     model::{
@@ -184,7 +185,7 @@ impl<'a> StepContext<'a> {
             return vec![self.started(config.cloned()), missed];
         };
         let hit = Event::Cache(CacheEvent::Hit { run, step, from: kept.run });
-        [vec![hit], child::finished(self.state, self.run, step, kept.output.clone())].concat()
+        [vec![hit], step::complete(self.state, self.run, step, kept.output.clone())].concat()
     }
 
     /// The run and its ancestors.
@@ -233,10 +234,10 @@ impl<'a> StepContext<'a> {
     /// Whether this run or an ancestor already holds a place in the concurrency group of the run that it is
     /// going to call.
     fn is_in_group_of(&self, create: &CreateRun) -> bool {
-        let (Some(group), Some(workflow)) = (&create.group, counted_as(self.state, create)) else {
+        let (Some(group), Some(workflow)) = (&create.group, concurrency_name(self.state, create)) else {
             return false;
         };
-        let name = |run: &Run| run.origin.counted_as(&run.workflow, self.state.rules());
+        let name = |run: &Run| run.origin.concurrency_name(&run.workflow, self.state.rules());
         self.runs()
             .any(|run| run.group.as_ref().is_some_and(|of| of.name == group.name) && name(run) == workflow)
     }
@@ -315,7 +316,7 @@ impl<'a> StepContext<'a> {
         match self.written(values) {
             Ok((changes, output)) => {
                 events.extend(changes);
-                events.extend(child::finished(self.state, self.run, self.place, output));
+                events.extend(step::complete(self.state, self.run, self.place, output));
             }
             Err(rejection) => {
                 let code = match rejection {
@@ -335,7 +336,7 @@ impl<'a> StepContext<'a> {
         if self.state.rules() == Rules::V0 {
             return SnapshotId(child_id(now, run.id, Role::Step(self.place)).0);
         }
-        let workflow = run.origin.counted_as(&run.workflow, Rules::V1);
+        let workflow = run.origin.concurrency_name(&run.workflow, Rules::V1);
         SnapshotId::of_step(now, run.id, &workflow, &self.step().id)
     }
 
@@ -373,7 +374,7 @@ impl<'a> StepContext<'a> {
         let read: Vec<(&StateKey, &str)> = reads.iter().map(|key| (key, read(key))).collect();
         // The sizes are added up before anything is copied, because a short list can name a large value many
         // times.
-        let limit = READ_BYTES_MAX.min(child::output_room(self.run));
+        let limit = READ_BYTES_MAX.min(step::output_room(self.run));
         if read.iter().map(|(key, value)| key.as_str().len() + value.len()).sum::<usize>() > limit {
             return Err(Rejection::ReadsTooLong { limit: limit as u64 });
         }

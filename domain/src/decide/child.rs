@@ -4,7 +4,12 @@ use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
-    decide::{begin::StepContext, printed::shorten_printed, run as whole, step::steps_of},
+    decide::{
+        begin::StepContext,
+        run,
+        step::{self, steps_of, too_large},
+        truncate::shorten_printed,
+    },
     event::Event,
     model::{
         child::{
@@ -23,9 +28,6 @@ use crate::{
 
 /// Maximum size of the combined outputs of a `foreach` or a group, in bytes of JSON text.
 pub(super) const OUTPUT_BYTES_MAX: usize = 256 * 1024;
-
-/// Maximum size of all outputs in a run, in bytes of JSON text. The whole run is written at every change.
-const KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// Maximum size of an item's value that is recorded with a decision.
 const DECIDED_BYTES_MAX: usize = 4 * 1024;
@@ -84,7 +86,7 @@ pub(super) fn cancel_all(state: &State, id: RunId, step: StepIx, reason: &Text) 
     };
     let children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
     let own = children.filter(|child| child.parent.as_ref().is_some_and(|parent| of_step(parent.role)));
-    own.flat_map(|child| whole::cancel(state, child.id, reason).unwrap_or_default()).collect()
+    own.flat_map(|child| run::cancel(state, child.id, reason).unwrap_or_default()).collect()
 }
 
 fn item(state: &State, run: RunId, step: StepIx, index: u32) -> Option<&ForEachItem> {
@@ -95,17 +97,17 @@ fn item(state: &State, run: RunId, step: StepIx, index: u32) -> Option<&ForEachI
 pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
     let step = &run.steps[usize::from(place)];
-    let (StepStatus::Running, Some(fan)) = (step.status, step.fan()) else { return Vec::new() };
-    if fan.running == 0 && (step.stopping.is_some() || fan.ended == fan.total) {
-        return collect(state, run, place, fan);
+    let (StepStatus::Running, Some(progress)) = (step.status, step.fan()) else { return Vec::new() };
+    if progress.running == 0 && (step.stopping.is_some() || progress.ended == progress.total) {
+        return collect(state, run, place, progress);
     }
     let kind = &steps_of(state, run)[usize::from(place)].kind;
     let StepKind::ForEach { block, parallel_max, .. } = kind else { return Vec::new() };
     let at_once = state.config().switches.parallel_steps && !is_full(state, false);
     let parallel_max = if at_once { *parallel_max } else { 1 };
     let starts = run.status == RunStatus::Running && !run.is_winding_down() && step.stopping.is_none();
-    let free = if starts { parallel_max.saturating_sub(fan.running) } else { 0 };
-    let waiting = (fan.next..fan.total)
+    let free = if starts { parallel_max.saturating_sub(progress.running) } else { 0 };
+    let waiting = (progress.next..fan.total)
         .filter_map(|index| Some((index, item(state, id, place, index)?)))
         .filter(|(_, item)| item.outcome.is_none());
     let start = |(index, item): (u32, &ForEachItem)| {
@@ -123,9 +125,9 @@ pub(super) fn feed_all(state: &State, id: RunId) -> Vec<Event> {
 }
 
 /// Ends a `foreach` with its outputs in order, or with the reason why it failed.
-fn collect(state: &State, run: &Run, place: StepIx, fan: &ForEachProgress) -> Vec<Event> {
+fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) -> Vec<Event> {
     let step = &run.steps[usize::from(place)];
-    if let Some(outcome) = step.stopping.as_deref().filter(|outcome| !is_complete(state, fan, outcome)) {
+    if let Some(outcome) = step.stopping.as_deref().filter(|outcome| !is_complete(state, progress, outcome)) {
         return vec![Event::StepEnded { run: run.id, step: place, outcome: outcome.clone() }];
     }
     let items = (0..fan.total.div_ceil(CHUNK_ITEMS))
@@ -163,9 +165,10 @@ fn collect(state: &State, run: &Run, place: StepIx, fan: &ForEachProgress) -> Ve
     }
     list.push(']');
     let output = Json::from(list);
-    let Some((index, failure)) = first_failure else { return finished(state, run, place, output) };
+    let Some((index, failure)) = first_failure else { return step::complete(state, run, place, output) };
     let why = failure.map_or_else(String::new, |failure| format!(": {}", failure.message));
-    let message = format!("{} of {} items failed, the first is item {index}{why}", fan.failed, fan.total);
+    let message =
+        format!("{} of {} items failed, the first is item {index}{why}", progress.failed, progress.total);
     let outcome = StepOutcome::Failed(Failure::new("ITEM_FAILED", message));
     vec![
         Event::ItemsCollected { run: run.id, step: place, output },
@@ -174,35 +177,9 @@ fn collect(state: &State, run: &Run, place: StepIx, fan: &ForEachProgress) -> Ve
 }
 
 /// Whether all items completed although the run was cancelled in the meantime.
-fn is_complete(state: &State, fan: &ForEachProgress, stopping: &StepOutcome) -> bool {
+fn is_complete(state: &State, progress: &ForEachProgress, stopping: &StepOutcome) -> bool {
     let cancelled = matches!(stopping, StepOutcome::Cancelled(_));
-    state.rules() >= Rules::V1 && cancelled && fan.ended == fan.total && fan.failed == 0
-}
-
-fn too_large(whose: &str, most: usize) -> StepOutcome {
-    let message = format!("the outputs of its {whose} are more than {most} bytes together");
-    StepOutcome::Failed(Failure::new("RESULT_TOO_LARGE", message))
-}
-
-/// Bytes that the run can still take in outputs.
-pub(super) fn output_room(run: &Run) -> usize {
-    let outputs = run.steps.iter().filter_map(|step| step.output.as_ref());
-    KEPT_BYTES_MAX.saturating_sub(outputs.map(|output| output.as_str().len()).sum())
-}
-
-/// The step's work is done: the step ends, or its outputs are evaluated first.
-pub(super) fn finished(state: &State, run: &Run, step: StepIx, mut output: Json) -> Vec<Event> {
-    let room = output_room(run);
-    if output.as_str().len() > room && state.rules() >= Rules::V1 {
-        shorten_printed(&mut [&mut output], room);
-    }
-    if output.as_str().len() > room {
-        return vec![Event::StepEnded { run: run.id, step, outcome: too_large("run", KEPT_BYTES_MAX) }];
-    }
-    if steps_of(state, run)[usize::from(step)].outputs.is_empty() {
-        return vec![Event::StepEnded { run: run.id, step, outcome: StepOutcome::Completed(output) }];
-    }
-    vec![Event::StepReturned { run: run.id, step, output }]
+    state.rules() >= Rules::V1 && cancelled && progress.ended == progress.total && progress.failed == 0
 }
 
 /// What the end of a child means for its parent. `gated` means that a condition in the child was false; the
@@ -223,7 +200,7 @@ pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: 
             // Handlers clean up, so all of their items run even if one fails.
             let fast = fast && !(run.is_handler() && state.rules() >= Rules::V1);
             if fails && fast && run.steps[usize::from(step)].stopping.is_none() {
-                events.extend(cancel_other_items(state, run, step, (index, &outcome)));
+                events.extend(cancel_other_items(state, run, step, index, &outcome));
             }
             events
         }
@@ -232,7 +209,7 @@ pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: 
             (Some(outcome), _) => vec![Event::StepEnded { run: run.id, step, outcome: outcome.clone() }],
             (None, StepOutcome::Completed(output)) => {
                 let decided = gated.then(|| was_false(run, step, Json::from("{}")));
-                decided.into_iter().chain(finished(state, run, step, output.clone())).collect()
+                decided.into_iter().chain(step::complete(state, run, step, output.clone())).collect()
             }
             (None, _) => {
                 vec![Event::StepEnded { run: run.id, step, outcome: outcome_for_parent(run, child) }]
@@ -260,7 +237,7 @@ fn decided_on(state: &State, run: &Run, of: &Parent) -> Json {
 
 /// The outcome that is stored for an item, with no more output than there is room for.
 fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> StepOutcome {
-    let (Some(fan), StepOutcome::Completed(mut output)) =
+    let (Some(progress), StepOutcome::Completed(mut output)) =
         (run.steps[usize::from(step)].fan(), outcome.clone())
     else {
         return outcome;
@@ -268,12 +245,12 @@ fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> Step
     let (most, shortens) = (OUTPUT_BYTES_MAX as u64, state.rules() >= Rules::V1);
     // Three times the limit may still fit after shortening: full printed text of the first items, a share of
     // it for each other item, and as much other data as the limit allows.
-    if fan.bytes > if shortens { 3 * most } else { most } {
+    if progress.bytes > if shortens { 3 * most } else { most } {
         // The step fails. This output is not stored, so that a retry runs the item again.
         return too_large("items", OUTPUT_BYTES_MAX);
     }
-    if shortens && fan.bytes + output.as_str().len() as u64 > most {
-        shorten_printed(&mut [&mut output], OUTPUT_BYTES_MAX / (fan.total as usize).max(1));
+    if shortens && progress.bytes + output.as_str().len() as u64 > most {
+        shorten_printed(&mut [&mut output], OUTPUT_BYTES_MAX / (progress.total as usize).max(1));
     }
     StepOutcome::Completed(output)
 }
@@ -292,7 +269,8 @@ fn cancel_other_items(
     state: &State,
     run: &Run,
     step: StepIx,
-    (index, outcome): (u32, &StepOutcome),
+    index: u32,
+    outcome: &StepOutcome,
 ) -> Vec<Event> {
     let why = outcome.failure().map_or("it was cancelled", |failure| &failure.message);
     let message = format!("item {index} failed: {why}");

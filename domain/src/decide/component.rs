@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::{
     command::{rejection::Rejection, request::RegisterComponent},
-    decide::{Decided, task, trouble},
+    decide::{Decided, health, task},
     event::Event,
     model::{
         component::{Component, HeldAttempt, Session, SessionEnd},
@@ -37,11 +37,11 @@ fn known<'a>(state: &'a State, id: &ComponentId) -> Result<&'a Component, Reject
 pub(super) fn connect(
     state: &State,
     id: &ComponentId,
-    session: (SessionId, NodeId),
+    session: SessionId,
+    node: NodeId,
     held: &[HeldAttempt],
 ) -> Decided {
     let component = known(state, id)?;
-    let (session, node) = session;
     if component.live_session().is_some_and(|live| live.id == session) {
         return Ok(Vec::new());
     }
@@ -52,14 +52,15 @@ pub(super) fn connect(
 pub(super) fn reconnect(
     state: &State,
     id: &ComponentId,
-    session: (SessionId, NodeId),
+    session: SessionId,
+    node: NodeId,
     held: &[HeldAttempt],
 ) -> Decided {
     let component = known(state, id)?;
-    if component.session.as_ref().is_some_and(|current| current.id != session.0) {
+    if component.session.as_ref().is_some_and(|current| current.id != session) {
         return Ok(Vec::new());
     }
-    let mut events = connect(state, id, session, held)?;
+    let mut events = connect(state, id, session, node, held)?;
     if component.draining && component.session.is_none() {
         // The session was given up by mistake. This is not a new component, so draining continues.
         events.push(Event::ComponentDraining(id.clone(), component.drain_until));
@@ -135,13 +136,13 @@ pub(super) fn drain(state: &State, id: &ComponentId, within: Option<Duration>) -
 pub(super) fn due(state: &State, id: &ComponentId) -> Vec<Event> {
     let component = state.components.get(id).expect("a component in the index exists");
     if component.drain_until.is_some_and(|until| until <= state.meta.now) {
-        let attempts = task::out_of_time(state, id);
+        let attempts = task::drain_timed_out(state, id);
         return [vec![Event::DrainTimedOut(id.clone())], attempts].concat();
     }
     if component.forgotten_at().is_some_and(|at| at <= state.meta.now) {
         return vec![Event::ComponentDeregistered(id.clone())];
     }
-    [vec![Event::ComponentDisconnected(id.clone())], trouble::component_not_reconnected(state, id)].concat()
+    [vec![Event::ComponentDisconnected(id.clone())], health::component_not_reconnected(state, id)].concat()
 }
 
 pub(super) fn deregister(state: &State, id: &ComponentId) -> Decided {

@@ -5,7 +5,7 @@ use alloc::{format, string::ToString, vec, vec::Vec};
 
 use crate::{
     command::rejection::Rejection,
-    decide::{Decided, child, run::live},
+    decide::{Decided, run::live, step},
     event::Event,
     model::{
         following::{Followed, SkippedStarts},
@@ -18,11 +18,12 @@ use crate::{
 };
 
 /// Gives an event to a step whose wait began before the event.
-pub(super) fn give(
+pub(super) fn deliver_event(
     state: &State,
     id: RunId,
     step: StepIx,
-    (seq, given): (u64, &Result<Json, Failure>),
+    seq: u64,
+    given: &Result<Json, Failure>,
 ) -> Decided {
     let run = live(state, id)?;
     let waits = |step: &&Step| {
@@ -33,7 +34,7 @@ pub(super) fn give(
         return Err(Rejection::EventNotAwaited { run: id, step });
     }
     Ok(match given {
-        Ok(event) => child::finished(state, run, step, event.clone()),
+        Ok(event) => step::complete(state, run, step, event.clone()),
         Err(failure) => {
             vec![Event::StepEnded { run: id, step, outcome: StepOutcome::Failed(failure.clone()) }]
         }
@@ -51,6 +52,6 @@ pub(super) fn follow(state: &State, upto: Followed, skipped: &[SkippedStarts]) -
     if upto <= state.meta.followed {
         return Ok(Vec::new());
     }
-    let told = |skipped: &SkippedStarts| Event::Workflow(WorkflowEvent::StartsSkipped(skipped.clone()));
-    Ok(skipped.iter().map(told).collect())
+    let to_event = |skipped: &SkippedStarts| Event::Workflow(WorkflowEvent::StartsSkipped(skipped.clone()));
+    Ok(skipped.iter().map(to_event).collect())
 }

@@ -4,7 +4,7 @@ use alloc::{format, string::String, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
-    decide::{child, printed as gathered, run as whole},
+    decide::{child, run, truncate},
     event::Event,
     model::{
         child::{Handling, Job, Role},
@@ -64,7 +64,7 @@ pub(super) fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>)
     let (outputs, failure) = (found.cloned().map_err(Clone::clone), found.err().cloned());
     if state.rules() == Rules::V0 || run.handling.is_some() {
         let conclusion = if failure.is_some() { Conclusion::Failure } else { Conclusion::Success };
-        return vec![over(run, conclusion, outputs.unwrap_or_else(|_| Json::null()), failure)];
+        return vec![end_event(run, conclusion, outputs.unwrap_or_else(|_| Json::null()), failure)];
     }
     let definition = state.definitions.get(&run.definition).expect("a live run's definition is in memory");
     // All steps have ended: a cancellation or a time limit since then does not count.
@@ -72,7 +72,7 @@ pub(super) fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>)
     let jobs = jobs(run, definition, conclusion);
     if jobs.is_empty() {
         let failure = failure.filter(|_| run.error.is_none());
-        return vec![over(run, conclusion, outputs.unwrap_or_else(|_| Json::null()), failure)];
+        return vec![end_event(run, conclusion, outputs.unwrap_or_else(|_| Json::null()), failure)];
     }
     vec![Event::RunReturned { run: run.id, outputs }, Event::RunConcluding { run: run.id, conclusion, jobs }]
 }
@@ -94,8 +94,8 @@ fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Concl
         (None, Conclusion::Failure | Conclusion::Cancelled | Conclusion::TimedOut) => Ok(Json::null()),
     };
     match outputs {
-        Ok(outputs) => over(run, conclusion, outputs, reported_failure(state, run, definition)),
-        Err(failure) => over(run, Conclusion::Failure, Json::null(), Some(failure)),
+        Ok(outputs) => end_event(run, conclusion, outputs, reported_failure(state, run, definition)),
+        Err(failure) => end_event(run, Conclusion::Failure, Json::null(), Some(failure)),
     }
 }
 
@@ -160,13 +160,13 @@ pub(super) fn next(state: &State, id: RunId) -> Vec<Event> {
 pub(super) fn skip_handlers(state: &State, run: &Run, reason: &Text) -> Vec<Event> {
     let mut events = vec![Event::HandlersDropped { run: run.id }];
     for child in state.indexes.children(&run.id) {
-        events.extend(whole::cancel(state, child, reason).unwrap_or_default());
+        events.extend(run::cancel(state, child, reason).unwrap_or_default());
     }
     events
 }
 
 /// The event that ends a run.
-pub(super) fn over(run: &Run, conclusion: Conclusion, outputs: Json, failure: Option<Failure>) -> Event {
+pub(super) fn end_event(run: &Run, conclusion: Conclusion, outputs: Json, failure: Option<Failure>) -> Event {
     let status = match conclusion {
         Conclusion::Success | Conclusion::Gated => RunStatus::Completed,
         Conclusion::Failure => RunStatus::Failed,
@@ -192,7 +192,7 @@ fn of_group(rules: Rules, run: &Run, steps: &[StepDef], children: &[StepIx]) -> 
     let output = |child: &StepIx| run.steps[usize::from(*child)].output.clone().unwrap_or_else(Json::null);
     let mut outputs: Vec<Json> = children.iter().map(output).collect();
     if rules >= Rules::V1 {
-        gathered::fit_all(&mut outputs, child::OUTPUT_BYTES_MAX);
+        truncate::fit_all(&mut outputs, child::OUTPUT_BYTES_MAX);
     }
     let mut all = String::from("{");
     for (child, output) in children.iter().zip(&outputs) {

@@ -151,7 +151,8 @@ pub(super) fn restore_snapshot(state: &State, restore: &RestoreSnapshot) -> Deci
     let wanted =
         |key: &StateKey| restore.prefix.as_ref().is_none_or(|prefix| key.as_str().starts_with(&**prefix));
     let changed = changed_since(state, snapshot.number).into_iter().filter(|(key, _)| wanted(key));
-    let changes: Vec<Event> = changed.filter_map(|(key, then)| back(state, restore, key, then)).collect();
+    let changes: Vec<Event> =
+        changed.filter_map(|(key, then)| restore_key(state, restore, key, then)).collect();
     let restored = SnapshotEvent::Restored { restore: restore.clone(), keys: changes.len() as u64 };
     Ok([vec![Event::Snapshot(restored)], changes].concat())
 }
@@ -167,7 +168,12 @@ fn changed_since(state: &State, number: u64) -> BTreeMap<&StateKey, Option<&KeyR
 }
 
 /// Restores one key; none if its value would not change.
-fn back(state: &State, restore: &RestoreSnapshot, key: &StateKey, then: Option<&KeyRecord>) -> Option<Event> {
+fn restore_key(
+    state: &State,
+    restore: &RestoreSnapshot,
+    key: &StateKey,
+    then: Option<&KeyRecord>,
+) -> Option<Event> {
     let lives = |at: Option<Timestamp>| at.is_none_or(|at| at > state.meta.now);
     let then = then.filter(|record| lives(record.expires_at));
     let value = then.and_then(|record| record.value.clone());

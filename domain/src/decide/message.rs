@@ -13,7 +13,7 @@ use crate::{
     decide::Decided,
     event::Event,
     model::{
-        ids::{ComponentId, Text, Timestamp, Token},
+        ids::{ComponentId, Json, Text, Timestamp, Token},
         message::{
             DeadMessages, MessageCommand, MessageDelivery, MessageEvent, MessageId, NewMessage, QueuedMessage,
         },
@@ -65,7 +65,7 @@ fn send(state: &State, messages: &[NewMessage]) -> Decided {
         )?;
         let number = state.meta.messages_sent + 1 + place as u64;
         let (kind, payload) = (new.kind.clone(), new.payload.clone());
-        events.push(queued(blank(new.id, &new.component, number, (kind, payload, state.meta.now))));
+        events.push(queued(blank(new.id, &new.component, number, kind, payload, state.meta.now)));
     }
     Ok(events)
 }
@@ -85,7 +85,9 @@ fn blank(
     id: MessageId,
     component: &ComponentId,
     number: u64,
-    (kind, payload, sent_at): (Text, crate::model::ids::Json, Timestamp),
+    kind: Text,
+    payload: Json,
+    sent_at: Timestamp,
 ) -> QueuedMessage {
     QueuedMessage {
         id,
@@ -119,7 +121,7 @@ pub(crate) fn deliver(state: &State) -> Option<Event> {
     let message = state.messages.get(&place).expect("a message in the index is live");
     let component_row = state.components.get(component)?;
     let session = component_row.live_session()?;
-    let is_first = !state.indexes.messages.is_with(component);
+    let is_first = !state.indexes.messages.has_in_flight(component);
     let delivery = MessageDelivery {
         session: session.id,
         token: Token(state.meta.token.0 + 1),
@@ -138,7 +140,8 @@ fn failed(state: &State, message: &QueuedMessage, failure: &Failure, pause: Opti
         true => given_up(message, failure.clone()),
         false => returned(message, Some(failure.clone()), retry_at),
     });
-    let behind = state.indexes.messages.with(&message.component).filter(|number| *number > message.number);
+    let behind =
+        state.indexes.messages.in_flight(&message.component).filter(|number| *number > message.number);
     events.extend(behind.filter_map(|number| return_without_failure(state, &message.component, number)));
     events
 }
@@ -159,7 +162,7 @@ fn return_without_failure(state: &State, component: &ComponentId, number: u64) -
 
 /// Handles the messages of a component whose session has ended or which was removed. The first message that
 /// the component had may have caused the end of the session, so this delivery counts.
-pub(super) fn give_back(state: &State, id: &ComponentId) -> Vec<Event> {
+pub(super) fn return_messages(state: &State, id: &ComponentId) -> Vec<Event> {
     let index = &state.indexes.messages;
     let message = |number| state.messages.get(&(id.clone(), number));
     let Some(component) = state.components.get(id) else {
@@ -172,7 +175,7 @@ pub(super) fn give_back(state: &State, id: &ComponentId) -> Vec<Event> {
         message.delivery.as_ref().is_some_and(|delivery| Some(delivery.session) != session)
     };
     let broke = Failure::new("CONNECTION_BROKE", "the connection ended before it was acknowledged");
-    match index.with(id).filter_map(message).find(lost) {
+    match index.in_flight(id).filter_map(message).find(lost) {
         Some(first) => failed(state, first, &broke, None),
         None => Vec::new(),
     }
@@ -219,8 +222,8 @@ fn requeue(state: &State, which: &DeadMessages) -> Decided {
         }
         number += 1;
         events.push(Event::Message(MessageEvent::Requeued(id)));
-        let content = (dead.kind.clone(), dead.payload.clone(), dead.sent_at);
-        events.push(queued(blank(id, &dead.component, number, content)));
+        let (kind, payload) = (dead.kind.clone(), dead.payload.clone());
+        events.push(queued(blank(id, &dead.component, number, kind, payload, dead.sent_at)));
     }
     Ok(events)
 }

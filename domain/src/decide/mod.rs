@@ -2,27 +2,25 @@
 //! folder only reads; `evolve` writes the events.
 
 pub mod assign;
-pub mod gates;
-pub mod printed;
-
-pub mod again;
 pub mod begin;
 pub mod child;
 pub mod component;
 pub mod dead;
 pub mod following;
+pub mod gates;
 pub mod handler;
+pub mod health;
+pub mod idle;
 pub mod key;
 pub mod message;
 pub mod needs;
 pub mod queue;
-pub mod rest;
 pub mod run;
 pub mod schedule;
 pub mod signal;
 pub mod step;
 pub mod task;
-pub mod trouble;
+pub mod truncate;
 pub mod workflow;
 
 use alloc::{format, vec, vec::Vec};
@@ -61,7 +59,9 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
             signal::decide_approval(state, *run, *step, &verdict)
         }
         Command::FinishMessage { run, step, reply } => signal::finish_message(state, *run, *step, reply),
-        Command::GiveEvent { run, step, seq, event } => following::give(state, *run, *step, (*seq, event)),
+        Command::GiveEvent { run, step, seq, event } => {
+            following::deliver_event(state, *run, *step, *seq, event)
+        }
         Command::FollowEvents { upto, skipped } => following::follow(state, *upto, skipped),
         Command::CreateTasks { tasks } => task::create(state, tasks),
         Command::CancelTask { task, reason } => task::cancel(state, *task, reason),
@@ -76,10 +76,10 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         }
         Command::RegisterComponent(info) => component::register(state, info),
         Command::ConnectComponent { component, session, node, held } => {
-            component::connect(state, component, (*session, *node), held)
+            component::connect(state, component, *session, *node, held)
         }
         Command::ReconnectComponent { component, session, node, held } => {
-            component::reconnect(state, component, (*session, *node), held)
+            component::reconnect(state, component, *session, *node, held)
         }
         Command::EndSession { component, session, end } => {
             Ok(component::end_session(state, component, *session, *end))
@@ -101,7 +101,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DeleteSnapshot { snapshot } => key::delete_snapshot(state, *snapshot),
         Command::Message(command) => message::decide(state, command),
         Command::PostEvent { kind, data } => Ok(vec![Event::Posted(kind.clone(), data.clone())]),
-        Command::Report(report) => Ok(trouble::report(state, report)),
+        Command::Report(report) => Ok(health::report(state, report)),
         Command::RaiseRules { to } if *to > state.rules() => Ok(vec![Event::RulesRaised(*to)]),
         Command::RaiseRules { .. } => Ok(Vec::new()),
         Command::Configure(config) => match config.validate() {
@@ -116,7 +116,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DropDeadTasks { which } => dead::drop_dead(state, which),
         Command::ReportStuck { found } => Ok(queue::report_stuck(state, found)),
         Command::ApplyWorkflow(apply) => workflow::apply(state, apply),
-        Command::KeepWorkflow { apply, labels } => workflow::keep(state, apply, labels),
+        Command::KeepWorkflow { apply, labels } => workflow::apply_with_labels(state, apply, labels),
         Command::DeleteWorkflow { name, expect } => workflow::delete(state, name, *expect),
         Command::PauseWorkflow { name } => workflow::pause(state, name),
         Command::ResumeWorkflow { name } => workflow::resume(state, name),
@@ -127,7 +127,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::TriggerSchedule { schedule, run } => schedule::trigger(state, schedule, *run),
         Command::PlanSchedule { schedule, version, after, instant, missed } => {
             let plan = schedule::Plan { instant: *instant, missed: missed.as_ref() };
-            schedule::plan(state, schedule, (*version, *after), &plan)
+            schedule::plan(state, schedule, *version, *after, &plan)
         }
     }
 }
@@ -143,15 +143,15 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
         FollowUp::AfterChild { parent, outcome, gated } => child::after(state, parent, outcome, *gated),
         FollowUp::PauseChildren(run, pause) => child::pause_all(state, *run, *pause),
         FollowUp::NextHandler(run) => handler::next(state, *run),
-        FollowUp::HandOverSignals(run) => signal::hand_over(state, *run),
+        FollowUp::DeliverSignals(run) => signal::deliver(state, *run),
         FollowUp::AfterTask { task, completed } => task::after(state, *task, *completed),
         FollowUp::LoseAttempts { component, held } => task::lose(state, component, held),
         FollowUp::TrimDead => [dead::trim(state), message::trim(state)].concat(),
-        FollowUp::ReturnMessages(component) => message::give_back(state, component),
-        FollowUp::ReportRun(run, failure) => trouble::run_failed(*run, failure),
+        FollowUp::ReturnMessages(component) => message::return_messages(state, component),
+        FollowUp::ReportRun(run, failure) => health::run_failed(*run, failure),
         FollowUp::ReleaseSchedules => schedule::release(state),
-        FollowUp::ContinueRun(run) => rest::go_on(state, *run),
-        FollowUp::ContinueChildren(run) => rest::continue_children(state, *run),
+        FollowUp::ContinueRun(run) => idle::continue_run(state, *run),
+        FollowUp::ContinueChildren(run) => idle::continue_children(state, *run),
     }
 }
 

@@ -54,13 +54,13 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
 
 /// The live run of the same workflow with the same `dedupe` value. If there is one, no new run is created.
 pub(crate) fn live_duplicate(state: &State, create: &CreateRun) -> Option<RunId> {
-    state.indexes.twin(&counted_as(state, create)?, create.dedupe.as_ref()?)
+    state.indexes.duplicate(&concurrency_name(state, create)?, create.dedupe.as_ref()?)
 }
 
 /// The workflow name by which a new run is counted; none if its definition is unknown.
-pub(super) fn counted_as(state: &State, create: &CreateRun) -> Option<Text> {
+pub(super) fn concurrency_name(state: &State, create: &CreateRun) -> Option<Text> {
     let definition = state.definitions.get(&create.definition).or(create.body.as_deref())?;
-    Some(create.origin.counted_as(&definition.name, state.rules()))
+    Some(create.origin.concurrency_name(&definition.name, state.rules()))
 }
 
 /// Makes room for a new run in a full concurrency group: cancels older runs, or rejects the new one. Runs in
@@ -72,7 +72,7 @@ pub(super) fn make_room(
     spared: &[RunId],
 ) -> Result<Vec<Event>, Rejection> {
     let Some(group) = &create.group else { return Ok(Vec::new()) };
-    let Some(workflow) = counted_as(state, create) else { return Ok(Vec::new()) };
+    let Some(workflow) = concurrency_name(state, create) else { return Ok(Vec::new()) };
     let (active, waiting) = state.indexes.group(&workflow, &group.name);
     match group.on_conflict {
         OnConflict::Queue => Ok(Vec::new()),
@@ -111,7 +111,7 @@ pub(super) fn cancel(state: &State, id: RunId, reason: &Text) -> Decided {
         }]),
         status if status.is_under_way() && run.finishing => Ok(vec![
             Event::RunCancelRequested { run: id, reason: reason.clone() },
-            handler::over(run, Conclusion::Cancelled, Json::null(), None),
+            handler::end_event(run, Conclusion::Cancelled, Json::null(), None),
         ]),
         RunStatus::Running | RunStatus::Paused | RunStatus::Waiting | RunStatus::Woken => {
             Ok(vec![Event::RunCancelRequested { run: id, reason: reason.clone() }])

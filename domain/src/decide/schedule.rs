@@ -95,7 +95,7 @@ pub(super) fn trigger(state: &State, id: &ScheduleId, run: RunId) -> Decided {
     if state.runs.len() >= limit as usize {
         return Err(Rejection::LimitExceeded { what: Limited::Runs, limit });
     }
-    start(state, schedule, (state.meta.now, DueReason::Hand), run)
+    start(state, schedule, state.meta.now, DueReason::Hand, run)
 }
 
 /// The next instant, as the leader computed it.
@@ -109,7 +109,8 @@ pub(super) struct Plan<'a> {
 pub(super) fn plan(
     state: &State,
     id: &ScheduleId,
-    (version, after): (u64, Timestamp),
+    version: u64,
+    after: Timestamp,
     plan: &Plan<'_>,
 ) -> Decided {
     let schedule = known(state, id)?;
@@ -132,20 +133,20 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
     let schedule = state.schedules.get(id).expect("a schedule that is due exists");
     let instant = schedule.next.expect("a schedule is due at its next instant");
     if schedule.spec.is_missed(instant, state.meta.now) {
-        return skip(schedule, (instant, DueReason::Due), SkipCause::Late);
+        return skip(schedule, instant, DueReason::Due, SkipCause::Late);
     }
     let overlaps = !schedule.running.is_empty() || !schedule.waiting.is_empty();
     match schedule.spec.overlap {
-        Overlap::Skip if overlaps => skip(schedule, (instant, DueReason::Due), SkipCause::Overlap),
+        Overlap::Skip if overlaps => skip(schedule, instant, DueReason::Due, SkipCause::Overlap),
         Overlap::Queue if overlaps && schedule.waiting.len() >= Schedule::WAITING_MAX => {
-            skip(schedule, (instant, DueReason::Due), SkipCause::QueueFull)
+            skip(schedule, instant, DueReason::Due, SkipCause::QueueFull)
         }
         Overlap::Queue if overlaps => {
             vec![Event::Schedule(ScheduleEvent::Queued { schedule: id.clone(), instant })]
         }
         Overlap::CancelRunning if overlaps && state.rules() >= Rules::V1 => replace(state, schedule, instant),
         Overlap::CancelRunning => {
-            let next = turn(state, schedule, (instant, DueReason::Due));
+            let next = start_or_skip(state, schedule, instant, DueReason::Due);
             if next.iter().any(|event| matches!(event, Event::Schedule(ScheduleEvent::Skipped { .. }))) {
                 return next;
             }
@@ -159,7 +160,9 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
             events.extend(next);
             events
         }
-        Overlap::Skip | Overlap::Queue | Overlap::Allow => turn(state, schedule, (instant, DueReason::Due)),
+        Overlap::Skip | Overlap::Queue | Overlap::Allow => {
+            start_or_skip(state, schedule, instant, DueReason::Due)
+        }
     }
 }
 
@@ -167,13 +170,14 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
 /// cleanup. Instants that were already waiting for that are skipped.
 fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event> {
     if is_workflow_paused(state, schedule) {
-        return skip(schedule, (instant, DueReason::Due), SkipCause::WorkflowPaused);
+        return skip(schedule, instant, DueReason::Due, SkipCause::WorkflowPaused);
     }
     let id = &schedule.spec.id;
     let reason = Text::from(format!("the next run of schedule {id} is due"));
     let is_replaceable = |run: &&RunId| state.runs.get(run).is_some_and(|run| run.is_replaceable());
-    let older = schedule.waiting.iter().map(|older| (*older, DueReason::Waited));
-    let mut events: Vec<Event> = older.flat_map(|older| skip(schedule, older, SkipCause::Overlap)).collect();
+    let older = schedule.waiting.iter();
+    let mut events: Vec<Event> =
+        older.flat_map(|older| skip(schedule, *older, DueReason::Waited, SkipCause::Overlap)).collect();
     // The instant must be queued before the runs end, because some may end immediately.
     events.push(Event::Schedule(ScheduleEvent::Queued { schedule: id.clone(), instant }));
     let running = schedule.running.iter().filter(is_replaceable);
@@ -192,31 +196,31 @@ fn is_end(event: &Event, of: RunId) -> bool {
 pub(super) fn release(state: &State) -> Vec<Event> {
     let Some(id) = state.indexes.first_ready_schedule() else { return Vec::new() };
     let schedule = state.schedules.get(id).expect("the index contains only existing rows");
-    turn(state, schedule, (schedule.waiting[0], DueReason::Waited))
+    start_or_skip(state, schedule, schedule.waiting[0], DueReason::Waited)
 }
 
 /// Starts the run of an instant, or skips the instant.
-fn turn(state: &State, schedule: &Schedule, of: (Timestamp, DueReason)) -> Vec<Event> {
+fn start_or_skip(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason) -> Vec<Event> {
     if is_workflow_paused(state, schedule) {
-        return skip(schedule, of, SkipCause::WorkflowPaused);
+        return skip(schedule, instant, turn, SkipCause::WorkflowPaused);
     }
     if state.runs.len() >= state.config().runs_live_max as usize {
-        return skip(schedule, of, SkipCause::RunLimit);
+        return skip(schedule, instant, turn, SkipCause::RunLimit);
     }
-    let started = start(state, schedule, of, run_id(state, schedule, of.0));
-    started.unwrap_or_else(|_| skip(schedule, of, SkipCause::GroupBusy))
+    let started = start(state, schedule, instant, turn, run_id(state, schedule, instant));
+    started.unwrap_or_else(|_| skip(schedule, instant, turn, SkipCause::GroupBusy))
 }
 
 fn is_workflow_paused(state: &State, schedule: &Schedule) -> bool {
     state.workflows.get(&schedule.spec.workflow).is_none_or(|workflow| workflow.paused)
 }
 
-fn skip(schedule: &Schedule, (instant, turn): (Timestamp, DueReason), cause: SkipCause) -> Vec<Event> {
+fn skip(schedule: &Schedule, instant: Timestamp, turn: DueReason, cause: SkipCause) -> Vec<Event> {
     vec![Event::Schedule(ScheduleEvent::Skipped { schedule: schedule.spec.id.clone(), instant, turn, cause })]
 }
 
 /// Starts a run, unless its concurrency group is full and rejects it.
-fn start(state: &State, schedule: &Schedule, (instant, turn): (Timestamp, DueReason), run: RunId) -> Decided {
+fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason, run: RunId) -> Decided {
     let id = &schedule.spec.id;
     let workflow = state.workflows.get(&schedule.spec.workflow).expect("a schedule goes with its workflow");
     // Names need no escaping. Times are numbers, as they are in `run`.

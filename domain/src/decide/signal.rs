@@ -4,10 +4,14 @@ use alloc::{vec, vec::Vec};
 
 use crate::{
     command::rejection::{Limited, Rejection},
-    decide::{Decided, begin::StepContext, child, run::live, step::steps_of},
+    decide::{
+        Decided,
+        run::live,
+        step::{self, steps_of},
+    },
     event::Event,
     model::{
-        definition::{OnTimeout, StepKind},
+        definition::StepKind,
         ids::{Json, RunId, StepIx, Text},
         run::{Failure, Run},
         step::{Step, StepOutcome, StepStatus, Work},
@@ -31,17 +35,17 @@ pub(super) fn signal(state: &State, id: RunId, name: &Text, data: &Json) -> Deci
 
 /// Gives the oldest signal that a step waits for to that step. Signals of a run also reach its items and
 /// handlers.
-pub(super) fn hand_over(state: &State, id: RunId) -> Vec<Event> {
-    let mut keeper = state.runs.get(&id);
-    while let Some(run) = keeper {
+pub(super) fn deliver(state: &State, id: RunId) -> Vec<Event> {
+    let mut owner = state.runs.get(&id);
+    while let Some(run) = owner {
         let found =
             run.signals.iter().find_map(|(name, data)| Some((name, data, awaiting(state, run, name)?)));
         if let Some((name, data, (waits, step))) = found {
             let taken = Event::SignalTaken { run: run.id, name: name.clone() };
-            return [vec![taken], child::finished(state, waits, step, data.clone())].concat();
+            return [vec![taken], step::complete(state, waits, step, data.clone())].concat();
         }
         let parent = run.parent.as_ref().filter(|_| run.block > 0);
-        keeper = parent.and_then(|parent| state.runs.get(&parent.run));
+        owner = parent.and_then(|parent| state.runs.get(&parent.run));
     }
     Vec::new()
 }
@@ -88,7 +92,7 @@ pub(super) fn decide_approval(state: &State, id: RunId, step: StepIx, verdict: &
     };
     let mut events = vec![Event::ApprovalDecided { run: id, step, approved: *approved, by, comment }];
     if *approved {
-        events.extend(child::finished(state, run, step, (*output).clone()));
+        events.extend(step::complete(state, run, step, (*output).clone()));
     } else {
         let outcome = StepOutcome::Failed(Failure::new("APPROVAL_REJECTED", message));
         events.push(Event::StepEnded { run: id, step, outcome });
@@ -110,44 +114,9 @@ pub(super) fn finish_message(
         return Err(Rejection::ReplyNotAwaited { run: id, step });
     }
     Ok(match reply {
-        Ok(reply) => child::finished(state, run, step, reply.clone()),
+        Ok(reply) => step::complete(state, run, step, reply.clone()),
         Err(failure) => {
             vec![Event::StepEnded { run: id, step, outcome: StepOutcome::Failed(failure.clone()) }]
         }
     })
-}
-
-/// Handles the end of a step's delay or time limit.
-pub(super) fn due(context: StepContext<'_>) -> Vec<Event> {
-    let ended = |outcome| vec![context.ended(outcome)];
-    let completed =
-        |output: &str| child::finished(context.state, context.run, context.place, Json::from(output));
-    match &context.step().kind {
-        StepKind::Delay { .. } | StepKind::Until { .. } => completed("null"),
-        StepKind::Signal { name } => {
-            let message = alloc::format!("no signal `{name}` came in time");
-            ended(StepOutcome::TimedOut(Failure::new("SIGNAL_TIMEOUT", message)))
-        }
-        StepKind::Event { kind, .. } => {
-            let message = alloc::format!("no event `{kind}` came in time");
-            ended(StepOutcome::TimedOut(Failure::new("EVENT_TIMEOUT", message)))
-        }
-        StepKind::Approval { on_timeout, .. } => {
-            let late = Failure::new("APPROVAL_TIMEOUT", "nobody decided in time");
-            match on_timeout {
-                OnTimeout::Reject => ended(StepOutcome::Failed(late)),
-                OnTimeout::Approve => completed("{\"approved\":true,\"by\":null,\"timedOut\":true}"),
-                OnTimeout::Fail => ended(StepOutcome::TimedOut(late)),
-            }
-        }
-        StepKind::Message { .. } => {
-            ended(StepOutcome::Failed(Failure::new("COMPONENT_TIMEOUT", "no reply came in time")))
-        }
-        StepKind::ForEach { .. } | StepKind::Workflow { .. } => child::stop_at_time_limit(context),
-        StepKind::Task { .. }
-        | StepKind::Condition { .. }
-        | StepKind::Parallel { .. }
-        | StepKind::State { .. }
-        | StepKind::Emit { .. } => Vec::new(),
-    }
 }

@@ -6,17 +6,17 @@ use crate::{
     command::rejection::Rejection,
     decide::{
         Decided,
-        again::outdated,
         begin::{StepContext, StepInput},
         child, handler,
         needs::Needs,
-        signal, task,
+        task,
+        truncate::shorten_printed,
     },
     event::Event,
     model::{
-        definition::{Definition, OnFalse, StepDef, StepKind},
+        definition::{Definition, OnFalse, OnTimeout, StepDef, StepKind},
         evaluation::Evaluation,
-        ids::{Json, RunId, StepIx, TaskId, Text},
+        ids::{Json, RunId, StateKey, StepIx, TaskId, Text},
         run::{Failure, Run, RunStatus},
         step::{Decision, EvalPoint, Skip, Step, StepOutcome, StepStatus, Work},
     },
@@ -24,9 +24,12 @@ use crate::{
     state::State,
 };
 
+/// Maximum size of all outputs in a run, in bytes of JSON text. The whole run is written at every change.
+const RUN_OUTPUT_BYTES_MAX: usize = 64 << 20;
+
 pub(super) fn start_all(state: &State, id: RunId) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
-    if !moves(run) {
+    if !may_start_steps(run) {
         return Vec::new();
     }
     if is_parent_paused(state, run) {
@@ -45,9 +48,9 @@ pub(super) fn start_all(state: &State, id: RunId) -> Vec<Event> {
 
 /// Starts the steps that are ready. Only one step that writes state keys starts at a time, because the next
 /// one must see its writes. Without `enableParallelExecution`, only one step of any kind starts.
-fn start_each<'a>(turns: impl Iterator<Item = StepContext<'a>>) -> Vec<Event> {
+fn start_each<'a>(steps: impl Iterator<Item = StepContext<'a>>) -> Vec<Event> {
     let (mut events, mut has_written, mut is_busy) = (Vec::new(), false, None);
-    for context in turns {
+    for context in steps {
         let is_busy = is_busy.get_or_insert_with(|| {
             is_serial(context.state) && context.run.steps.iter().any(Step::is_at_work)
         });
@@ -68,7 +71,7 @@ fn is_serial(state: &State) -> bool {
 }
 
 /// Whether steps of the run may start.
-fn moves(run: &Run) -> bool {
+fn may_start_steps(run: &Run) -> bool {
     run.status == RunStatus::Running && !run.is_winding_down()
 }
 
@@ -124,6 +127,32 @@ fn ignores_run_failure(context: StepContext<'_>) -> bool {
 
 const RUN_FAILED: &str = "the run failed";
 
+/// The step's work is done: the step ends, or its outputs are evaluated first.
+pub(super) fn complete(state: &State, run: &Run, step: StepIx, mut output: Json) -> Vec<Event> {
+    let room = output_room(run);
+    if output.as_str().len() > room && state.rules() >= Rules::V1 {
+        shorten_printed(&mut [&mut output], room);
+    }
+    if output.as_str().len() > room {
+        return vec![Event::StepEnded { run: run.id, step, outcome: too_large("run", RUN_OUTPUT_BYTES_MAX) }];
+    }
+    if steps_of(state, run)[usize::from(step)].outputs.is_empty() {
+        return vec![Event::StepEnded { run: run.id, step, outcome: StepOutcome::Completed(output) }];
+    }
+    vec![Event::StepReturned { run: run.id, step, output }]
+}
+
+/// Bytes that the run can still take in outputs.
+pub(super) fn output_room(run: &Run) -> usize {
+    let outputs = run.steps.iter().filter_map(|step| step.output.as_ref());
+    RUN_OUTPUT_BYTES_MAX.saturating_sub(outputs.map(|output| output.as_str().len()).sum())
+}
+
+pub(super) fn too_large(owner: &str, bytes_max: usize) -> StepOutcome {
+    let message = format!("the outputs of its {owner} are more than {bytes_max} bytes together");
+    StepOutcome::Failed(Failure::new("RESULT_TOO_LARGE", message))
+}
+
 pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
     let definition = definition(state, run);
@@ -131,7 +160,7 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
         let is_over = run.finishing || run.handling.is_some();
         return if is_over { Vec::new() } else { vec![handler::finish(state, run, definition)] };
     }
-    if !moves(run) {
+    if !may_start_steps(run) {
         return Vec::new();
     }
     let context = |place| StepContext { state, run, definition, place };
@@ -210,7 +239,37 @@ fn stop(context: StepContext<'_>, step: &Step, reason: &Text) -> Vec<Event> {
 /// Handles a deadline of a step that has passed.
 pub(super) fn due(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let run = state.runs.get(&id).expect("a run in the index is live");
-    signal::due(StepContext { state, run, definition: definition(state, run), place })
+    let context = StepContext { state, run, definition: definition(state, run), place };
+    let ended = |outcome| vec![context.ended(outcome)];
+    let completed = |output: &str| complete(state, run, place, Json::from(output));
+    match &context.step().kind {
+        StepKind::Delay { .. } | StepKind::Until { .. } => completed("null"),
+        StepKind::Signal { name } => {
+            let message = format!("no signal `{name}` came in time");
+            ended(StepOutcome::TimedOut(Failure::new("SIGNAL_TIMEOUT", message)))
+        }
+        StepKind::Event { kind, .. } => {
+            let message = format!("no event `{kind}` came in time");
+            ended(StepOutcome::TimedOut(Failure::new("EVENT_TIMEOUT", message)))
+        }
+        StepKind::Approval { on_timeout, .. } => {
+            let late = Failure::new("APPROVAL_TIMEOUT", "nobody decided in time");
+            match on_timeout {
+                OnTimeout::Reject => ended(StepOutcome::Failed(late)),
+                OnTimeout::Approve => completed("{\"approved\":true,\"by\":null,\"timedOut\":true}"),
+                OnTimeout::Fail => ended(StepOutcome::TimedOut(late)),
+            }
+        }
+        StepKind::Message { .. } => {
+            ended(StepOutcome::Failed(Failure::new("COMPONENT_TIMEOUT", "no reply came in time")))
+        }
+        StepKind::ForEach { .. } | StepKind::Workflow { .. } => child::stop_at_time_limit(context),
+        StepKind::Task { .. }
+        | StepKind::Condition { .. }
+        | StepKind::Parallel { .. }
+        | StepKind::State { .. }
+        | StepKind::Emit { .. } => Vec::new(),
+    }
 }
 
 pub(super) fn record_evaluation(
@@ -262,6 +321,25 @@ pub(super) fn record_evaluation(
             events.ok_or(not_awaited)
         }
     }
+}
+
+/// The events that replace an outdated evaluation; none if the evaluation is still valid.
+fn outdated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Event>> {
+    let StepContext { state, run, place, .. } = context;
+    if state.rules() == Rules::V0 {
+        return None;
+    }
+    if !run.status.is_at_work() {
+        return Some(vec![Event::StepHeld { run: run.id, step: place }]);
+    }
+    let Evaluation::OfState { versions, .. } = evaluation else { return None };
+    let has_changed = |(key, version): &(StateKey, u64)| version_of(state, key) != *version;
+    // This always makes progress: of several steps that write the same key at the same time, one succeeds.
+    versions.iter().any(has_changed).then(|| vec![context.await_evaluation()])
+}
+
+fn version_of(state: &State, key: &StateKey) -> u64 {
+    state.keys.get(key).map_or(0, |record| record.version)
 }
 
 fn outputs_known(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Event>> {

@@ -8,7 +8,7 @@ use crate::{
         rejection::{Limited, Rejection},
         request::{Dependency, NewTask},
     },
-    decide::{Decided, child, trouble},
+    decide::{Decided, health, step},
     event::Event,
     model::{
         cache::CacheEvent,
@@ -52,7 +52,7 @@ pub(super) fn create(state: &State, tasks: &[NewTask]) -> Decided {
         let mut task = blank(state, new);
         let mut failed = None;
         for dependency in &new.dependencies {
-            match standing(state, dependency, earlier)? {
+            match dependency_status(state, dependency, earlier)? {
                 TaskStatus::Completed => {}
                 status if status.is_terminal() => failed = Some((dependency.task, status)),
                 _ => {
@@ -98,7 +98,11 @@ fn blank(state: &State, new: &NewTask) -> Task {
 }
 
 /// The status of a dependency in the state, or else the one that the gateway found in the archive.
-fn standing(state: &State, dependency: &Dependency, earlier: &[NewTask]) -> Result<TaskStatus, Rejection> {
+fn dependency_status(
+    state: &State,
+    dependency: &Dependency,
+    earlier: &[NewTask],
+) -> Result<TaskStatus, Rejection> {
     if let Some(task) = state.tasks.get(&dependency.task) {
         return Ok(task.status);
     }
@@ -148,8 +152,8 @@ pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -
     let cancel = task.cancel.as_ref().filter(|_| !counts);
     Ok(match (cancel, id.step().and_then(|(run, step)| Some((state.runs.get(&run)?, step)))) {
         (None, Some((run, step))) => {
-            let mut events: Vec<Event> = trouble::recovered(task).into_iter().collect();
-            events.extend(child::finished(state, run, step, output.clone()));
+            let mut events: Vec<Event> = health::recovered(task).into_iter().collect();
+            events.extend(step::complete(state, run, step, output.clone()));
             if let Some(StepCache::Missed(key) | StepCache::Anew(Some(key))) =
                 run.steps[usize::from(step)].cache.as_deref()
             {
@@ -159,7 +163,7 @@ pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -
         }
         (None, None) => {
             let done = ended(id, StepOutcome::Completed(output.clone()));
-            trouble::recovered(task).into_iter().chain([done]).collect()
+            health::recovered(task).into_iter().chain([done]).collect()
         }
         (Some(cancel), _) => vec![ended(id, StepOutcome::Cancelled(cancel.reason.clone()))],
     })
@@ -182,7 +186,7 @@ pub(super) fn fail(state: &State, id: TaskId, token: Token, failed: &Failed<'_>)
     let end = events.iter().position(|event| matches!(event, Event::StepEnded { .. }));
     if let (Some(end), Some(output), Some((run, step))) = (end, failed.output, id.step())
         && state.rules() >= Rules::V1
-        && state.runs.get(&run).is_some_and(|run| output.as_str().len() <= child::output_room(run))
+        && state.runs.get(&run).is_some_and(|run| output.as_str().len() <= step::output_room(run))
     {
         events.insert(end, Event::FailedAttemptOutput { run, step, output: output.clone() });
     }
@@ -219,7 +223,7 @@ fn attempt_failed(state: &State, task: &Task, failure: &Failure, pause: Option<D
 fn gave_up(state: &State, task: &Task, outcome: StepOutcome) -> Vec<Event> {
     let mut events = vec![ended(task.id, outcome.clone())];
     if let StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) = &outcome {
-        events.extend(trouble::task_failed(task, failure));
+        events.extend(health::task_failed(task, failure));
     }
     if task.id.step().is_none() && state.config().tasks_dead_max > 0 {
         events.push(Event::TaskDeadLettered { task: task.id, action: task.action.clone() });
@@ -257,7 +261,7 @@ pub(super) fn lose(state: &State, component: &ComponentId, held: &[HeldAttempt])
 }
 
 /// Ends the attempts of a component whose time limit to drain has passed.
-pub(super) fn out_of_time(state: &State, component: &ComponentId) -> Vec<Event> {
+pub(super) fn drain_timed_out(state: &State, component: &ComponentId) -> Vec<Event> {
     let late = Failure::new(DRAIN_TIMEOUT, "the component was drained and its time was up");
     let attempts = state.indexes.running_on(component).into_iter().filter_map(|id| state.tasks.get(&id));
     attempts.flat_map(|task| attempt_lost(state, task, &late)).collect()

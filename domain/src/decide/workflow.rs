@@ -53,7 +53,7 @@ pub(super) fn apply(state: &State, apply: &ApplyWorkflow) -> Decided {
 }
 
 /// Applies a workflow, and stores the labels of its runs for those that schedules start.
-pub(super) fn keep(state: &State, wanted: &ApplyWorkflow, labels: &Labels) -> Decided {
+pub(super) fn apply_with_labels(state: &State, wanted: &ApplyWorkflow, labels: &Labels) -> Decided {
     let mut events = apply(state, wanted)?;
     let known = state.run_labels.get(&wanted.name).map(|known| &known.0);
     if known.unwrap_or(&Labels::new()) != labels {

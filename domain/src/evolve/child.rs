@@ -20,10 +20,10 @@ use crate::{
 pub(super) fn created(state: &mut State, child: RunId, parent: &Parent) {
     match parent.role {
         Role::Item { step, index } => {
-            change_item(state, (parent.run, step, index), |item| item.run = Some(child));
-            change_fan(state, parent.run, step, |fan| {
-                fan.next = index + 1;
-                fan.running += 1;
+            change_item(state, parent.run, step, index, |item| item.run = Some(child));
+            change_progress(state, parent.run, step, |progress| {
+                progress.next = index + 1;
+                progress.running += 1;
             });
         }
         Role::Step(step) => state.set_work(parent.run, step, Work::Child(child)),
@@ -39,7 +39,7 @@ pub(super) fn created(state: &mut State, child: RunId, parent: &Parent) {
 
 /// Stores the items of a `foreach`. Results of an earlier run are taken over for items with the same key or,
 /// without a key, with the same value in the same position.
-pub(super) fn fan_started(state: &mut State, id: RunId, place: StepIx, items: &Arc<[Item]>) {
+pub(super) fn foreach_started(state: &mut State, id: RunId, place: StepIx, items: &Arc<[Item]>) {
     let Some(run) = state.runs.get(&id) else { return };
     let kept = run.kept.iter().find(|kept| kept.step == place).map_or(&[][..], |kept| &kept.items);
     let mut all: Vec<ForEachItem> =
@@ -63,25 +63,25 @@ pub(super) fn fan_started(state: &mut State, id: RunId, place: StepIx, items: &A
         let key = chunk_of(id, place, number * CHUNK_ITEMS);
         state.fans.insert(key, ForEachItems { items: chunk.to_vec() });
     }
-    let fan = ForEachProgress { total, next: 0, running: 0, ended, failed: 0, bytes };
-    state.set_work(id, place, Work::ForEach(fan));
+    let progress = ForEachProgress { total, next: 0, running: 0, ended, failed: 0, bytes };
+    state.set_work(id, place, Work::ForEach(progress));
     state.change_run(id, |run| run.kept.retain(|kept: &KeptItems| kept.step != place));
 }
 
-pub(super) fn item_ended(state: &mut State, (run, step, index): (RunId, StepIx, u32), outcome: &StepOutcome) {
-    change_item(state, (run, step, index), |item| item.outcome = Some(outcome.clone()));
-    change_fan(state, run, step, |fan| {
-        fan.running -= 1;
-        fan.ended += 1;
+pub(super) fn item_ended(state: &mut State, run: RunId, step: StepIx, index: u32, outcome: &StepOutcome) {
+    change_item(state, run, step, index, |item| item.outcome = Some(outcome.clone()));
+    change_progress(state, run, step, |progress| {
+        progress.running -= 1;
+        progress.ended += 1;
         match outcome {
-            StepOutcome::Completed(output) => fan.bytes += output.as_str().len() as u64,
-            _ => fan.failed += 1,
+            StepOutcome::Completed(output) => progress.bytes += output.as_str().len() as u64,
+            _ => progress.failed += 1,
         }
     });
 }
 
 /// Moves the items of an ended step to the archive.
-pub(super) fn fan_ended(state: &mut State, run: RunId, step: StepIx, fan: ForEachProgress) {
+pub(super) fn foreach_ended(state: &mut State, run: RunId, step: StepIx, progress: ForEachProgress) {
     for number in 0..fan.total.div_ceil(CHUNK_ITEMS) {
         state.fans.archive(&chunk_of(run, step, number * CHUNK_ITEMS));
     }
@@ -89,7 +89,9 @@ pub(super) fn fan_ended(state: &mut State, run: RunId, step: StepIx, fan: ForEac
 
 fn change_item(
     state: &mut State,
-    (run, step, index): (RunId, StepIx, u32),
+    run: RunId,
+    step: StepIx,
+    index: u32,
     change: impl FnOnce(&mut ForEachItem),
 ) {
     state.fans.update(&chunk_of(run, step, index), |chunk| {
@@ -99,20 +101,20 @@ fn change_item(
     });
 }
 
-fn change_fan(state: &mut State, run: RunId, step: StepIx, change: impl FnOnce(&mut ForEachProgress)) {
+fn change_progress(state: &mut State, run: RunId, step: StepIx, change: impl FnOnce(&mut ForEachProgress)) {
     state.change_step(run, step, |step| {
-        if let Some(Work::ForEach(fan)) = step.work.as_deref_mut() {
-            change(fan);
+        if let Some(Work::ForEach(progress)) = step.work.as_deref_mut() {
+            change(progress);
         }
     });
 }
 
 pub(super) fn concluding(state: &mut State, id: RunId, conclusion: Conclusion, jobs: &[Job]) {
     let handling = Handling { conclusion, waiting: jobs.to_vec(), current: None, started: Vec::new() };
-    let tells = state.rules() >= Rules::V1;
+    let reports_errors = state.rules() >= Rules::V1;
     state.change_run(id, |run| {
         run.handling = Some(Box::new(handling));
-        if tells {
+        if reports_errors {
             run.error = run.failure_as(conclusion);
         }
     });
@@ -120,7 +122,7 @@ pub(super) fn concluding(state: &mut State, id: RunId, conclusion: Conclusion, j
 
 /// A failed handler turns a success into a failure. After another failure, it is added to the message.
 pub(super) fn handler_ended(state: &mut State, id: RunId, job: Job, outcome: &StepOutcome) {
-    let tells = state.rules() >= Rules::V1;
+    let reports_errors = state.rules() >= Rules::V1;
     state.change_run(id, |run| {
         let Some(handling) = run.handling.as_mut().filter(|handling| handling.current == Some(job)) else {
             return;
@@ -132,7 +134,7 @@ pub(super) fn handler_ended(state: &mut State, id: RunId, job: Job, outcome: &St
                 handling.conclusion = Conclusion::Failure;
                 run.error = Some(failure.clone());
             }
-            Some(failure) if tells => {
+            Some(failure) if reports_errors => {
                 let what = format!("`{}`", job.name());
                 run.error = run.error.take().map(|error| error.then(&what, failure));
             }

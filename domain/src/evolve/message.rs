@@ -20,7 +20,7 @@ pub(super) fn changed(state: &mut State, event: &MessageEvent) {
         }
         MessageEvent::Acknowledged { place, .. } => {
             take(state, place);
-            lead(state, place);
+            set_first_deadline(state, place);
         }
         MessageEvent::Returned { place, failure, retry_at, .. } => {
             if failure.is_some() {
@@ -43,7 +43,7 @@ pub(super) fn changed(state: &mut State, event: &MessageEvent) {
                 let dead = DeadMessage { message, failure: failure.clone(), at: state.meta.now };
                 state.dead_messages.insert(*id, dead);
             }
-            lead(state, place);
+            set_first_deadline(state, place);
         }
         MessageEvent::Requeued(id) => state.dead_messages.remove(id),
         MessageEvent::Dropped { messages, .. } => {
@@ -58,8 +58,8 @@ fn void_later_deliveries(state: &mut State, (component, _): &MessagePlace) {
 
 /// Gives the first message that the component has a deadline, which begins when the message becomes the
 /// first.
-fn lead(state: &mut State, (component, _): &MessagePlace) {
-    let first = state.indexes.messages.with(component).next();
+fn set_first_deadline(state: &mut State, (component, _): &MessagePlace) {
+    let first = state.indexes.messages.in_flight(component).next();
     let Some(place) = first.map(|number| (component.clone(), number)) else { return };
     let deadline = state.meta.now + state.config().message_timeout;
     change(state, &place, |message| {

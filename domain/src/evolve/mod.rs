@@ -2,9 +2,9 @@
 //! All changes go through the `change_*` functions, which keep the indexes consistent.
 
 mod child;
+mod idle;
 mod key;
 mod message;
-mod rest;
 mod rows;
 mod run;
 mod schedule;
@@ -35,11 +35,11 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::RunCreated(create) => run::created(state, create),
         Event::RunStarted { run } => run::started(state, *run),
         Event::RunPaused { run } if state.rules() == Rules::V0 => run::paused(state, *run, true),
-        Event::RunPaused { run } => rest::paused(state, *run),
+        Event::RunPaused { run } => idle::paused(state, *run),
         Event::RunResumed { run } if state.rules() == Rules::V0 => run::paused(state, *run, false),
-        Event::RunResumed { run } => rest::resumed(state, *run),
-        Event::RunWaits { run } => rest::waits(state, *run),
-        Event::RunContinued { run } => rest::continued(state, *run),
+        Event::RunResumed { run } => idle::resumed(state, *run),
+        Event::RunWaits { run } => idle::waits(state, *run),
+        Event::RunContinued { run } => idle::continued(state, *run),
         Event::RunCancelRequested { run, reason } => run::cancel_requested(state, *run, reason),
         Event::RunTimedOut { run } => run::timed_out(state, *run),
         Event::EvaluationAwaited { run, point } => run::evaluation_awaited(state, *run, *point),
@@ -56,10 +56,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         }
         Event::TaskRequeued { task } => task::requeued(state, task),
         Event::TaskAssigned { task, component, token, deadline } => {
-            task::assigned(state, task, component, (*token, *deadline));
+            task::assigned(state, task, component, *token, *deadline);
         }
         Event::AttemptFailed { task, failure, lost, retry_at, .. } => {
-            task::attempt_failed(state, task, failure, (*lost, *retry_at));
+            task::attempt_failed(state, task, failure, *lost, *retry_at);
         }
         Event::TaskCancelRequested { task, reason, deadline } => {
             task::cancel_requested(state, task, reason, *deadline)
@@ -79,11 +79,11 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::RulesRaised(rules) => {
             state.meta.version = rules.number();
             state.restore_indexes(); // their entries depend on the rules
-            rest::begin(state);
+            idle::begin(state);
         }
-        Event::ForEachStarted { run, step, items } => child::fan_started(state, *run, *step, items),
+        Event::ForEachStarted { run, step, items } => child::foreach_started(state, *run, *step, items),
         Event::ItemEnded { run, step, index, outcome } => {
-            child::item_ended(state, (*run, *step, *index), outcome);
+            child::item_ended(state, *run, *step, *index, outcome);
         }
         Event::ItemsCollected { run, step, output } | Event::FailedAttemptOutput { run, step, output } => {
             state.change_step(*run, *step, |step| step.output = Some(output.clone()));
@@ -129,7 +129,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             state.meta.config = Arc::new((**config).clone());
             state.indexes = Indexes::of(state); // positions in queues depend on the head start
             if config.switches.parallel_steps && !could_start {
-                rest::wake_all(state);
+                idle::wake_all(state);
             }
         }
         Event::RunsDeleted { runs, fans } => {
@@ -180,17 +180,17 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             schedule::planned(state, schedule, *instant, missed.as_ref());
         }
         Event::Schedule(ScheduleEvent::Fired { schedule, instant, turn, run }) => {
-            schedule::fired(state, schedule, (*instant, *turn), *run);
+            schedule::fired(state, schedule, *instant, *turn, *run);
         }
         Event::Schedule(ScheduleEvent::Skipped { schedule, instant, turn, cause }) => {
-            schedule::skipped(state, schedule, (*instant, *turn), *cause);
+            schedule::skipped(state, schedule, *instant, *turn, *cause);
         }
         Event::Schedule(ScheduleEvent::Queued { schedule, instant }) => {
             schedule::queued(state, schedule, *instant)
         }
     }
     if let Some(run) = event.wakes_run() {
-        rest::wake_with_ancestors(state, run);
+        idle::wake_with_ancestors(state, run);
     }
 }
 

@@ -16,23 +16,23 @@ use crate::{
     },
     state::{
         State,
-        indexes::{Basis, RunEntries},
+        indexes::{IndexSettings, RunEntries},
     },
 };
 
 impl State {
     pub(super) fn add_run(&mut self, run: Run) {
-        self.indexes.add_run(&run, Basis::of(&self.meta));
+        self.indexes.add_run(&run, IndexSettings::of(&self.meta));
         self.runs.insert(run.id, run);
     }
 
     pub(super) fn change_run(&mut self, id: RunId, change: impl FnOnce(&mut Run)) {
-        let basis = Basis::of(&self.meta);
+        let settings = IndexSettings::of(&self.meta);
         if let Some(run) = self.runs.get(&id) {
-            let before = RunEntries::of(run, basis);
+            let before = RunEntries::of(run, settings);
             let entries = |run: &mut Run| {
                 change(run);
-                RunEntries::of(run, basis)
+                RunEntries::of(run, settings)
             };
             let after = self.runs.update(&id, entries).expect("the run was found above");
             self.indexes.move_run(&before, after);
@@ -51,7 +51,7 @@ impl State {
     pub(super) fn archive_run(&mut self, id: RunId) {
         if let Some(run) = self.runs.get(&id) {
             let definition = run.definition;
-            self.indexes.remove_run(run, Basis::of(&self.meta));
+            self.indexes.remove_run(run, IndexSettings::of(&self.meta));
             self.runs.archive(&id);
             self.archive_if_unused(&definition);
         }
@@ -60,7 +60,7 @@ impl State {
     /// Removes a definition from memory if it is unused and there are too many unused ones.
     fn archive_if_unused(&mut self, definition: &DefinitionId) {
         let unused = self.definitions.len() - self.indexes.definitions_used();
-        if unused > DEFINITIONS_KEPT_MAX && !self.indexes.is_used(definition) {
+        if unused > UNUSED_DEFINITIONS_MAX && !self.indexes.is_used(definition) {
             self.definitions.archive(definition);
         }
     }
@@ -148,18 +148,18 @@ impl State {
     }
 
     /// Stores an output in the cache, and removes the oldest ones if there is no room.
-    pub(super) fn keep_output(&mut self, key: CacheKey, kept: CachedOutput) {
+    pub(super) fn cache_output(&mut self, key: CacheKey, cached: CachedOutput) {
         self.drop_output(&key);
-        self.indexes.outputs.add(key, &kept);
-        self.outputs.insert(key, kept);
+        self.indexes.outputs.add(key, &cached);
+        self.outputs.insert(key, cached);
         while let Some(oldest) = self.indexes.outputs.output_to_evict() {
             self.drop_output(&oldest);
         }
     }
 
     fn drop_output(&mut self, key: &CacheKey) {
-        if let Some(kept) = self.outputs.get(key) {
-            self.indexes.outputs.remove(*key, kept);
+        if let Some(cached) = self.outputs.get(key) {
+            self.indexes.outputs.remove(*key, cached);
             self.outputs.remove(key);
         }
     }
@@ -194,7 +194,7 @@ impl State {
 }
 
 /// Unused definitions that stay in memory, so that callers need not send them again.
-const DEFINITIONS_KEPT_MAX: usize = 1_000;
+const UNUSED_DEFINITIONS_MAX: usize = 1_000;
 
 fn runner<'a>(
     components: &'a crate::state::table::Table<ComponentId, Component>,

@@ -34,12 +34,12 @@ pub(super) fn created(state: &mut State, create: &CreateRun) {
     }
 }
 
-pub(super) fn become_status(run: &mut Run, next: RunStatus) {
+pub(super) fn set_run_status(run: &mut Run, next: RunStatus) {
     debug_assert!(run.status.may_become(next), "run {} {:?} -> {next:?}", run.id, run.status);
     run.status = next;
 }
 
-fn become_step(step: &mut Step, next: StepStatus) {
+fn set_step_status(step: &mut Step, next: StepStatus) {
     debug_assert!(step.status.may_become(next), "step {:?} -> {next:?}", step.status);
     step.status = next;
 }
@@ -52,7 +52,7 @@ pub(super) fn started(state: &mut State, id: RunId) {
     let run = state.runs.get(&id).filter(limited);
     let timeout = run.and_then(|run| state.definitions.get(&run.definition)).map(|def| def.timeout);
     state.change_run(id, |run| {
-        become_status(run, RunStatus::Running);
+        set_run_status(run, RunStatus::Running);
         run.started_at = Some(now);
         run.deadline = timeout.map(|timeout| now + timeout);
     });
@@ -60,7 +60,7 @@ pub(super) fn started(state: &mut State, id: RunId) {
 
 pub(super) fn paused(state: &mut State, id: RunId, held: bool) {
     let next = if held { RunStatus::Paused } else { RunStatus::Running };
-    state.change_run(id, |run| become_status(run, next));
+    state.change_run(id, |run| set_run_status(run, next));
     hold_tasks(state, id, held);
 }
 
@@ -89,14 +89,14 @@ pub(super) fn timed_out(state: &mut State, id: RunId) {
     state.change_run(id, |run| {
         run.timing_out = true;
         if run.status != RunStatus::Running {
-            become_status(run, RunStatus::Running);
+            set_run_status(run, RunStatus::Running);
         }
     });
 }
 
 pub(super) fn cancel_requested(state: &mut State, id: RunId, reason: &Text) {
     state.change_run(id, |run| {
-        become_status(run, RunStatus::Cancelling);
+        set_run_status(run, RunStatus::Cancelling);
         run.cancelling = Some(reason.clone());
     });
 }
@@ -107,7 +107,7 @@ pub(super) fn evaluation_awaited(state: &mut State, id: RunId, point: EvalPoint)
         EvalPoint::Outputs => run.finishing = true,
         EvalPoint::Step(place) | EvalPoint::StepOutputs(place) => {
             let step = &mut run.steps[place as usize];
-            become_step(step, StepStatus::Evaluating);
+            set_step_status(step, StepStatus::Evaluating);
             step.started_at = Some(now);
         }
     });
@@ -116,7 +116,7 @@ pub(super) fn evaluation_awaited(state: &mut State, id: RunId, point: EvalPoint)
 /// The step will be evaluated again before it begins.
 pub(super) fn step_held(state: &mut State, id: RunId, place: StepIx) {
     state.change_step(id, place, |step| {
-        become_step(step, StepStatus::Pending);
+        set_step_status(step, StepStatus::Pending);
         step.started_at = None;
     });
 }
@@ -135,14 +135,14 @@ pub(super) fn ended(state: &mut State, event: &Event) {
     let Event::RunEnded { run: id, status, conclusion, outputs, failure, parent: _ } = event else { return };
     let now = state.meta.now;
     state.change_run(*id, |run| {
-        become_status(run, *status);
+        set_run_status(run, *status);
         run.conclusion = Some(*conclusion);
         run.outputs = Some(outputs.clone());
         run.error.clone_from(failure);
         run.ended_at = Some(now);
         run.finishing = false;
         for step in run.steps.iter_mut().filter(|step| !step.status.is_terminal()) {
-            become_step(step, StepStatus::Cancelled);
+            set_step_status(step, StepStatus::Cancelled);
         }
         run.open_steps = 0;
     });
@@ -159,7 +159,7 @@ pub(super) fn step_returned(state: &mut State, id: RunId, place: StepIx, output:
     };
     state.drop_task(&task);
     state.change_step(id, place, |step| {
-        become_step(step, StepStatus::Evaluating);
+        set_step_status(step, StepStatus::Evaluating);
         (step.attempts, step.history) = (attempts, history);
         step.wakes_at = None;
         step.output = Some(output.clone());
@@ -186,35 +186,10 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx, config: 
         | StepKind::State { .. }
         | StepKind::Emit { .. } => (StepStatus::Running, None),
     };
-    let task = match &step.kind {
-        StepKind::Task { action, config: fixed, .. } => Some(Task {
-            name: step.name.clone(),
-            payload: config.unwrap_or(fixed).clone(),
-            priority: step.priority.unwrap_or(run.priority),
-            labels: step.labels.clone(),
-            timeout: step.timeout,
-            queue_timeout: step.queue_timeout,
-            held: run.status == RunStatus::Paused,
-            total_timeout: step.total_timeout,
-            heartbeat_timeout: step.heartbeat_timeout,
-            ..Task::queued(TaskId::Step(id, place), action.clone(), step.retry.clone(), now)
-        }),
-        StepKind::Delay { .. }
-        | StepKind::Condition { .. }
-        | StepKind::Parallel { .. }
-        | StepKind::Until { .. }
-        | StepKind::Signal { .. }
-        | StepKind::Approval { .. }
-        | StepKind::ForEach { .. }
-        | StepKind::Workflow { .. }
-        | StepKind::State { .. }
-        | StepKind::Message { .. }
-        | StepKind::Emit { .. }
-        | StepKind::Event { .. } => None,
-    };
+    let task = Task::of_step(run, place, step, config, now);
     state.change_run(id, |run| {
         let step = &mut run.steps[place as usize];
-        become_step(step, next);
+        set_step_status(step, next);
         step.started_at = step.started_at.or(Some(now));
         step.wakes_at = wakes_at;
     });
@@ -236,7 +211,7 @@ pub(super) fn cache_changed(state: &mut State, event: &CacheEvent) {
         CacheEvent::Hit { from, .. } => {
             let now = state.meta.now;
             state.change_step(id, place, |step| {
-                become_step(step, StepStatus::Running);
+                set_step_status(step, StepStatus::Running);
                 step.started_at = Some(now);
                 step.cache = Some(Box::new(StepCache::Hit(*from)));
             });
@@ -245,7 +220,7 @@ pub(super) fn cache_changed(state: &mut State, event: &CacheEvent) {
             let step = state.runs.get(&id).map(|run| &run.steps[usize::from(place)]);
             if let Some(output) = step.and_then(|step| step.output.clone()) {
                 let (at, rev) = (state.meta.now, state.meta.rev);
-                state.keep_output(*key, CachedOutput { output, run: id, at, rev });
+                state.cache_output(*key, CachedOutput { output, run: id, at, rev });
             }
         }
     }
@@ -261,7 +236,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
     state.drop_task(&task_id);
     let Some(run) = state.runs.get(&id) else { return };
     let step = step_def(state, run, place);
-    let fan = run.steps[usize::from(place)].fan().copied();
+    let progress = run.steps[usize::from(place)].fan().copied();
     let forgiven = step.continue_on_error;
     let gates = match state.rules() {
         Rules::V0 => matches!(step.kind, StepKind::Condition { on_false: OnFalse::Skip, .. }),
@@ -269,7 +244,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
     };
     state.change_run(id, |run| {
         let step = &mut run.steps[place as usize];
-        become_step(step, outcome.status());
+        set_step_status(step, outcome.status());
         step.attempts = step.attempts.max(attempts);
         if !history.is_empty() {
             step.history = history;
@@ -294,8 +269,8 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
             run.error = Some(failure.clone());
         }
     });
-    if let Some(fan) = fan {
-        child::fan_ended(state, id, place, fan);
+    if let Some(progress) = progress {
+        child::foreach_ended(state, id, place, progress);
     }
 }
 

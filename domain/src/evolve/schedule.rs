@@ -70,7 +70,7 @@ fn leave(schedule: &mut Schedule, instant: Timestamp, turn: DueReason) {
     }
 }
 
-pub(super) fn fired(state: &mut State, id: &ScheduleId, (instant, turn): (Timestamp, DueReason), run: RunId) {
+pub(super) fn fired(state: &mut State, id: &ScheduleId, instant: Timestamp, turn: DueReason, run: RunId) {
     let at = state.meta.now;
     state.change_schedule(id, |schedule| {
         leave(schedule, instant, turn);
@@ -83,7 +83,8 @@ pub(super) fn fired(state: &mut State, id: &ScheduleId, (instant, turn): (Timest
 pub(super) fn skipped(
     state: &mut State,
     id: &ScheduleId,
-    (instant, turn): (Timestamp, DueReason),
+    instant: Timestamp,
+    turn: DueReason,
     cause: SkipCause,
 ) {
     state.change_schedule(id, |schedule| {

@@ -36,7 +36,8 @@ pub(super) fn assigned(
     state: &mut State,
     id: &TaskId,
     component: &ComponentId,
-    (token, deadline): (Token, Timestamp),
+    token: Token,
+    deadline: Timestamp,
 ) {
     let now = state.meta.now;
     state.meta.token = token;
@@ -53,7 +54,8 @@ pub(super) fn attempt_failed(
     state: &mut State,
     id: &TaskId,
     failure: &Failure,
-    (lost, retry_at): (bool, Option<Timestamp>),
+    lost: bool,
+    retry_at: Option<Timestamp>,
 ) {
     let now = state.meta.now;
     state.change_task(id, |task| {

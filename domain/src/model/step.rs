@@ -54,7 +54,7 @@ impl Step {
     /// Progress of its items, if it is a `foreach` whose items are known.
     pub fn fan(&self) -> Option<&ForEachProgress> {
         match self.work.as_deref() {
-            Some(Work::ForEach(fan)) => Some(fan),
+            Some(Work::ForEach(progress)) => Some(progress),
             Some(
                 Work::Signal(_) | Work::Approval(_) | Work::Message(_) | Work::Child(_) | Work::Event(_),
             )

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     model::{
-        definition::Retry,
-        ids::{ActionName, ComponentId, Json, Labels, Priority, TaskId, Text, Timestamp, Token},
-        run::Failure,
+        definition::{Retry, StepDef, StepKind},
+        ids::{ActionName, ComponentId, Json, Labels, Priority, StepIx, TaskId, Text, Timestamp, Token},
+        run::{Failure, Run, RunStatus},
     },
     planted::{Bug, planted},
 };
@@ -199,6 +199,30 @@ impl Task {
             requeued_from: None,
             history: Vec::new(),
         }
+    }
+
+    /// Creates the task for a step that starts, or returns `None` if this kind of step has no task. `config`
+    /// is the step's evaluated config, if it contained expressions.
+    pub(crate) fn of_step(
+        run: &Run,
+        place: StepIx,
+        step: &StepDef,
+        config: Option<&Json>,
+        now: Timestamp,
+    ) -> Option<Task> {
+        let StepKind::Task { action, config: fixed, .. } = &step.kind else { return None };
+        Some(Task {
+            name: step.name.clone(),
+            payload: config.unwrap_or(fixed).clone(),
+            priority: step.priority.unwrap_or(run.priority),
+            labels: step.labels.clone(),
+            timeout: step.timeout,
+            queue_timeout: step.queue_timeout,
+            held: run.status == RunStatus::Paused,
+            total_timeout: step.total_timeout,
+            heartbeat_timeout: step.heartbeat_timeout,
+            ..Task::queued(TaskId::Step(run.id, place), action.clone(), step.retry.clone(), now)
+        })
     }
 
     /// None if the task has ended.

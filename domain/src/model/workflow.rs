@@ -71,7 +71,7 @@ pub struct Origin {
 impl Origin {
     /// The workflow name that concurrency groups and `dedupe` use: the name that the workflow is stored
     /// under. If it is not stored, and always under [`Rules::V0`], it is the name in the definition.
-    pub(crate) fn counted_as(&self, title: &Text, rules: Rules) -> Text {
+    pub(crate) fn concurrency_name(&self, title: &Text, rules: Rules) -> Text {
         match &self.workflow {
             Some(kept) if rules >= Rules::V1 => kept.name.text(),
             Some(_) | None => title.clone(),

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     command::{Idempotency, answer::Answer},
-    event::recorded::Recorded,
+    event::Recorded,
     model::{
         cache::{CacheKey, CachedOutput},
         child::{ForEachItems, ForEachItemsKey},
@@ -210,7 +210,7 @@ impl State {
     /// The active runs in the concurrency group of a live run.
     pub fn holders(&self, run: &RunId) -> Vec<RunId> {
         let Some(run) = self.runs.get(run) else { return Vec::new() };
-        let workflow = run.origin.counted_as(&run.workflow, self.rules());
+        let workflow = run.origin.concurrency_name(&run.workflow, self.rules());
         run.group.as_ref().map_or_else(Vec::new, |group| self.indexes.group(&workflow, &group.name).0)
     }
 

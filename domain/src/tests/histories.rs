@@ -14,9 +14,9 @@ use std::{env, println};
 use crate::{
     state::indexes::Indexes,
     tests::{
-        dice::{Dice, random_command, random_effect_result},
-        dice_runs::random_outside,
         models::Models,
+        random::{Rng, random_command, random_effect_result},
+        random_runs::random_outside,
         store::Store,
         *,
     },
@@ -185,7 +185,7 @@ fn check_backlog(state: &State) {
 }
 
 /// Stops all faults and carries out all effects, so that all work can end.
-fn finish(dice: &mut Dice, replicas: &mut Replicas) {
+fn finish(rng: &mut Rng, replicas: &mut Replicas) {
     for run in replicas.kept.runs.iter().map(|(id, _)| *id).collect::<Vec<_>>() {
         replicas.apply(Command::ResumeRun { run }.into());
     }
@@ -196,17 +196,17 @@ fn finish(dice: &mut Dice, replicas: &mut Replicas) {
         if replicas.kept.runs.is_empty() && replicas.kept.tasks.is_empty() {
             return;
         }
-        let hand = random_effect_result(dice, &replicas.kept).filter(|_| round % 8 < 6);
+        let hand = random_effect_result(rng, &replicas.kept).filter(|_| round % 8 < 6);
         let command = hand.unwrap_or_else(|| {
             let runs: Vec<RunId> = replicas.kept.runs.iter().map(|(id, _)| *id).collect();
             match replicas.kept.next_due() {
-                Some(due) if dice.chance(50) => {
+                Some(due) if rng.chance(50) => {
                     replicas.clock = due.max(replicas.clock);
                     Command::AdvanceTime
                 }
                 _ => {
-                    let run = dice.pick(&runs).unwrap_or(run_id(0));
-                    random_outside(dice, &replicas.kept, run)
+                    let run = rng.pick(&runs).unwrap_or(run_id(0));
+                    random_outside(rng, &replicas.kept, run)
                 }
             }
         });
@@ -216,7 +216,7 @@ fn finish(dice: &mut Dice, replicas: &mut Replicas) {
 }
 
 fn history(seed: u64) -> (usize, usize) {
-    let mut dice = Dice(seed);
+    let mut rng = Rng(seed);
     let mut replicas = Replicas::new();
     let limits = ClusterConfig {
         runs_active_max: 4,
@@ -231,18 +231,18 @@ fn history(seed: u64) -> (usize, usize) {
     };
     replicas.apply(Command::Configure(Box::new(limits)).into());
     // Some histories begin with the newest rules, some switch to them, and some keep the oldest.
-    let raised_at = [Some(0), Some(COMMANDS / 2), None][dice.roll(3) as usize];
+    let raised_at = [Some(0), Some(COMMANDS / 2), None][rng.below(3) as usize];
     let mut refused = 0;
     for place in 0..COMMANDS {
-        replicas.clock = Timestamp(replicas.clock.0 + dice.roll(200));
-        if dice.chance(5) {
-            replicas.clock = Timestamp(replicas.clock.0.saturating_sub(dice.roll(5_000)));
+        replicas.clock = Timestamp(replicas.clock.0 + rng.below(200));
+        if rng.chance(5) {
+            replicas.clock = Timestamp(replicas.clock.0.saturating_sub(rng.below(5_000)));
         }
         let next = 1_000 + 10 * place as u128;
-        let hand = if dice.chance(45) { random_effect_result(&mut dice, &replicas.kept) } else { None };
-        let command = hand.unwrap_or_else(|| random_command(&mut dice, &replicas.kept, next));
-        let key = IdempotencyKey([dice.roll(40) as u8; 16]);
-        let idempotency = dice.chance(10).then(|| Idempotency { key, request: dice.roll(3) });
+        let hand = if rng.chance(45) { random_effect_result(&mut rng, &replicas.kept) } else { None };
+        let command = hand.unwrap_or_else(|| random_command(&mut rng, &replicas.kept, next));
+        let key = IdempotencyKey([rng.below(40) as u8; 16]);
+        let idempotency = rng.chance(10).then(|| Idempotency { key, request: rng.below(3) });
         let stale = is_stale(&replicas.kept, &command);
         let outcome = replicas.apply(Proposal { command, idempotency });
         assert!(!stale || outcome.replayed || outcome.result.is_err(), "an older token changes nothing");
@@ -250,14 +250,14 @@ fn history(seed: u64) -> (usize, usize) {
         if raised_at == Some(place) {
             replicas.apply(Command::RaiseRules { to: Rules::LATEST }.into());
         }
-        if dice.chance(10) {
+        if rng.chance(10) {
             replicas.restart_other();
         }
-        if dice.chance(10) {
+        if rng.chance(10) {
             replicas.agree();
         }
     }
-    finish(&mut dice, &mut replicas);
+    finish(&mut rng, &mut replicas);
     replicas.agree();
     (replicas.rev as usize, refused)
 }

@@ -36,7 +36,7 @@ impl Cluster {
         self.propose(Command::Message(MessageCommand::Acknowledge { message, token })).result
     }
 
-    fn give_back(&mut self, id: u128, token: Token) {
+    fn return_messages(&mut self, id: u128, token: Token) {
         let message = MessageId(Uuid::from_u128(id));
         let failure = Failure::new("BUSY", "not now");
         let command = MessageCommand::Return { message, token, failure, retry_after: None };
@@ -72,7 +72,7 @@ fn a_returned_message_is_redelivered_in_order_after_a_delay() {
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(send(1..=3));
     let with = cluster.with();
-    cluster.give_back(2, with[1].1);
+    cluster.return_messages(2, with[1].1);
     assert_eq!(cluster.with_ids(), [1], "later messages return to the queue, too");
     assert!(matches!(cluster.acknowledge(3, with[2].1), Err(Rejection::StaleDelivery { .. })));
     cluster.pass(Duration::from_millis(999));
@@ -93,7 +93,7 @@ fn a_message_that_always_fails_becomes_a_dead_letter() {
     cluster.ok(send(1..=2));
     for _ in 0..5 {
         let with = cluster.with();
-        cluster.give_back(1, with[0].1);
+        cluster.return_messages(1, with[0].1);
         cluster.pass(Duration::from_secs(1));
     }
     assert_eq!((cluster.dead(), cluster.with_ids()), (vec![(1, "BUSY")], vec![2]));
@@ -193,7 +193,7 @@ fn a_failed_message_is_redelivered_alone() {
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(send(1..=3));
     let with = cluster.with();
-    cluster.give_back(1, with[0].1);
+    cluster.return_messages(1, with[0].1);
     cluster.pass(Duration::from_secs(1));
     assert_eq!(cluster.with_ids(), [1], "the message is delivered alone");
     let again = cluster.with()[0];

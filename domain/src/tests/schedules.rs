@@ -5,7 +5,7 @@ extern crate std;
 use alloc::{collections::BTreeMap, format};
 
 use crate::tests::{
-    dice::Dice,
+    random::Rng,
     store::Store,
     workflows::{applied, apply_workflow, named},
     *,
@@ -397,38 +397,38 @@ fn runs_of_a_schedule_have_the_labels_of_their_workflow() {
 /// Simulates changes of the leader. Each leader has an outdated copy of the schedule, and proposes its plans
 /// late, twice or not at all.
 fn turns(seed: u64) -> (usize, usize) {
-    let mut dice = Dice(seed);
+    let mut rng = Rng(seed);
     let (mut cluster, mut disk) = (Cluster::new(), Store::default());
     cluster.ok(applied("deploy", 1));
-    let (overlap, _) = dice.pick(&Overlap::ALL).expect("the list is not empty");
-    let jitter = Duration::from_millis(dice.roll(3) * 20_000);
+    let (overlap, _) = rng.pick(&Overlap::ALL).expect("the list is not empty");
+    let jitter = Duration::from_millis(rng.below(3) * 20_000);
     let asked = ScheduleSpec { overlap, jitter, catch_up: Duration::from_secs(120), ..minutely() };
     let begun = cluster.clock;
     cluster.ok(set(asked.clone()));
     let mut plans = Vec::new();
     for _ in 0..400 {
-        match dice.roll(8) {
+        match rng.below(8) {
             0 | 1 => plans.push(plan_of(cluster.schedule("minutely"), cluster.clock)),
             2 | 3 => {
-                if let Some(plan) = dice.pick(&plans) {
+                if let Some(plan) = rng.pick(&plans) {
                     let _ = cluster.propose(plan).result;
                 }
             }
             4 => {
                 let run = cluster.schedule("minutely").running.first().copied();
-                if let Some(run) = run.filter(|_| dice.chance(30)) {
+                if let Some(run) = run.filter(|_| rng.chance(30)) {
                     cluster.ok(Command::CancelRun { run, reason: "done".into() });
                 }
             }
-            5 if dice.chance(20) => {
+            5 if rng.chance(20) => {
                 let events = core::mem::take(&mut cluster.state.journal.events);
                 disk.drain(&mut cluster.state);
                 cluster.state = disk.load();
                 cluster.state.journal.events = events;
             }
             _ => {
-                let far = if dice.chance(3) { 20 * MINUTE } else { 40_000 };
-                cluster.pass(Duration::from_millis(dice.roll(far)));
+                let far = if rng.chance(3) { 20 * MINUTE } else { 40_000 };
+                cluster.pass(Duration::from_millis(rng.below(far)));
             }
         }
     }

@@ -26,7 +26,7 @@ pub struct Waiters(Arc<Mutex<Waiting>>);
 /// The subscription of one waiting call.
 pub struct EndWaiter {
     subject: Subject,
-    hears: Option<watch::Receiver<()>>,
+    receiver: Option<watch::Receiver<()>>,
     waiting: Arc<Mutex<Waiting>>,
 }
 
@@ -34,8 +34,8 @@ impl Waiters {
     /// Subscribes to the end of a run or task. Read the state after this call and before waiting, so that no
     /// end is missed.
     pub fn listen(&self, subject: Subject) -> EndWaiter {
-        let hears = self.0.lock().entry(subject).or_default().subscribe();
-        EndWaiter { subject, hears: Some(hears), waiting: self.0.clone() }
+        let receiver = self.0.lock().entry(subject).or_default().subscribe();
+        EndWaiter { subject, receiver: Some(receiver), waiting: self.0.clone() }
     }
 
     fn wake(&self, subject: Subject) {
@@ -51,75 +51,11 @@ impl Waiters {
 
     /// Wakes the calls that wait for the run or task that ended with this event.
     pub fn tell(&self, event: &Event) {
-        match event {
-            Event::RunEnded { run, .. } => self.wake(Subject::Run(*run)),
-            Event::TaskEnded { task, .. } => self.wake(Subject::Task(*task)),
-            Event::StepEnded { run, step, .. } => self.wake(Subject::Task(TaskId::Step(*run, *step))),
-            Event::DefinitionAdded(_)
-            | Event::RunCreated(_)
-            | Event::RunStarted { .. }
-            | Event::RunPaused { .. }
-            | Event::RunResumed { .. }
-            | Event::RunWaits { .. }
-            | Event::RunContinued { .. }
-            | Event::StepHeld { .. }
-            | Event::RunCancelRequested { .. }
-            | Event::RunTimedOut { .. }
-            | Event::EvaluationAwaited { .. }
-            | Event::StepDecided { .. }
-            | Event::StepStarted { .. }
-            | Event::TaskCreated(_)
-            | Event::DependencyCompleted { .. }
-            | Event::TaskRequeued { .. }
-            | Event::TaskAssigned { .. }
-            | Event::AttemptFailed { .. }
-            | Event::TaskCancelRequested { .. }
-            | Event::ComponentRegistered(_)
-            | Event::ComponentConnected { .. }
-            | Event::SessionEnded { .. }
-            | Event::ComponentDisconnected { .. }
-            | Event::ComponentDraining(..)
-            | Event::DrainTimedOut(_)
-            | Event::ComponentDeregistered { .. }
-            | Event::StateChanged(_)
-            | Event::Snapshot(_)
-            | Event::Posted(..)
-            | Event::Message(_)
-            | Event::Trouble(_)
-            | Event::RulesRaised(_)
-            | Event::ForEachStarted { .. }
-            | Event::ItemEnded { .. }
-            | Event::ItemsCollected { .. }
-            | Event::FailedAttemptOutput { .. }
-            | Event::StepStopping { .. }
-            | Event::StepReturned { .. }
-            | Event::TimeAwaited { .. }
-            | Event::SignalAwaited { .. }
-            | Event::ApprovalAwaited { .. }
-            | Event::MessageAwaited { .. }
-            | Event::ApprovalDecided { .. }
-            | Event::RunSignalled { .. }
-            | Event::SignalTaken { .. }
-            | Event::RunConcluding { .. }
-            | Event::RunReturned { .. }
-            | Event::HandlerEnded { .. }
-            | Event::HandlersDropped { .. }
-            | Event::Emitted { .. }
-            | Event::Configured(_)
-            | Event::TaskDeadLettered { .. }
-            | Event::DeadTaskRequeued { .. }
-            | Event::DeadTasksDropped { .. }
-            | Event::TaskPriorityChanged { .. }
-            | Event::ActionPaused { .. }
-            | Event::ActionResumed { .. }
-            | Event::DeadlockDetected { .. }
-            | Event::DeadlockResolved { .. }
-            | Event::RunsDeleted { .. }
-            | Event::TasksDeleted { .. }
-            | Event::EventAwaited { .. }
-            | Event::Workflow(_)
-            | Event::Cache(_)
-            | Event::Schedule(_) => {}
+        if let Some(run) = event.ended_run() {
+            self.wake(Subject::Run(run));
+        }
+        if let Some(task) = event.ended_task() {
+            self.wake(Subject::Task(task));
         }
     }
 }
@@ -127,16 +63,16 @@ impl Waiters {
 impl EndWaiter {
     /// Waits until the state should be read again.
     pub async fn heard(mut self) {
-        if let Some(hears) = &mut self.hears {
+        if let Some(receiver) = &mut self.receiver {
             // Nothing is sent; the wait ends when the sender is dropped.
-            let _ = hears.changed().await;
+            let _ = receiver.changed().await;
         }
     }
 }
 
 impl Drop for EndWaiter {
     fn drop(&mut self) {
-        drop(self.hears.take());
+        drop(self.receiver.take());
         let mut waiting = self.waiting.lock();
         if waiting.get(&self.subject).is_some_and(|sender| sender.receiver_count() == 0) {
             waiting.remove(&self.subject);
@@ -148,9 +84,9 @@ impl Drop for EndWaiter {
 pub async fn follow(gateway: Arc<Gateway>, mut events: broadcast::Receiver<Arc<[Arc<Recorded>]>>) {
     loop {
         match events.recv().await {
-            Ok(news) if news.is_empty() => gateway.waiters.wake_all(),
-            Ok(news) => {
-                for recorded in news.iter() {
+            Ok(batch) if batch.is_empty() => gateway.waiters.wake_all(),
+            Ok(batch) => {
+                for recorded in batch.iter() {
                     gateway.waiters.tell(&recorded.event);
                 }
             }

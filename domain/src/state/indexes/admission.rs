@@ -21,7 +21,7 @@ type GroupKey = (Text, Text);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Candidate {
     run: RunId,
-    stand: Stand,
+    phase: Phase,
     /// Child runs take no place of their own under `maxConcurrentWorkflows`.
     child: bool,
     group: Option<(GroupKey, u32)>,
@@ -29,15 +29,15 @@ pub(crate) struct Candidate {
 
 /// Whether a run needs or has a place under `maxConcurrentWorkflows`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stand {
+enum Phase {
     /// It has not started, and waits at this position.
     Queued(Place),
     /// It has started, gave up its place, and waits for one again. It still counts in its concurrency group.
     Woken(Place),
     /// It has a place.
-    AtWork,
+    Executing,
     /// It has started and needs no place now.
-    Resting,
+    Suspended,
 }
 
 impl Candidate {
@@ -47,15 +47,15 @@ impl Candidate {
 
     pub(crate) fn of(run: &Run, place: Place, rules: Rules) -> Candidate {
         let group = |group: &crate::model::run::Group| {
-            ((run.origin.counted_as(&run.workflow, rules), group.name.clone()), group.limit)
+            ((run.origin.concurrency_name(&run.workflow, rules), group.name.clone()), group.limit)
         };
         Candidate {
             run: run.id,
-            stand: match run.status {
-                RunStatus::Queued => Stand::Queued(place),
-                RunStatus::Woken => Stand::Woken(place),
-                RunStatus::Waiting | RunStatus::Paused if rules >= Rules::V1 => Stand::Resting,
-                _ => Stand::AtWork,
+            phase: match run.status {
+                RunStatus::Queued => Phase::Queued(place),
+                RunStatus::Woken => Phase::Woken(place),
+                RunStatus::Waiting | RunStatus::Paused if rules >= Rules::V1 => Phase::Suspended,
+                _ => Phase::Executing,
             },
             child: run.parent.is_some(),
             group: run.group.as_ref().map(group),
@@ -85,9 +85,9 @@ impl Group {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Admission {
     /// Top-level runs: those with a place, those that wait for one, and those that need none now.
-    at_work: BTreeSet<RunId>,
+    executing: BTreeSet<RunId>,
     queued: u32,
-    resting: u32,
+    suspended: u32,
     /// Top-level runs that only `maxConcurrentWorkflows` keeps from starting or continuing.
     open: BTreeSet<(Place, RunId)>,
     /// Children that can start.
@@ -97,47 +97,47 @@ pub(crate) struct Admission {
 
 impl Admission {
     pub(crate) fn enter(&mut self, candidate: Candidate) {
-        let Candidate { run, stand, child, group } = candidate;
+        let Candidate { run, phase, child, group } = candidate;
         if !child {
-            match stand {
-                Stand::Queued(_) => self.queued += 1,
-                Stand::Woken(place) => {
+            match phase {
+                Phase::Queued(_) => self.queued += 1,
+                Phase::Woken(place) => {
                     self.queued += 1;
                     self.open.insert((place, run));
                 }
-                Stand::AtWork => drop(self.at_work.insert(run)),
-                Stand::Resting => self.resting += 1,
+                Phase::Executing => drop(self.executing.insert(run)),
+                Phase::Suspended => self.suspended += 1,
             }
         }
-        match (group, stand) {
-            (None, Stand::Queued(place)) => drop(self.list(child).insert((place, run))),
+        match (group, phase) {
+            (None, Phase::Queued(place)) => drop(self.list(child).insert((place, run))),
             (None, _) => {}
-            (Some((key, limit)), stand) => self.change_group(key, |group| match stand {
-                Stand::Queued(place) => drop(group.waiting[usize::from(child)].insert((place, run), limit)),
-                Stand::Woken(_) | Stand::AtWork | Stand::Resting => drop(group.active.insert(run)),
+            (Some((key, limit)), phase) => self.change_group(key, |group| match phase {
+                Phase::Queued(place) => drop(group.waiting[usize::from(child)].insert((place, run), limit)),
+                Phase::Woken(_) | Phase::Executing | Phase::Suspended => drop(group.active.insert(run)),
             }),
         }
     }
 
     pub(crate) fn leave(&mut self, candidate: &Candidate) {
-        let Candidate { run, stand, child, group } = candidate;
+        let Candidate { run, phase, child, group } = candidate;
         if !child {
-            match stand {
-                Stand::Queued(_) => self.queued -= 1,
-                Stand::Woken(place) => {
+            match phase {
+                Phase::Queued(_) => self.queued -= 1,
+                Phase::Woken(place) => {
                     self.queued -= 1;
                     self.open.remove(&(*place, *run));
                 }
-                Stand::AtWork => drop(self.at_work.remove(run)),
-                Stand::Resting => self.resting -= 1,
+                Phase::Executing => drop(self.executing.remove(run)),
+                Phase::Suspended => self.suspended -= 1,
             }
         }
-        match (group, stand) {
-            (None, Stand::Queued(place)) => drop(self.list(*child).remove(&(*place, *run))),
+        match (group, phase) {
+            (None, Phase::Queued(place)) => drop(self.list(*child).remove(&(*place, *run))),
             (None, _) => {}
-            (Some((key, _)), stand) => self.change_group(key.clone(), |group| match stand {
-                Stand::Queued(place) => drop(group.waiting[usize::from(*child)].remove(&(*place, *run))),
-                Stand::Woken(_) | Stand::AtWork | Stand::Resting => drop(group.active.remove(run)),
+            (Some((key, _)), phase) => self.change_group(key.clone(), |group| match phase {
+                Phase::Queued(place) => drop(group.waiting[usize::from(*child)].remove(&(*place, *run))),
+                Phase::Woken(_) | Phase::Executing | Phase::Suspended => drop(group.active.remove(run)),
             }),
         }
     }
@@ -165,18 +165,18 @@ impl Admission {
 
     /// The next run to start or to continue; `limit` is `maxConcurrentWorkflows`.
     pub(crate) fn next(&self, limit: u32) -> Option<RunId> {
-        let whole = self.open.first().filter(|_| self.at_work.len() < limit as usize);
+        let whole = self.open.first().filter(|_| self.executing.len() < limit as usize);
         self.open_children.first().into_iter().chain(whole).min().map(|(_, run)| *run)
     }
 
     /// Top-level runs that have a place.
-    pub(crate) fn at_work(&self) -> &BTreeSet<RunId> {
-        &self.at_work
+    pub(crate) fn executing(&self) -> &BTreeSet<RunId> {
+        &self.executing
     }
 
     /// Number of started top-level runs that need no place now.
-    pub(crate) fn resting(&self) -> u32 {
-        self.resting
+    pub(crate) fn suspended(&self) -> u32 {
+        self.suspended
     }
 
     /// Number of top-level runs that wait for a place.

@@ -12,20 +12,20 @@ use crate::{
     rules::Rules,
     state::{
         Meta,
-        indexes::{Due, admission::Candidate, place, rest::IdleEntry},
+        indexes::{Due, admission::Candidate, idle::IdleEntry, place},
     },
 };
 
 /// Settings that determine index entries together with the rows.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Basis {
+pub(crate) struct IndexSettings {
     pub head_start: Duration,
     pub rules: Rules,
 }
 
-impl Basis {
-    pub(crate) fn of(meta: &Meta) -> Basis {
-        Basis { head_start: meta.config.head_start, rules: meta.rules() }
+impl IndexSettings {
+    pub(crate) fn of(meta: &Meta) -> IndexSettings {
+        IndexSettings { head_start: meta.config.head_start, rules: meta.rules() }
     }
 }
 
@@ -36,20 +36,20 @@ pub(crate) struct RunEntries {
     pub due: Vec<(Timestamp, Due)>,
     pub approvals: Vec<(RunId, StepIx)>,
     pub event_waits: Vec<(RunId, StepIx)>,
-    pub rest: IdleEntry,
+    pub idle: IdleEntry,
     /// Workflow name and `dedupe` value, while they keep a further run from starting.
-    pub twin: Option<(Text, Text)>,
+    pub dedupe: Option<(Text, Text)>,
 }
 
 impl RunEntries {
-    pub(crate) fn of(run: &Run, basis: Basis) -> RunEntries {
-        let Basis { head_start, rules } = basis;
+    pub(crate) fn of(run: &Run, settings: IndexSettings) -> RunEntries {
+        let IndexSettings { head_start, rules } = settings;
         // A run that is being cancelled or cleans up does not replace a new one.
-        let word = run.dedupe.as_ref().filter(|_| rules == Rules::V0 || run.is_replaceable());
+        let value = run.dedupe.as_ref().filter(|_| rules == Rules::V0 || run.is_replaceable());
         RunEntries {
             candidate: Candidate::of(run, place(run.created_at, run.priority, head_start), rules),
-            rest: IdleEntry::of(run, rules),
-            twin: word.map(|word| (run.origin.counted_as(&run.workflow, rules), word.clone())),
+            idle: IdleEntry::of(run, rules),
+            dedupe: value.map(|value| (run.origin.concurrency_name(&run.workflow, rules), value.clone())),
             due: run_due(run).collect(),
             approvals: steps(run)
                 .filter(|(_, step)| awaits_approval(step))

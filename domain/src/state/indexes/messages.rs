@@ -20,9 +20,9 @@ pub(crate) struct Messages {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Queue {
     waiting: BTreeSet<u64>,
-    with_component: BTreeSet<u64>,
+    in_flight: BTreeSet<u64>,
     /// Waiting messages with a delay, which also delays those behind them.
-    pausing: BTreeSet<u64>,
+    delayed: BTreeSet<u64>,
     /// Messages with a failed delivery. While a component has one of them, it gets no later message, so that
     /// another failure affects no other message.
     suspect: BTreeSet<u64>,
@@ -30,12 +30,12 @@ struct Queue {
 
 impl Queue {
     fn next(&self) -> Option<u64> {
-        let first = self.waiting.first().filter(|first| !self.pausing.contains(first))?;
+        let first = self.waiting.first().filter(|first| !self.delayed.contains(first))?;
         let window = match self.suspect.first() {
-            Some(suspect) if self.with_component.contains(suspect) => 0,
+            Some(suspect) if self.in_flight.contains(suspect) => 0,
             Some(_) | None => QueuedMessage::WINDOW,
         };
-        (self.with_component.len() < window).then_some(*first)
+        (self.in_flight.len() < window).then_some(*first)
     }
 }
 
@@ -44,11 +44,11 @@ impl Messages {
         self.places.insert(message.id, message.place());
         let queue = self.queues.entry(message.component.clone()).or_default();
         match message.delivery {
-            Some(_) => queue.with_component.insert(message.number),
+            Some(_) => queue.in_flight.insert(message.number),
             None => queue.waiting.insert(message.number),
         };
         if message.retry_at.is_some() {
-            queue.pausing.insert(message.number);
+            queue.delayed.insert(message.number);
         }
         if message.failure.is_some() {
             queue.suspect.insert(message.number);
@@ -60,10 +60,10 @@ impl Messages {
         self.places.remove(&message.id);
         if let Some(queue) = self.queues.get_mut(&message.component) {
             queue.waiting.remove(&message.number);
-            queue.with_component.remove(&message.number);
-            queue.pausing.remove(&message.number);
+            queue.in_flight.remove(&message.number);
+            queue.delayed.remove(&message.number);
             queue.suspect.remove(&message.number);
-            if queue.waiting.is_empty() && queue.with_component.is_empty() {
+            if queue.waiting.is_empty() && queue.in_flight.is_empty() {
                 self.queues.remove(&message.component);
             }
         }
@@ -92,27 +92,27 @@ impl Messages {
 
     /// Number of messages in the queue of a component, including delivered ones.
     pub(crate) fn depth(&self, component: &ComponentId) -> usize {
-        self.queues.get(component).map_or(0, |queue| queue.waiting.len() + queue.with_component.len())
+        self.queues.get(component).map_or(0, |queue| queue.waiting.len() + queue.in_flight.len())
     }
 
     /// Whether the component has an unacknowledged message.
-    pub(crate) fn is_with(&self, component: &ComponentId) -> bool {
-        self.queues.get(component).is_some_and(|queue| !queue.with_component.is_empty())
+    pub(crate) fn has_in_flight(&self, component: &ComponentId) -> bool {
+        self.queues.get(component).is_some_and(|queue| !queue.in_flight.is_empty())
     }
 
     /// Unacknowledged messages of a component, in order.
-    pub(crate) fn with<'a>(&'a self, component: &ComponentId) -> impl Iterator<Item = u64> + use<'a> {
-        self.queues.get(component).into_iter().flat_map(|queue| queue.with_component.iter().copied())
+    pub(crate) fn in_flight<'a>(&'a self, component: &ComponentId) -> impl Iterator<Item = u64> + use<'a> {
+        self.queues.get(component).into_iter().flat_map(|queue| queue.in_flight.iter().copied())
     }
 
     /// All messages in the queue of a component, in order.
     pub(crate) fn all<'a>(&'a self, component: &ComponentId) -> impl Iterator<Item = u64> + use<'a> {
         let queue = self.queues.get(component).into_iter();
-        queue.flat_map(|queue| queue.with_component.iter().chain(&queue.waiting).copied())
+        queue.flat_map(|queue| queue.in_flight.iter().chain(&queue.waiting).copied())
     }
 
     /// Components that have unacknowledged messages.
-    pub(crate) fn with_components(&self) -> impl Iterator<Item = &ComponentId> {
-        self.queues.iter().filter(|(_, queue)| !queue.with_component.is_empty()).map(|(id, _)| id)
+    pub(crate) fn recipients_in_flight(&self) -> impl Iterator<Item = &ComponentId> {
+        self.queues.iter().filter(|(_, queue)| !queue.in_flight.is_empty()).map(|(id, _)| id)
     }
 }

@@ -3,11 +3,9 @@
 
 mod admission;
 mod entries;
+mod idle;
 mod messages;
 mod outputs;
-mod rest;
-mod rows;
-mod schedules;
 mod stuck;
 
 use alloc::{
@@ -17,10 +15,10 @@ use alloc::{
 use core::{cmp::Reverse, time::Duration};
 
 use crate::state::indexes::admission::Admission;
-pub(crate) use crate::state::indexes::entries::Basis;
+pub(crate) use crate::state::indexes::entries::IndexSettings;
 pub(crate) use crate::state::indexes::entries::RunEntries;
 pub(crate) use crate::state::indexes::stuck::stuck;
-use crate::state::indexes::{messages::Messages, outputs::Outputs, rest::Rest};
+use crate::state::indexes::{idle::IdleRuns, messages::Messages, outputs::Outputs};
 
 use crate::{
     model::{
@@ -29,9 +27,11 @@ use crate::{
             ActionName, ComponentId, DefinitionId, Labels, Priority, RunId, StateKey, StepIx, TaskId, Text,
             Timestamp,
         },
-        message::MessagePlace,
+        key::KeyRecord,
+        message::{MessagePlace, QueuedMessage},
         names::ScheduleId,
         run::Run,
+        schedule::Schedule,
         task::{Task, TaskStatus},
     },
     state::{State, backlog::Backlog},
@@ -68,12 +68,12 @@ pub(crate) struct Indexes {
     running: u32,
     dependants: BTreeMap<TaskId, BTreeSet<TaskId>>,
     admission: Admission,
-    rest: Rest,
+    idle: IdleRuns,
     /// Number of live runs and stored workflows that use a definition.
     definition_users: BTreeMap<DefinitionId, u32>,
     children: BTreeMap<RunId, BTreeSet<RunId>>,
     /// Live runs by workflow name and `dedupe` value.
-    twins: BTreeMap<(Text, Text), RunId>,
+    by_dedupe: BTreeMap<(Text, Text), RunId>,
     approvals: BTreeSet<(RunId, StepIx)>,
     event_waits: BTreeSet<(RunId, StepIx)>,
     pub(crate) backlog: Backlog,
@@ -124,9 +124,9 @@ fn place(ready_at: Timestamp, priority: Priority, head_start: Duration) -> Place
 impl Indexes {
     pub(crate) fn of(state: &State) -> Indexes {
         let mut indexes = Indexes::default();
-        let basis = Basis::of(&state.meta);
+        let settings = IndexSettings::of(&state.meta);
         for (_, run) in state.runs.iter() {
-            indexes.add_run(run, basis);
+            indexes.add_run(run, settings);
         }
         for (_, task) in state.tasks.iter() {
             indexes.add_task(task, None);
@@ -135,7 +135,7 @@ impl Indexes {
             indexes.add_component(component);
         }
         state.dead.iter().for_each(|(_, dead)| indexes.add_dead(dead));
-        state.outputs.iter().for_each(|(key, kept)| indexes.outputs.add(*key, kept));
+        state.outputs.iter().for_each(|(key, cached)| indexes.outputs.add(*key, cached));
         for (_, workflow) in state.workflows.iter() {
             indexes.use_definition(workflow.definition);
         }
@@ -149,20 +149,20 @@ impl Indexes {
         indexes
     }
 
-    pub(crate) fn add_run(&mut self, run: &Run, basis: Basis) {
+    pub(crate) fn add_run(&mut self, run: &Run, settings: IndexSettings) {
         self.use_definition(run.definition);
         if let Some(parent) = &run.parent {
             self.children.entry(parent.run).or_default().insert(run.id);
         }
-        self.enter_run(RunEntries::of(run, basis));
+        self.enter_run(RunEntries::of(run, settings));
     }
 
-    pub(crate) fn remove_run(&mut self, run: &Run, basis: Basis) {
+    pub(crate) fn remove_run(&mut self, run: &Run, settings: IndexSettings) {
         self.leave_definition(&run.definition);
         if let Some(parent) = &run.parent {
             remove_from(&mut self.children, &parent.run, &run.id);
         }
-        self.leave_run(&RunEntries::of(run, basis));
+        self.leave_run(&RunEntries::of(run, settings));
     }
 
     pub(crate) fn use_definition(&mut self, id: DefinitionId) {
@@ -190,20 +190,20 @@ impl Indexes {
     }
 
     fn enter_run(&mut self, entries: RunEntries) {
-        self.twins.extend(entries.twin.map(|twin| (twin, entries.candidate.run())));
+        self.by_dedupe.extend(entries.dedupe.map(|dedupe| (dedupe, entries.candidate.run())));
         self.admission.enter(entries.candidate);
-        self.rest.enter(entries.rest);
+        self.idle.enter(entries.idle);
         self.due.extend(entries.due);
         self.approvals.extend(entries.approvals);
         self.event_waits.extend(entries.event_waits);
     }
 
     fn leave_run(&mut self, entries: &RunEntries) {
-        if let Some(twin) = &entries.twin {
-            self.twins.remove(twin);
+        if let Some(dedupe) = &entries.dedupe {
+            self.by_dedupe.remove(dedupe);
         }
         self.admission.leave(&entries.candidate);
-        self.rest.leave(&entries.rest);
+        self.idle.leave(&entries.idle);
         for due in &entries.due {
             self.due.remove(due);
         }
@@ -290,6 +290,106 @@ impl Indexes {
         component.slots.saturating_sub(u32::try_from(running).unwrap_or(u32::MAX))
     }
 
+    pub(crate) fn add_schedule(&mut self, schedule: &Schedule) {
+        let id = &schedule.spec.id;
+        self.due.extend(schedule.due_at().map(|at| (at, Due::Schedule(id.clone()))));
+        if schedule.is_ready() {
+            self.schedules_ready.insert(id.clone());
+        }
+    }
+
+    pub(crate) fn remove_schedule(&mut self, schedule: &Schedule) {
+        let id = &schedule.spec.id;
+        if let Some(at) = schedule.due_at() {
+            self.due.remove(&(at, Due::Schedule(id.clone())));
+        }
+        self.schedules_ready.remove(id);
+    }
+
+    pub(crate) fn first_ready_schedule(&self) -> Option<&ScheduleId> {
+        self.schedules_ready.first()
+    }
+
+    pub(crate) fn add_component(&mut self, component: &Component) {
+        if let Some(until) = component.due_at() {
+            self.due.insert((until, Due::Component(component.id.clone())));
+        }
+        self.messages.check(&component.id, Some(component));
+        self.list(component);
+    }
+
+    pub(crate) fn remove_component(&mut self, component: &Component) {
+        if let Some(until) = component.due_at() {
+            self.due.remove(&(until, Due::Component(component.id.clone())));
+        }
+        self.messages.check(&component.id, None);
+        self.unlist(component);
+    }
+
+    pub(crate) fn add_key(&mut self, record: &KeyRecord) {
+        match record.value {
+            Some(_) => self.keys_present += 1,
+            None => _ = self.keys_deleted.insert((record.rev, record.key.clone())),
+        }
+        if let Some(at) = record.expires_at {
+            self.due.insert((at, Due::Key(record.key.clone())));
+        }
+    }
+
+    pub(crate) fn remove_key(&mut self, record: &KeyRecord) {
+        match record.value {
+            Some(_) => self.keys_present -= 1,
+            None => _ = self.keys_deleted.remove(&(record.rev, record.key.clone())),
+        }
+        if let Some(at) = record.expires_at {
+            self.due.remove(&(at, Due::Key(record.key.clone())));
+        }
+    }
+
+    pub(crate) fn keys_present(&self) -> usize {
+        self.keys_present
+    }
+
+    /// The deleted key to remove next, if there are more than `max`. Keys that were deleted at log index
+    /// `rev` stay.
+    pub(crate) fn key_to_evict(&self, max: u32, rev: u64) -> Option<&StateKey> {
+        let too_many = self.keys_deleted.len() > max as usize;
+        self.keys_deleted.first().filter(|(ended, _)| too_many && *ended < rev).map(|(_, key)| key)
+    }
+
+    pub(crate) fn add_message(&mut self, message: &QueuedMessage, component: Option<&Component>) {
+        if let Some(at) = message.due_at() {
+            self.due.insert((at, Due::Message(message.place())));
+        }
+        self.messages.add(message, component);
+    }
+
+    pub(crate) fn remove_message(&mut self, message: &QueuedMessage, component: Option<&Component>) {
+        if let Some(at) = message.due_at() {
+            self.due.remove(&(at, Due::Message(message.place())));
+        }
+        self.messages.remove(message, component);
+    }
+
+    #[cfg(test)]
+    pub(crate) fn has_wake_up(&self, task: &Task) -> bool {
+        use crate::model::task::WakeUp;
+
+        let queued = || self.queues.values().flatten().filter(|(_, id)| *id == task.id).count();
+        let due = || self.due.iter().filter(|(_, due)| *due == Due::Task(task.id)).count();
+        let blocked = || self.dependants.values().flatten().filter(|id| **id == task.id).count();
+        let running = || self.running_on.values().flatten().filter(|id| **id == task.id).count();
+        let entries = [queued().min(1), running().min(1), blocked().min(1)].iter().sum::<usize>();
+        match task.wake_up() {
+            Some(WakeUp::Timer(_)) => entries == 0 && due() == 1,
+            Some(WakeUp::Resume) => entries == 0,
+            Some(WakeUp::Dependencies) => blocked() == task.waits_for.len() && queued() + running() == 0,
+            Some(WakeUp::Queue) => entries == 1 && queued() == 1,
+            Some(WakeUp::Attempt) => entries == 1 && running() == 1 && due() == 1,
+            None => false,
+        }
+    }
+
     /// The first task of each queue that has a free component for its action, with those components, most
     /// free slots first.
     pub(crate) fn matches<'a>(
@@ -312,7 +412,7 @@ impl Indexes {
 
     /// A run in which nothing is running any more, but which still has its place.
     pub(crate) fn next_idle_run(&self) -> Option<RunId> {
-        self.rest.first()
+        self.idle.first()
     }
 
     /// The next run to start or to continue, if the limit allows one.
@@ -322,7 +422,7 @@ impl Indexes {
 
     /// Top-level runs that hold a place under `maxConcurrentWorkflows`.
     pub(crate) fn runs_at_work(&self) -> impl Iterator<Item = RunId> + '_ {
-        self.admission.at_work().iter().copied()
+        self.admission.executing().iter().copied()
     }
 
     /// The started and the waiting runs of a concurrency group.
@@ -331,8 +431,8 @@ impl Indexes {
     }
 
     /// The live run of a workflow with this `dedupe` value.
-    pub(crate) fn twin(&self, workflow: &Text, word: &Text) -> Option<RunId> {
-        self.twins.get(&(workflow.clone(), word.clone())).copied()
+    pub(crate) fn duplicate(&self, workflow: &Text, value: &Text) -> Option<RunId> {
+        self.by_dedupe.get(&(workflow.clone(), value.clone())).copied()
     }
 
     /// The live children of a run.
@@ -381,8 +481,8 @@ impl Indexes {
     pub(crate) fn counts(&self, state: &State) -> Counts {
         Counts {
             runs_queued: self.admission.queued() as usize,
-            runs_active: self.admission.at_work().len() + self.admission.resting() as usize,
-            runs_waiting: self.admission.resting() as usize,
+            runs_active: self.admission.executing().len() + self.admission.suspended() as usize,
+            runs_waiting: self.admission.suspended() as usize,
             tasks_live: state.tasks.len(),
             tasks_queued: self.queues.values().map(BTreeSet::len).sum(),
             tasks_running: self.running as usize,

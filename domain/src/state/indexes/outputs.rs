@@ -12,14 +12,14 @@ pub(crate) struct Outputs {
 }
 
 impl Outputs {
-    pub(crate) fn add(&mut self, key: CacheKey, kept: &CachedOutput) {
-        self.by_age.insert((kept.rev, key));
-        self.bytes += kept.bytes();
+    pub(crate) fn add(&mut self, key: CacheKey, cached: &CachedOutput) {
+        self.by_age.insert((cached.rev, key));
+        self.bytes += cached.bytes();
     }
 
-    pub(crate) fn remove(&mut self, key: CacheKey, kept: &CachedOutput) {
-        self.by_age.remove(&(kept.rev, key));
-        self.bytes -= kept.bytes();
+    pub(crate) fn remove(&mut self, key: CacheKey, cached: &CachedOutput) {
+        self.by_age.remove(&(cached.rev, key));
+        self.bytes -= cached.bytes();
     }
 
     /// The output to remove next, if the cache is over its limits.
@@ -37,19 +37,19 @@ mod tests {
 
     #[test]
     fn the_oldest_leaves_when_there_are_too_many() {
-        let kept = |rev| {
+        let cached = |rev| {
             let (output, run) = (Json::null(), RunId(Uuid::from_u128(1)));
             CachedOutput { output, run, at: Timestamp(0), rev }
         };
         let key = |number: u64| CacheKey((u128::from(number) << 64).to_be_bytes());
         let mut outputs = Outputs::default();
         for number in 0..CachedOutput::KEPT_MAX as u64 {
-            outputs.add(key(number), &kept(number + 1));
+            outputs.add(key(number), &cached(number + 1));
         }
         assert_eq!(outputs.output_to_evict(), None);
-        outputs.add(key(u64::MAX), &kept(0));
+        outputs.add(key(u64::MAX), &cached(0));
         assert_eq!(outputs.output_to_evict(), Some(key(u64::MAX)));
-        outputs.remove(key(u64::MAX), &kept(0));
+        outputs.remove(key(u64::MAX), &cached(0));
         assert_eq!(outputs.output_to_evict(), None);
     }
 }

@@ -56,7 +56,7 @@ fn find_missing_work(state: &State, run: &Run, place: StepIx, step: &Step) -> Op
         Some(Work::Child(child)) if !state.runs.contains(child) => {
             Some(format!("step {place} of run {id} waits for the run {child}, which is gone"))
         }
-        Some(Work::ForEach(fan)) if fan.running == 0 && !is_queued_or_paused(run) => {
+        Some(Work::ForEach(progress)) if progress.running == 0 && !is_queued_or_paused(run) => {
             Some(format!("step {place} of run {id} has no item at work"))
         }
         None

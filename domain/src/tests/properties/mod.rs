@@ -7,8 +7,8 @@ use alloc::{format, string::String, vec::Vec};
 use std::{env, println};
 
 use crate::tests::{
-    dice::{Dice, random_command, random_effect_result},
-    dice_runs::{awaited_from_outside, random_definition_of},
+    random::{Rng, random_command, random_effect_result},
+    random_runs::{awaited_from_outside, random_definition_of},
     *,
 };
 
@@ -49,7 +49,7 @@ pub(super) trait Property: Default {
 }
 
 /// The events that a broken rule would record in this state.
-pub(super) type Plant = fn(&State, &mut Dice) -> Vec<Event>;
+pub(super) type Plant = fn(&State, &mut Rng) -> Vec<Event>;
 
 struct History<P> {
     state: State,
@@ -57,7 +57,7 @@ struct History<P> {
     rev: u64,
     property: P,
     plant: Option<Plant>,
-    dice: Dice,
+    rng: Rng,
 }
 
 impl<P: Property> History<P> {
@@ -68,7 +68,7 @@ impl<P: Property> History<P> {
             rev: 0,
             property: P::default(),
             plant,
-            dice: Dice(seed),
+            rng: Rng(seed),
         }
     }
 
@@ -77,8 +77,8 @@ impl<P: Property> History<P> {
         let entry = Entry { rev: self.rev, proposed_at: self.clock, proposal: command.clone().into() };
         self.state.journal.events.clear();
         let applied = apply(&mut self.state, &entry);
-        if let Some(plant) = self.plant.filter(|_| self.dice.chance(5)) {
-            let wrong = plant(&self.state, &mut self.dice);
+        if let Some(plant) = self.plant.filter(|_| self.rng.chance(5)) {
+            let wrong = plant(&self.state, &mut self.rng);
             crate::apply::record_events_of_broken_rule(&mut self.state, wrong);
         }
         let events = core::mem::take(&mut self.state.journal.events);
@@ -98,20 +98,20 @@ impl<P: Property> History<P> {
         let mut runs = 0;
         while runs < RUNS_OF_ONE {
             next += 10;
-            self.clock = Timestamp(self.clock.0 + self.dice.roll(200));
-            let command = match self.dice.roll(100) {
+            self.clock = Timestamp(self.clock.0 + self.rng.below(200));
+            let command = match self.rng.below(100) {
                 0..8 => {
                     runs += 1;
-                    let steps = 1 + if self.dice.chance(30) { self.dice.roll(50) } else { self.dice.roll(8) };
-                    let number = u128::from(self.dice.roll(20)) << 64 | next;
+                    let steps = 1 + if self.rng.chance(30) { self.rng.below(50) } else { self.rng.below(8) };
+                    let number = u128::from(self.rng.below(20)) << 64 | next;
                     let steps = StepIx::try_from(steps).expect("at most 50");
-                    create_run(next, &random_definition_of(&mut self.dice, number, steps))
+                    create_run(next, &random_definition_of(&mut self.rng, number, steps))
                 }
                 8..60 => {
-                    let hand = random_effect_result(&mut self.dice, &self.state);
+                    let hand = random_effect_result(&mut self.rng, &self.state);
                     hand.unwrap_or(Command::AdvanceTime)
                 }
-                _ => random_command(&mut self.dice, &self.state, next),
+                _ => random_command(&mut self.rng, &self.state, next),
             };
             self.apply(command)?;
         }
@@ -129,12 +129,12 @@ impl<P: Property> History<P> {
             if runs.is_empty() && self.state.tasks.is_empty() {
                 return Ok(());
             }
-            let run = self.dice.pick(&runs).unwrap_or(run_id(0));
-            let command = match (round % 8, random_effect_result(&mut self.dice, &self.state)) {
+            let run = self.rng.pick(&runs).unwrap_or(run_id(0));
+            let command = match (round % 8, random_effect_result(&mut self.rng, &self.state)) {
                 (0..6, Some(hand)) => hand,
                 (6, _) => Command::ResumeRun { run },
                 _ => match (awaited_from_outside(&self.state), self.state.next_due()) {
-                    (Some(command), _) if self.dice.chance(50) => command,
+                    (Some(command), _) if self.rng.chance(50) => command,
                     (_, Some(due)) => {
                         self.clock = due.max(self.clock);
                         Command::AdvanceTime

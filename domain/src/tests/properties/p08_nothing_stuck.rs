@@ -2,7 +2,7 @@
 //! that waits for one, and no work without a wake-up; all work ends.
 
 use crate::{
-    decide::assign::{admit, assign, rest},
+    decide::assign::{admit, assign, suspend_idle},
     tests::properties::*,
 };
 
@@ -13,7 +13,7 @@ impl Property for NothingStuck {
     fn watch(&mut self, happened: &AppliedCommand<'_>) -> Result<(), String> {
         let AppliedCommand { state, outcome, .. } = happened;
         let settled = outcome.is_ok();
-        let next = rest(state).or_else(|| admit(state)).or_else(|| assign(state));
+        let next = suspend_idle(state).or_else(|| admit(state)).or_else(|| assign(state));
         if let (true, Some(event)) = (settled, next) {
             return Err(format!("left undone: {event:?}"));
         }

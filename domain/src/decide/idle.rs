@@ -13,7 +13,7 @@ use crate::{
 
 /// Something in a run has ended or started. The run and its waiting ancestors continue if they belong to a
 /// run that is at work. Otherwise, the top-level run must wait for a place first.
-pub(super) fn go_on(state: &State, id: RunId) -> Vec<Event> {
+pub(super) fn continue_run(state: &State, id: RunId) -> Vec<Event> {
     let around = |run: &&Run| state.runs.get(&run.parent.as_ref()?.run);
     let mut woken = Vec::new();
     for run in core::iter::successors(state.runs.get(&id), around) {

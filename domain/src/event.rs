@@ -1,8 +1,5 @@
 //! Events: recorded facts, numbered without gaps and the same on every node.
 
-pub mod about;
-pub mod recorded;
-
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use serde::{Deserialize, Serialize};
 
@@ -324,4 +321,219 @@ pub enum Event {
         /// JSON, or why the outputs cannot be evaluated.
         outputs: Result<Json, Failure>,
     },
+}
+
+impl Event {
+    /// None for events that concern no run, or several.
+    #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
+    pub fn run(&self) -> Option<RunId> {
+        match self {
+            Event::RunCreated(create) => Some(create.id),
+            Event::Schedule(ScheduleEvent::Fired { run, .. }) => Some(*run),
+            Event::RunStarted { run }
+            | Event::RunPaused { run }
+            | Event::RunResumed { run }
+            | Event::RunCancelRequested { run, .. }
+            | Event::RunTimedOut { run }
+            | Event::RunWaits { run }
+            | Event::RunContinued { run }
+            | Event::StepHeld { run, .. }
+            | Event::EvaluationAwaited { run, .. }
+            | Event::RunEnded { run, .. }
+            | Event::StepDecided { run, .. }
+            | Event::StepStarted { run, .. }
+            | Event::StepEnded { run, .. }
+            | Event::ForEachStarted { run, .. }
+            | Event::ItemEnded { run, .. }
+            | Event::ItemsCollected { run, .. }
+            | Event::FailedAttemptOutput { run, .. }
+            | Event::StepStopping { run, .. }
+            | Event::StepReturned { run, .. }
+            | Event::TimeAwaited { run, .. }
+            | Event::SignalAwaited { run, .. }
+            | Event::EventAwaited { run, .. }
+            | Event::ApprovalAwaited { run, .. }
+            | Event::MessageAwaited { run, .. }
+            | Event::ApprovalDecided { run, .. }
+            | Event::RunSignalled { run, .. }
+            | Event::SignalTaken { run, .. }
+            | Event::RunConcluding { run, .. }
+            | Event::RunReturned { run, .. }
+            | Event::HandlerEnded { run, .. }
+            | Event::HandlersDropped { run, .. }
+            | Event::Emitted { run, .. } => Some(*run),
+            Event::Cache(event) => Some(event.step().0),
+            Event::Trouble(TroubleEvent::Raised { concerned, .. }) => concerned.run,
+            Event::Trouble(TroubleEvent::HealthChecked(_)) => None,
+            Event::TaskCreated(task) => task.id.step().map(|(run, _)| run),
+            Event::DependencyCompleted { task, .. }
+            | Event::TaskRequeued { task }
+            | Event::TaskAssigned { task, .. }
+            | Event::AttemptFailed { task, .. }
+            | Event::TaskCancelRequested { task, .. }
+            | Event::TaskEnded { task, .. }
+            | Event::TaskDeadLettered { task, .. }
+            | Event::DeadTaskRequeued { task, .. }
+            | Event::TaskPriorityChanged { task, .. }
+            | Event::Trouble(TroubleEvent::Recovered { task, .. })
+            | Event::Trouble(TroubleEvent::RecoveryFailed { task, .. }) => task.step().map(|(run, _)| run),
+            Event::DefinitionAdded(_)
+            | Event::ComponentRegistered(_)
+            | Event::ComponentConnected { .. }
+            | Event::SessionEnded { .. }
+            | Event::ComponentDisconnected { .. }
+            | Event::ComponentDraining(..)
+            | Event::DrainTimedOut(_)
+            | Event::ComponentDeregistered { .. }
+            | Event::StateChanged(_)
+            | Event::Snapshot(_)
+            | Event::Posted(..)
+            | Event::Message(_)
+            | Event::Configured(_)
+            | Event::RulesRaised(_)
+            | Event::DeadTasksDropped { .. }
+            | Event::ActionPaused { .. }
+            | Event::ActionResumed { .. }
+            | Event::DeadlockDetected { .. }
+            | Event::DeadlockResolved { .. }
+            | Event::RunsDeleted { .. }
+            | Event::TasksDeleted { .. }
+            | Event::Workflow(_)
+            | Event::Schedule(_) => None,
+        }
+    }
+
+    /// Returns the run that ends with this event, if any.
+    pub fn ended_run(&self) -> Option<RunId> {
+        match self {
+            Event::RunEnded { run, .. } => Some(*run),
+            _ => None,
+        }
+    }
+
+    /// Returns the task that ends with this event, if any. The end of a step counts as the end of its task.
+    pub fn ended_task(&self) -> Option<TaskId> {
+        match self {
+            Event::TaskEnded { task, .. } => Some(*task),
+            Event::StepEnded { run, step, .. } => Some(TaskId::Step(*run, *step)),
+            _ => None,
+        }
+    }
+
+    /// The run that can no longer wait, because something in it has ended or started.
+    pub(crate) fn wakes_run(&self) -> Option<RunId> {
+        match self {
+            Event::StepEnded { run, .. }
+            | Event::ItemEnded { run, .. }
+            | Event::HandlerEnded { run, .. }
+            | Event::RunStarted { run }
+            | Event::RunResumed { run }
+            | Event::RunCancelRequested { run, .. }
+            | Event::RunTimedOut { run } => Some(*run),
+            _ => None,
+        }
+    }
+}
+
+/// An event with its sequence number, log index and time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recorded {
+    /// Starts at 1 and has no gaps.
+    pub seq: u64,
+    /// Log index.
+    pub rev: u64,
+    pub at: Timestamp,
+    pub event: Event,
+}
+
+impl Recorded {
+    /// Approximate bytes of memory: the data that users sent, and a constant for the rest.
+    #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
+    pub fn weight(&self) -> usize {
+        let json = |value: &Option<Json>| value.as_ref().map_or(0, |json| json.as_str().len());
+        let sent = match &self.event {
+            Event::StateChanged(change) => json(&change.old) + json(&change.value),
+            Event::Message(MessageEvent::Queued(message)) => message.payload.as_str().len(),
+            Event::Message(MessageEvent::Dropped { messages, .. }) => size_of_val(&**messages),
+            Event::Snapshot(SnapshotEvent::Created(snapshot)) => snapshot.metadata.as_str().len(),
+            Event::Trouble(TroubleEvent::HealthChecked(report)) => report.measured.as_str().len(),
+            Event::StepEnded { outcome: StepOutcome::Completed(output), .. }
+            | Event::ItemEnded { outcome: StepOutcome::Completed(output), .. }
+            | Event::HandlerEnded { outcome: StepOutcome::Completed(output), .. }
+            | Event::StepReturned { output, .. }
+            | Event::RunReturned { outputs: Ok(output), .. }
+            | Event::ItemsCollected { output, .. }
+            | Event::FailedAttemptOutput { output, .. }
+            | Event::RunSignalled { data: output, .. }
+            | Event::Emitted { data: output, .. }
+            | Event::Posted(_, output)
+            | Event::ApprovalAwaited { request: output, .. }
+            | Event::MessageAwaited { request: output, .. }
+            | Event::TaskEnded { outcome: StepOutcome::Completed(output), .. } => output.as_str().len(),
+            Event::StepStarted { config, .. } => json(config),
+            Event::RunEnded { outputs, .. } => outputs.as_str().len(),
+            Event::RunCreated(create) => create.inputs.as_str().len() + json(&create.origin.trigger),
+            Event::TaskCreated(task) => task.payload.as_str().len(),
+            Event::ForEachStarted { items, .. } => {
+                items.iter().map(|item| item.value.as_str().len() + 16).sum()
+            }
+            Event::DefinitionAdded(definition) => 2 * definition.source.as_str().len(),
+            Event::Schedule(ScheduleEvent::Set(spec)) => {
+                spec.given.as_str().len() + spec.inputs.as_str().len()
+            }
+            Event::RunStarted { .. }
+            | Event::RunPaused { .. }
+            | Event::RunResumed { .. }
+            | Event::RunCancelRequested { .. }
+            | Event::RunTimedOut { .. }
+            | Event::RunWaits { .. }
+            | Event::RunContinued { .. }
+            | Event::StepHeld { .. }
+            | Event::EvaluationAwaited { .. }
+            | Event::StepDecided { .. }
+            | Event::StepEnded { .. }
+            | Event::DependencyCompleted { .. }
+            | Event::TaskRequeued { .. }
+            | Event::TaskAssigned { .. }
+            | Event::AttemptFailed { .. }
+            | Event::TaskCancelRequested { .. }
+            | Event::TaskEnded { .. }
+            | Event::ComponentRegistered(_)
+            | Event::ComponentConnected { .. }
+            | Event::SessionEnded { .. }
+            | Event::ComponentDisconnected { .. }
+            | Event::ComponentDraining(..)
+            | Event::DrainTimedOut(_)
+            | Event::ComponentDeregistered { .. }
+            | Event::ItemEnded { .. }
+            | Event::StepStopping { .. }
+            | Event::TimeAwaited { .. }
+            | Event::SignalAwaited { .. }
+            | Event::ApprovalDecided { .. }
+            | Event::SignalTaken { .. }
+            | Event::RunConcluding { .. }
+            | Event::HandlerEnded { .. }
+            | Event::HandlersDropped { .. }
+            | Event::Cache(_)
+            | Event::Configured(_)
+            | Event::RulesRaised(_)
+            | Event::RunReturned { .. }
+            | Event::TaskDeadLettered { .. }
+            | Event::DeadTaskRequeued { .. }
+            | Event::TaskPriorityChanged { .. }
+            | Event::ActionPaused { .. }
+            | Event::ActionResumed { .. }
+            | Event::EventAwaited { .. }
+            | Event::Snapshot(_)
+            | Event::Message(_)
+            | Event::Trouble(_)
+            | Event::Workflow(_)
+            | Event::Schedule(_) => 0,
+            Event::DeadTasksDropped { tasks, .. } => tasks.len() * size_of::<TaskId>(),
+            Event::RunsDeleted { runs, fans } => size_of_val(&**runs) + size_of_val(&**fans),
+            Event::TasksDeleted(tasks) => size_of_val(&**tasks),
+            Event::DeadlockDetected(work) | Event::DeadlockResolved(work) => work.len(),
+        };
+        sent + 256
+    }
 }

@@ -42,12 +42,12 @@ pub(crate) fn fit_all(outputs: &mut [Json], bytes_max: usize) {
 }
 
 /// An object or list around the current position.
-struct Around {
+struct Container {
     is_object: bool,
     /// Text in it was shortened.
     cut: bool,
     /// It already has the field `truncated`.
-    told: bool,
+    has_marker: bool,
 }
 
 /// Copies JSON text and shortens printed text.
@@ -57,13 +57,13 @@ struct PrintedTextShortener<'t> {
     copied: usize,
     out: String,
     tail: usize,
-    around: Vec<Around>,
+    stack: Vec<Container>,
     changed: bool,
 }
 
 impl<'t> PrintedTextShortener<'t> {
     fn new(text: &'t str, tail: usize) -> Self {
-        PrintedTextShortener { text, copied: 0, out: String::new(), tail, around: Vec::new(), changed: false }
+        PrintedTextShortener { text, copied: 0, out: String::new(), tail, stack: Vec::new(), changed: false }
     }
 
     /// The shortened text; none if there was nothing to shorten.
@@ -75,7 +75,7 @@ impl<'t> PrintedTextShortener<'t> {
                 b'"' => {
                     let end = end_of_string(bytes, at)?;
                     let content = &self.text[at + 1..end];
-                    let in_object = self.around.last().is_some_and(|around| around.is_object);
+                    let in_object = self.stack.last().is_some_and(|container| container.is_object);
                     match key {
                         None if in_object => key = Some(content),
                         Some("stdout" | "stderr") if content.len() > self.tail => {
@@ -86,12 +86,12 @@ impl<'t> PrintedTextShortener<'t> {
                     at = end;
                 }
                 b'{' | b'[' => {
-                    self.around.push(Around { is_object: *byte == b'{', cut: false, told: false });
+                    self.stack.push(Container { is_object: *byte == b'{', cut: false, has_marker: false });
                     key = None;
                 }
                 b'}' | b']' => {
-                    let around = self.around.pop()?;
-                    if around.cut && !around.told {
+                    let container = self.stack.pop()?;
+                    if container.cut && !container.has_marker {
                         self.copy(at);
                         self.out.push_str(",\"truncated\":true");
                     }
@@ -99,8 +99,8 @@ impl<'t> PrintedTextShortener<'t> {
                 }
                 b',' => key = None,
                 b':' if key == Some("truncated") => {
-                    if let Some(around) = self.around.last_mut() {
-                        around.told = true;
+                    if let Some(container) = self.stack.last_mut() {
+                        container.has_marker = true;
                     }
                 }
                 _ => {}
@@ -130,8 +130,8 @@ impl<'t> PrintedTextShortener<'t> {
         self.copy(begin);
         self.copied = kept;
         self.changed = true;
-        if let Some(around) = self.around.last_mut() {
-            around.cut = true;
+        if let Some(container) = self.stack.last_mut() {
+            container.cut = true;
         }
     }
 }

@@ -19,14 +19,14 @@ pub(crate) struct IdleEntry {
     /// It has started something, and only waits for the result.
     is_idle: bool,
     /// The parent, which cannot give up its place while this run is at work.
-    keeps_up: Option<RunId>,
+    busy_parent: Option<RunId>,
 }
 
 impl IdleEntry {
     pub fn of(run: &Run, rules: Rules) -> IdleEntry {
         let is_busy = run.status.is_at_work() || run.status == RunStatus::Woken;
         let parent = run.parent.as_ref().filter(|_| is_busy && rules >= Rules::V1).map(|parent| parent.run);
-        IdleEntry { run: run.id, is_idle: rules >= Rules::V1 && is_idle(run), keeps_up: parent }
+        IdleEntry { run: run.id, is_idle: rules >= Rules::V1 && is_idle(run), busy_parent: parent }
     }
 }
 
@@ -48,49 +48,49 @@ fn is_idle(run: &Run) -> bool {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Rest {
+pub(crate) struct IdleRuns {
     idle: BTreeSet<RunId>,
     /// Number of children at work, for each run that has any.
     busy_children: BTreeMap<RunId, u32>,
     /// Idle runs without children at work.
-    resting: BTreeSet<RunId>,
+    suspendable: BTreeSet<RunId>,
 }
 
-impl Rest {
+impl IdleRuns {
     pub fn enter(&mut self, entry: IdleEntry) {
-        if let Some(parent) = entry.keeps_up {
+        if let Some(parent) = entry.busy_parent {
             *self.busy_children.entry(parent).or_default() += 1;
-            self.resting.remove(&parent);
+            self.suspendable.remove(&parent);
         }
         if entry.is_idle {
             self.idle.insert(entry.run);
-            self.look_at(entry.run);
+            self.update(entry.run);
         }
     }
 
     pub fn leave(&mut self, entry: &IdleEntry) {
         if entry.is_idle {
             self.idle.remove(&entry.run);
-            self.resting.remove(&entry.run);
+            self.suspendable.remove(&entry.run);
         }
-        if let Some(parent) = entry.keeps_up {
+        if let Some(parent) = entry.busy_parent {
             let busy = self.busy_children.get_mut(&parent).expect("the child was counted when it was added");
             *busy -= 1;
             if *busy == 0 {
                 self.busy_children.remove(&parent);
-                self.look_at(parent);
+                self.update(parent);
             }
         }
     }
 
-    fn look_at(&mut self, run: RunId) {
+    fn update(&mut self, run: RunId) {
         if self.idle.contains(&run) && !self.busy_children.contains_key(&run) {
-            self.resting.insert(run);
+            self.suspendable.insert(run);
         }
     }
 
     /// A run in which nothing is running any more, but which still has its place.
     pub fn first(&self) -> Option<RunId> {
-        self.resting.first().copied()
+        self.suspendable.first().copied()
     }
 }

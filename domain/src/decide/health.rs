@@ -6,10 +6,10 @@ use alloc::{vec, vec::Vec};
 use crate::{
     event::Event,
     model::{
+        health::{Concerned, HealthReport, TroubleEvent},
         ids::{ComponentId, RunId, Text},
         run::Failure,
         task::Task,
-        trouble::{Concerned, HealthReport, TroubleEvent},
     },
     state::State,
 };

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::{
-    event::Event,
+    evolve::run::{hold_tasks, set_run_status},
     model::{
         child::Role,
         ids::RunId,
@@ -13,22 +13,6 @@ use crate::{
     state::State,
 };
 
-impl Event {
-    /// The run that can no longer wait, because something in it has ended or started.
-    pub(crate) fn wakes_run(&self) -> Option<RunId> {
-        match self {
-            Event::StepEnded { run, .. }
-            | Event::ItemEnded { run, .. }
-            | Event::HandlerEnded { run, .. }
-            | Event::RunStarted { run }
-            | Event::RunResumed { run }
-            | Event::RunCancelRequested { run, .. }
-            | Event::RunTimedOut { run } => Some(*run),
-            _ => None,
-        }
-    }
-}
-
 /// Nothing in the run is running. The clock of a default time limit stops, unless the run waits for a full
 /// concurrency group: the runs in that group may be waiting for this one, and only a time limit would end
 /// that.
@@ -36,7 +20,7 @@ pub(super) fn waits(state: &mut State, id: RunId) {
     let now = state.meta.now;
     let stops = has_default_timeout(state, id) && !has_queued_child(state, id);
     state.change_run(id, |run| {
-        crate::evolve::run::become_status(run, RunStatus::Waiting);
+        set_run_status(run, RunStatus::Waiting);
         if stops {
             run.stop_clock(now);
         }
@@ -47,20 +31,20 @@ pub(super) fn waits(state: &mut State, id: RunId) {
 pub(super) fn continued(state: &mut State, id: RunId) {
     let now = state.meta.now;
     state.change_run(id, |run| {
-        crate::evolve::run::become_status(run, RunStatus::Running);
+        set_run_status(run, RunStatus::Running);
         run.start_clock(now);
     });
-    crate::evolve::run::hold_tasks(state, id, false);
+    hold_tasks(state, id, false);
 }
 
 /// Pauses a run and stops its clock, even that of an explicit time limit.
 pub(super) fn paused(state: &mut State, id: RunId) {
     let now = state.meta.now;
     state.change_run(id, |run| {
-        crate::evolve::run::become_status(run, RunStatus::Paused);
+        set_run_status(run, RunStatus::Paused);
         run.stop_clock(now);
     });
-    crate::evolve::run::hold_tasks(state, id, true);
+    hold_tasks(state, id, true);
 }
 
 /// Ends a pause. The run continues when it gets a place, but the clock of an explicit time limit runs
@@ -69,7 +53,7 @@ pub(super) fn resumed(state: &mut State, id: RunId) {
     let now = state.meta.now;
     let stands = has_default_timeout(state, id);
     state.change_run(id, |run| {
-        crate::evolve::run::become_status(run, RunStatus::Woken);
+        set_run_status(run, RunStatus::Woken);
         if !stands {
             run.start_clock(now);
         }
@@ -91,7 +75,7 @@ pub(super) fn wake_all(state: &mut State) {
     let waits = |(id, run): (&RunId, &Run)| (run.status == RunStatus::Waiting).then_some(*id);
     let waiting: Vec<RunId> = state.runs.iter().filter_map(waits).collect();
     for id in waiting {
-        state.change_run(id, |run| crate::evolve::run::become_status(run, RunStatus::Woken));
+        state.change_run(id, |run| set_run_status(run, RunStatus::Woken));
     }
 }
 
@@ -107,7 +91,7 @@ pub(super) fn wake_with_ancestors(state: &mut State, id: RunId) {
             next = run.parent.as_ref().map(|parent| parent.run);
         }
         if waits {
-            state.change_run(at, |run| crate::evolve::run::become_status(run, RunStatus::Woken));
+            state.change_run(at, |run| set_run_status(run, RunStatus::Woken));
         }
     }
 }
