@@ -55,7 +55,7 @@ pub struct StateVersion {
     /// The number of the version, starting at 1.
     pub version: u64,
     /// The value, which may be `null`. Absent if this version is a deletion.
-    #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     pub value: Option<Raw>,
     /// The log index of the write.
     #[serde(default)]
@@ -81,10 +81,10 @@ pub struct StateChanged {
     /// The name of the key.
     pub key: String,
     /// The value before the change, which may be `null`. Absent if the key had none.
-    #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     pub old_value: Option<Raw>,
     /// The value after the change, which may be `null`. Absent after a deletion.
-    #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     pub new_value: Option<Raw>,
     /// The version of the key after the change.
     pub version: u64,
@@ -130,7 +130,7 @@ pub struct StateOperation {
     /// The name of the key.
     pub key: String,
     /// The new value, which can be any JSON value including `null`. Only `set` uses this field.
-    #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     pub value: Option<Raw>,
     /// The time after which the key is deleted automatically. Only `set` uses this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -184,6 +184,6 @@ pub struct StateDiff {
 
 /// Deserializes a present field as `Some`, even if its value is `null`. By default, serde treats `null` like
 /// an absent field.
-fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Raw>, D::Error> {
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Raw>, D::Error> {
     Raw::deserialize(deserializer).map(Some)
 }

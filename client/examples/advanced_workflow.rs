@@ -14,7 +14,7 @@ use orc_client::{Client, RunHandle, RunResult, RunStatus, TaskCtx, TaskError, Wo
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The steps run one after another. `foreach` runs a step for each item, in parallel. In a condition, a bare
 /// name such as `accuracy` refers to the most recent step output with that name. If the run fails later,
@@ -63,16 +63,16 @@ async fn main() -> Result<()> {
 
     println!("A good model, approved:");
     let run = start(&orc, 0.01).await?;
-    let approval = asked(&orc, &run).await?;
+    let approval = wait_for_approval(&orc, &run).await?;
     orc.approvals().approve(&approval, &Decide { by: Some("ann".into()), ..Decide::default() }).await?;
-    let result = ended(&run).await?;
+    let result = wait_for_result(&run).await?;
     let outputs: Value = result.output()?;
     println!("  outputs: {outputs}");
     ensure!(outputs["url"] == "https://models.test/7", "the model was deployed");
     ensure!(outputs["accuracy"].as_f64() > Some(0.85), "the accuracy is above the threshold");
 
     println!("A poor model:");
-    let result = ended(&start(&orc, 0.5).await?).await?;
+    let result = wait_for_result(&start(&orc, 0.5).await?).await?;
     ensure!(result.status() == &RunStatus::Completed, "a false condition does not fail the run");
     ensure!(
         result.view().conclusion.as_deref() == Some("gated"),
@@ -83,9 +83,9 @@ async fn main() -> Result<()> {
 
     println!("A good model, rejected:");
     let run = start(&orc, 0.01).await?;
-    let approval = asked(&orc, &run).await?;
+    let approval = wait_for_approval(&orc, &run).await?;
     orc.approvals().reject(&approval, &Decide { by: Some("bob".into()), ..Decide::default() }).await?;
-    let result = ended(&run).await?;
+    let result = wait_for_result(&run).await?;
     ensure!(result.status() == &RunStatus::Failed, "a rejection fails the run");
     let undone = result.view().handlers.iter().map(|handler| handler.run_id.clone());
     println!("  undone by {}", undone.collect::<Vec<_>>().join(", "));
@@ -101,15 +101,15 @@ async fn start(orc: &Client, noise: f64) -> Result<RunHandle> {
 }
 
 /// Waits until the run asks for a decision and returns the id of the approval.
-async fn asked(orc: &Client, run: &RunHandle) -> Result<String> {
+async fn wait_for_approval(orc: &Client, run: &RunHandle) -> Result<String> {
     let events = orc.events().types(["step.approvalAwaited"]).run(run.id()).since(0);
     let mut events = events.stream().await?;
-    timeout(PATIENCE, events.next()).await?.context("the stream continues")??;
+    timeout(TIMEOUT, events.next()).await?.context("the stream continues")??;
     run.step("release").await?.approval_id.context("the step waits for a decision")
 }
 
-async fn ended(run: &RunHandle) -> Result<RunResult> {
-    let result = run.wait().timeout(PATIENCE).await?;
+async fn wait_for_result(run: &RunHandle) -> Result<RunResult> {
+    let result = run.wait().timeout(TIMEOUT).await?;
     let steps = result.steps().iter().map(|step| format!("{} {}", step.id, step.status));
     println!("  {}: {}", result.status(), steps.collect::<Vec<_>>().join(", "));
     Ok(result)

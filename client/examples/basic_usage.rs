@@ -11,7 +11,7 @@ use orc_client::wire::StepStatus;
 use orc_client::{Client, Priority, RunStatus, TaskCtx, TaskError, Worker, Workflow};
 use serde_json::{Value, json};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -50,7 +50,7 @@ async fn main() -> Result<()> {
 
     // The run and the task complete even if the leader changes. It does not matter which node the worker is
     // connected to.
-    let result = run.wait().timeout(PATIENCE).await?;
+    let result = run.wait().timeout(TIMEOUT).await?;
     for step in result.steps() {
         println!("  {}: {} after {} ms", step.name, step.status, step.duration_ms.unwrap_or(0));
         ensure!(step.status == StepStatus::Completed, "the step completes: {step:?}");
@@ -58,7 +58,7 @@ async fn main() -> Result<()> {
     println!("Workflow {} is {}", run.id(), result.status());
     ensure!(result.status() == &RunStatus::Completed, "the workflow completes");
 
-    let answer: Value = task.wait().timeout(PATIENCE).await?.output()?;
+    let answer: Value = task.wait().timeout(TIMEOUT).await?.output()?;
     println!("Task {} gave {answer}", task.id());
     ensure!(answer["dataset"] == "customer_data", "`echo` returns its input");
 

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 const PROCESSOR: &str = "example-data-processor";
 const NOTIFIER: &str = "example-notifier";
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -39,7 +39,7 @@ async fn main() -> Result<()> {
 
     // Send a message to one component. The component may be connected to any node.
     let question = json!({ "data": [3, 1, 2], "operation": "normalize" });
-    let answer = orc.components().send(PROCESSOR, "process", question).timeout(PATIENCE).await?;
+    let answer = orc.components().send(PROCESSOR, "process", question).timeout(TIMEOUT).await?;
     println!("{PROCESSOR} answers {answer}");
     ensure!(answer == json!([1, 2, 3]), "normalized");
 
@@ -51,11 +51,11 @@ async fn main() -> Result<()> {
 
     // Broadcast to all connected components. The result has a reply or an error for each component.
     let news = json!({ "version": "2.0.0" });
-    let replies = orc.components().broadcast("system-update", news, PATIENCE).await?;
+    let replies = orc.components().broadcast("system-update", news, TIMEOUT).await?;
     for reply in &replies {
-        let said = reply.payload.as_deref().map(ToString::to_string);
-        let why_not = reply.error.as_ref().map(|error| error.code.clone());
-        println!("  {}: {}", reply.component_id, said.or(why_not).unwrap_or_default());
+        let payload = reply.payload.as_deref().map(ToString::to_string);
+        let error_code = reply.error.as_ref().map(|error| error.code.clone());
+        println!("  {}: {}", reply.component_id, payload.or(error_code).unwrap_or_default());
     }
     for id in [PROCESSOR, NOTIFIER] {
         let own = replies.iter().find(|reply| reply.component_id == id);
@@ -73,7 +73,7 @@ async fn main() -> Result<()> {
 
     let notifier = self::notifier(&orc, noted).start();
     for expected in 1..=3 {
-        let note = timeout(PATIENCE, notes.recv()).await?.context("the notifier runs")?;
+        let note = timeout(TIMEOUT, notes.recv()).await?.context("the notifier runs")?;
         println!("{NOTIFIER} is back and receives {note}");
         ensure!(note == expected, "messages arrive in the order they were sent");
     }

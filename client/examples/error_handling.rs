@@ -17,36 +17,38 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 const COMPONENT: &str = "example-troubled";
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let orc = Client::from_env()?;
-    let mut troubles = orc.events().types(["error", "error.*"]).stream().await?;
+    let mut error_events = orc.events().types(["error", "error.*"]).stream().await?;
     let repaired = Arc::new(AtomicBool::new(false));
-    let worker = troubled(&orc, Arc::clone(&repaired)).start().connected().await?;
-    let again = |limit| Retry { limit: Some(limit), delay: Some(Millis(20)), ..Retry::default() };
+    let worker = failing_worker(&orc, Arc::clone(&repaired)).start().connected().await?;
+    let retry_policy = |limit| Retry { limit: Some(limit), delay: Some(Millis(20)), ..Retry::default() };
 
     // The first two attempts fail and the third one succeeds, without any action by the caller.
-    let task = orc.tasks().schedule("Flaky call").action("example.flaky").retry(again(3)).send().await?;
-    let result = task.wait().timeout(PATIENCE).await?;
+    let task =
+        orc.tasks().schedule("Flaky call").action("example.flaky").retry(retry_policy(3)).send().await?;
+    let result = task.wait().timeout(TIMEOUT).await?;
     println!("{} is {} after {} attempts", task.id(), result.status(), result.view().attempts);
     ensure!(result.view().attempts == 3, "two attempts fail, the third succeeds");
-    let recovered = told(&mut troubles, "error.recovered", task.id()).await?;
+    let recovered = wait_for_event(&mut error_events, "error.recovered", task.id()).await?;
     println!("Recovered from: {}", recovered["message"]);
 
     // All attempts fail: the task fails, an event reports it, and the task is on the dead-letter list.
-    let task = orc.tasks().schedule("Hopeless").action("example.hopeless").retry(again(2)).send().await?;
-    let result = task.wait().timeout(PATIENCE).await?;
+    let task =
+        orc.tasks().schedule("Hopeless").action("example.hopeless").retry(retry_policy(2)).send().await?;
+    let result = task.wait().timeout(TIMEOUT).await?;
     ensure!(result.status() == &TaskStatus::Failed, "the task fails after its last attempt");
-    let failed = told(&mut troubles, "error.recoveryFailed", task.id()).await?;
+    let failed = wait_for_event(&mut error_events, "error.recoveryFailed", task.id()).await?;
     println!("Failed to recover from: {}", failed["originalError"]["message"]);
 
     // A component does not reply in time.
-    let asked = orc.components().send(COMPONENT, "ponder", "?").timeout(Duration::from_millis(200));
-    let silence = asked.await.err().context("the component takes longer than the timeout")?;
-    ensure!(silence.code() == "COMPONENT_TIMEOUT", "the caller receives a timeout: {silence}");
-    let error = told(&mut troubles, "error", COMPONENT).await?;
+    let request = orc.components().send(COMPONENT, "ponder", "?").timeout(Duration::from_millis(200));
+    let timeout_error = request.await.err().context("the component takes longer than the timeout")?;
+    ensure!(timeout_error.code() == "COMPONENT_TIMEOUT", "the caller receives a timeout: {timeout_error}");
+    let error = wait_for_event(&mut error_events, "error", COMPONENT).await?;
     ensure!(error["code"] == "COMPONENT_TIMEOUT", "the event reports the timeout: {error}");
     println!("Component {} timed out", error["componentId"]);
 
@@ -59,16 +61,16 @@ async fn main() -> Result<()> {
         ],
     });
     let run = orc.runs().start(Workflow::definition(definition)).send().await?;
-    let result = run.wait().timeout(PATIENCE).await?;
+    let result = run.wait().timeout(TIMEOUT).await?;
     ensure!(result.status() == &RunStatus::Failed, "the run fails");
     ensure!(result.view().handlers.len() == 1, "the completed step is undone");
-    let error = told(&mut troubles, "error", run.id()).await?;
+    let error = wait_for_event(&mut error_events, "error", run.id()).await?;
     println!("Workflow {} failed: {}", error["workflowId"], error["message"]);
 
     // After the cause is fixed, a retry starts a new run that reuses the results of completed steps.
     repaired.store(true, Ordering::Relaxed);
     let retried = run.retry(&RetryRun::default()).await?;
-    let result = orc.runs().handle(&retried.run_id).wait().timeout(PATIENCE).await?;
+    let result = orc.runs().handle(&retried.run_id).wait().timeout(TIMEOUT).await?;
     println!("Its retry {} is {}", retried.run_id, result.status());
     ensure!(result.status() == &RunStatus::Completed, "the retry completes");
 
@@ -77,7 +79,7 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-fn troubled(orc: &Client, repaired: Arc<AtomicBool>) -> Worker {
+fn failing_worker(orc: &Client, repaired: Arc<AtomicBool>) -> Worker {
     Worker::new(orc.clone())
         .id(COMPONENT)
         .slots(4)
@@ -105,14 +107,14 @@ fn troubled(orc: &Client, repaired: Arc<AtomicBool>) -> Worker {
 }
 
 /// Waits for an event of type `kind` about `subject` and returns its data.
-async fn told(troubles: &mut EventStream, kind: &str, subject: &str) -> Result<Value> {
+async fn wait_for_event(error_events: &mut EventStream, kind: &str, subject: &str) -> Result<Value> {
     let awaited = async {
         loop {
-            let event: Event = troubles.next().await.context("the stream continues")??;
+            let event: Event = error_events.next().await.context("the stream continues")??;
             if event.kind == kind && event.subject == subject {
                 return Ok(event.data()?);
             }
         }
     };
-    timeout(PATIENCE, awaited).await.with_context(|| format!("no event {kind} of {subject} arrived"))?
+    timeout(TIMEOUT, awaited).await.with_context(|| format!("no event {kind} of {subject} arrived"))?
 }

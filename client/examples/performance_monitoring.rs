@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 const COMPONENT: &str = "example-measured";
 const SAMPLES: usize = 50;
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -36,7 +36,7 @@ async fn main() -> Result<()> {
     println!("Workflow creation:       {}", created.text());
     ensure!(created.at(1.0) < Duration::from_secs(5), "a workflow is created within 5 s");
     for run in runs {
-        orc.runs().handle(run).wait().timeout(PATIENCE).await?.output::<Value>()?;
+        orc.runs().handle(run).wait().timeout(TIMEOUT).await?.output::<Value>()?;
     }
     let answered = component_latency(&orc).await?;
     println!("Component communication: {}", answered.text());
@@ -84,7 +84,7 @@ async fn component_latency(orc: &Client) -> Result<Latencies> {
     let mut took = Latencies::default();
     for number in 0..SAMPLES {
         let begun = Instant::now();
-        let answer = orc.components().send(COMPONENT, "ask", number).timeout(PATIENCE).await?;
+        let answer = orc.components().send(COMPONENT, "ask", number).timeout(TIMEOUT).await?;
         took.0.push(begun.elapsed());
         ensure!(answer == json!(number), "each answer belongs to its question");
     }
@@ -96,7 +96,7 @@ async fn recoveries(orc: &Client) -> Result<usize> {
     let unlucky = |number: usize| async move {
         let retry = Retry { limit: Some(3), delay: Some(Millis(10)), ..Retry::default() };
         let task = orc.tasks().schedule(format!("Unlucky {number}")).action("example.unlucky").retry(retry);
-        let ended = task.send().await?.wait().timeout(PATIENCE).await?;
+        let ended = task.send().await?.wait().timeout(TIMEOUT).await?;
         Ok::<bool, orc_client::Error>(ended.output::<String>().is_ok() && ended.view().attempts == 2)
     };
     let mut tasks = stream::iter((0..SAMPLES).map(unlucky)).buffer_unordered(16);

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 const PREFIX: &str = "example.app.";
 const VERSION: &str = "example.app.version";
 const WORKERS: &str = "example.app.workers";
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -102,7 +102,7 @@ async fn read(orc: &Client, key: &str) -> Result<Value> {
 
 /// Waits for the next change of a watched key.
 async fn next(changes: &mut Changes) -> Result<Change> {
-    let change = timeout(PATIENCE, changes.next()).await?.context("the watch continues")??;
+    let change = timeout(TIMEOUT, changes.next()).await?.context("the watch continues")??;
     let value = change.change.new_value.as_deref().map_or("nothing", |value| value.get());
     println!("  changed: {} = {value}", change.change.key);
     Ok(change)

@@ -24,7 +24,7 @@ use crate::wire::calls::{AnswerHead, CallHead, Headers, join, split};
 use crate::wire::{Problem, headers, paths};
 
 /// The maximum number of calls queued for the writer. Callers wait while the queue is full.
-const QUEUE: usize = 1_024;
+const QUEUED_CALLS_MAX: usize = 1_024;
 /// The maximum number of calls that are written together.
 const CALLS_PER_WRITE_MAX: usize = 256;
 const TICK: Duration = Duration::from_millis(500);
@@ -74,7 +74,7 @@ pub(crate) enum NoAnswer {
 
 type Reply = oneshot::Sender<Result<Answer, NoAnswer>>;
 
-struct Waiting {
+struct QueuedCall {
     request: Request,
     reply: Reply,
 }
@@ -84,7 +84,7 @@ struct Waiting {
 pub(crate) struct Channel {
     /// The queue of the task that owns the connection. The task runs on the async runtime of the first
     /// caller. If that runtime has shut down, the next call spawns a new task.
-    driver: Mutex<Option<mpsc::Sender<Waiting>>>,
+    driver: Mutex<Option<mpsc::Sender<QueuedCall>>>,
     channels_unsupported: AtomicBool,
 }
 
@@ -97,7 +97,7 @@ impl Channel {
     /// Sends a call and waits for the answer. If the future is dropped, the answer is ignored.
     pub(crate) async fn call(&self, base: &str, request: Request) -> Result<Answer, NoAnswer> {
         let (reply, answered) = oneshot::channel();
-        let sent = self.queue(base).send(Waiting { request, reply }).await;
+        let sent = self.queue(base).send(QueuedCall { request, reply }).await;
         let answer = match sent {
             Ok(()) => answered.await.unwrap_or(Err(NoAnswer::Lost)),
             Err(_) => Err(unreachable("the runtime of the connection has ended")),
@@ -108,12 +108,12 @@ impl Channel {
         answer
     }
 
-    fn queue(&self, base: &str) -> mpsc::Sender<Waiting> {
+    fn queue(&self, base: &str) -> mpsc::Sender<QueuedCall> {
         let mut driver = self.driver.lock();
         match &*driver {
             Some(queue) if !queue.is_closed() => queue.clone(),
             Some(_) | None => {
-                let (queue, waiting) = mpsc::channel(QUEUE);
+                let (queue, waiting) = mpsc::channel(QUEUED_CALLS_MAX);
                 tokio::spawn(drive(base.to_owned(), waiting));
                 driver.insert(queue).clone()
             }
@@ -121,7 +121,7 @@ impl Channel {
     }
 }
 
-async fn drive(base: String, mut waiting: mpsc::Receiver<Waiting>) {
+async fn drive(base: String, mut waiting: mpsc::Receiver<QueuedCall>) {
     while let Some(first) = waiting.recv().await {
         match socket::open(&base, paths::CALLS).await {
             Ok(socket) => {
@@ -129,7 +129,7 @@ async fn drive(base: String, mut waiting: mpsc::Receiver<Waiting>) {
                 OpenChannel::new(sink, stream).run(first, &mut waiting).await;
             }
             Err(error) => {
-                let why = no_channel(&error);
+                let why = classify_open_error(&error);
                 let _ = first.reply.send(Err(why.clone()));
                 while let Ok(next) = waiting.try_recv() {
                     let _ = next.reply.send(Err(why.clone()));
@@ -141,7 +141,7 @@ async fn drive(base: String, mut waiting: mpsc::Receiver<Waiting>) {
 
 /// Classifies a failure to open a channel. A status of 429 or above is a temporary refusal. Any other status
 /// means that the server does not support channels.
-fn no_channel(error: &OpenError) -> NoAnswer {
+fn classify_open_error(error: &OpenError) -> NoAnswer {
     match error.answer() {
         Some(response) if response.status().as_u16() >= 429 => {
             let retry_after = response.headers().get(headers::RETRY_AFTER);
@@ -164,7 +164,7 @@ type Socket = WebSocketStream<TcpStream>;
 /// The state that the reading task and the writing task share.
 struct Shared {
     pending: Mutex<HashMap<u64, Reply>>,
-    heard: Mutex<Instant>,
+    last_received: Mutex<Instant>,
 }
 
 impl Shared {
@@ -172,7 +172,7 @@ impl Shared {
         let mut pending = self.pending.lock();
         if pending.is_empty() {
             // Restart the silence timer, because the node had nothing to answer until now.
-            *self.heard.lock() = Instant::now();
+            *self.last_received.lock() = Instant::now();
         }
         pending.insert(id, reply);
     }
@@ -184,34 +184,33 @@ struct OpenChannel {
     answers: JoinHandle<()>,
     shared: Arc<Shared>,
     next_id: u64,
-    /// The time of the last write.
-    used: Instant,
+    last_write: Instant,
 }
 
 impl OpenChannel {
     fn new(sink: SplitSink<Socket, Message>, stream: SplitStream<Socket>) -> Self {
-        let shared = Shared { pending: Mutex::default(), heard: Mutex::new(Instant::now()) };
+        let shared = Shared { pending: Mutex::default(), last_received: Mutex::new(Instant::now()) };
         let shared = Arc::new(shared);
         let answers = tokio::spawn(read_answers(stream, shared.clone()));
-        Self { sink, answers, shared, next_id: 0, used: Instant::now() }
+        Self { sink, answers, shared, next_id: 0, last_write: Instant::now() }
     }
 
-    async fn run(mut self, first: Waiting, waiting: &mut mpsc::Receiver<Waiting>) {
-        let mut together = vec![first];
+    async fn run(mut self, first: QueuedCall, waiting: &mut mpsc::Receiver<QueuedCall>) {
+        let mut batch = vec![first];
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            if !together.is_empty() && self.write(&mut together, waiting).await.is_none() {
+            if !batch.is_empty() && self.write(&mut batch, waiting).await.is_none() {
                 break;
             }
             tokio::select! {
-                taken = waiting.recv_many(&mut together, CALLS_PER_WRITE_MAX) => if taken == 0 { break },
+                taken = waiting.recv_many(&mut batch, CALLS_PER_WRITE_MAX) => if taken == 0 { break },
                 _ = &mut self.answers => break,
-                _ = tick.tick() => if self.look().await.is_none() { break },
+                _ = tick.tick() => if self.check_connection().await.is_none() { break },
             }
         }
         self.answers.abort();
-        for unsent in together {
+        for unsent in batch {
             let _ = unsent.reply.send(Err(unreachable("the connection broke")));
         }
         for (_, reply) in self.shared.pending.lock().drain() {
@@ -223,19 +222,19 @@ impl OpenChannel {
     /// callers at once, so the writer yields first to let those callers add their next calls to the batch.
     async fn write(
         &mut self,
-        together: &mut Vec<Waiting>,
-        waiting: &mut mpsc::Receiver<Waiting>,
+        batch: &mut Vec<QueuedCall>,
+        waiting: &mut mpsc::Receiver<QueuedCall>,
     ) -> Option<()> {
         if !self.shared.pending.lock().is_empty() {
             tokio::task::yield_now().await;
         }
-        while together.len() < CALLS_PER_WRITE_MAX
+        while batch.len() < CALLS_PER_WRITE_MAX
             && let Ok(next) = waiting.try_recv()
         {
-            together.push(next);
+            batch.push(next);
         }
-        self.used = Instant::now();
-        for Waiting { request, reply } in together.drain(..).filter(|call| !call.reply.is_closed()) {
+        self.last_write = Instant::now();
+        for QueuedCall { request, reply } in batch.drain(..).filter(|call| !call.reply.is_closed()) {
             self.next_id += 1;
             let message = message(self.next_id, &request);
             self.shared.register_call(self.next_id, reply);
@@ -246,14 +245,14 @@ impl OpenChannel {
 
     /// Checks the connection, and sends a ping if the node is silent. Returns `None` if the connection must
     /// be closed because the node does not respond or because no call has used it for too long.
-    async fn look(&mut self) -> Option<()> {
+    async fn check_connection(&mut self) -> Option<()> {
         let quiet = {
             let mut pending = self.shared.pending.lock();
             pending.retain(|_, reply| !reply.is_closed());
             if pending.is_empty() {
-                return (self.used.elapsed() < IDLE_MAX).then_some(());
+                return (self.last_write.elapsed() < IDLE_MAX).then_some(());
             }
-            self.shared.heard.lock().elapsed()
+            self.shared.last_received.lock().elapsed()
         };
         if quiet > SILENCE_MAX {
             return None;
@@ -278,7 +277,7 @@ fn message(id: u64, request: &Request) -> Message {
 
 async fn read_answers(mut stream: SplitStream<Socket>, shared: Arc<Shared>) {
     while let Some(Ok(message)) = stream.next().await {
-        *shared.heard.lock() = Instant::now();
+        *shared.last_received.lock() = Instant::now();
         let Message::Binary(message) = message else { continue };
         let Ok((AnswerHead { id, status, headers }, body)) = split(&message) else {
             tracing::warn!("ignored an answer that cannot be read");

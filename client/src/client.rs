@@ -165,7 +165,7 @@ fn base_url(node: &str) -> Result<String, Error> {
     let parsed =
         reqwest::Url::parse(&url).map_err(|error| Error::Usage(format!("{node} is no address: {error}")))?;
     if parsed.scheme() != "http" || !parsed.has_host() {
-        return Err(Error::Usage(format!("{node} is no address: only http:// is spoken")));
+        return Err(Error::Usage(format!("{node} is no address: only http:// is supported")));
     }
     Ok(url.trim_end_matches('/').to_owned())
 }

@@ -61,8 +61,8 @@ impl Cluster {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn transfer_leadership(&self, to: Option<&str>) -> Result<LeadershipTransferred, Error> {
-        let wish = TransferLeadership { to: to.map(str::to_owned) };
-        self.client.call(Call::post(paths::CLUSTER_TRANSFER, &wish)?).await
+        let request = TransferLeadership { to: to.map(str::to_owned) };
+        self.client.call(Call::post(paths::CLUSTER_TRANSFER, &request)?).await
     }
 
     /// Completes an upgrade by switching the state machine to the newest rules version that every member

@@ -8,8 +8,7 @@ use reqwest::Method;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::http::Call;
-use crate::run_wait::BoxedCall;
+use crate::http::{BoxedCall, Call};
 use crate::wire::{
     self, AckMessage, BroadcastAccepted, BroadcastReplies, ComponentView, ComponentsQuery, DrainComponent,
     DurableMessage, MessageAccepted, MessageReply, MessagesMoved, MessagesQuery, NackMessage, Page, Poll,
@@ -91,7 +90,7 @@ impl Components {
     pub async fn poll(&self, id: &str, max: u32, wait: Duration) -> Result<Polled, Error> {
         let body = Poll { max: Some(max), wait: Some(wait.into()) };
         let call = Call::post(paths::fill(paths::COMPONENT_POLL, id), &body)?;
-        self.client.call(call.patience(wait).once()).await
+        self.client.call(call.server_wait(wait).once()).await
     }
 
     /// Prepares a message to a component. Await the returned value to send the message and get the reply:
@@ -249,7 +248,7 @@ impl Send {
         let payload = self.payload.map_err(|error| Error::not_serializable("the payload", &error))?;
         let body = wire::SendMessage { kind: self.kind, payload: Some(payload), durable: false };
         let query = WaitQuery { timeout: Some(u64::try_from(self.timeout.as_millis()).unwrap_or(u64::MAX)) };
-        Ok(Call::post(self.path, &body)?.query(&query).patience(self.timeout).once())
+        Ok(Call::post(self.path, &body)?.query(&query).server_wait(self.timeout).once())
     }
 }
 

@@ -16,7 +16,7 @@ use crate::wire::headers;
 use crate::{Client, Error, backoff};
 
 /// Extra time for the node to copy its state before answering. It is added to the attempt timeout.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PREPARATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The download fails if the node sends nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
 
@@ -32,21 +32,21 @@ pub struct Download {
 impl Download {
     /// Asks one node after another until one starts to send the file.
     pub(crate) async fn begin(client: &Client, target: &str) -> Result<Self, Error> {
-        let give_up = Instant::now() + client.timeout();
+        let deadline = Instant::now() + client.timeout();
         let nodes = u32::try_from(client.nodes().len()).unwrap_or(u32::MAX);
         let (mut position, mut attempts) = (client.preferred(), 0);
         loop {
-            let failure = match Self::ask(client, position, target).await {
+            let failure = match Self::try_node(client, position, target).await {
                 Ok(download) => return Ok(download),
                 Err(failure) => failure,
             };
             attempts += 1;
-            let last = failure.tell(attempts);
+            let last = failure.into_error(attempts);
             let pause = match attempts % nodes {
                 0 => backoff::pause(attempts / nodes - 1),
                 _ => Duration::ZERO,
             };
-            if !last.is_retryable() || !client.retries() || Instant::now() + pause >= give_up {
+            if !last.is_retryable() || !client.retries() || Instant::now() + pause >= deadline {
                 return Err(last);
             }
             tokio::time::sleep(pause).await;
@@ -54,15 +54,15 @@ impl Download {
         }
     }
 
-    async fn ask(client: &Client, position: usize, target: &str) -> Result<Self, Failure> {
-        let within = client.attempt_timeout() + PATIENCE;
+    async fn try_node(client: &Client, position: usize, target: &str) -> Result<Self, Failure> {
+        let within = client.attempt_timeout() + PREPARATION_TIMEOUT;
         let node = client.node(position).to_owned();
         let request = client.http().get(format!("{node}{target}"));
         let silent = || TransportError::Silent { node: node.clone(), timeout: within };
         let response = timeout(within, request.send()).await.map_err(|_| Failure::Transport(silent()))?;
         let response = response.map_err(|error| Failure::Transport(error.into()))?;
         if !response.status().is_success() {
-            return Err(Failure::of(response, client.attempt_timeout()).await);
+            return Err(Failure::from_response(response, client.attempt_timeout()).await);
         }
         let number = |name| number(response.headers(), name);
         let (rev, size) = (number(headers::ORC_INDEX), number(reqwest::header::CONTENT_LENGTH.as_str()));
@@ -128,14 +128,14 @@ enum Failure {
 }
 
 impl Failure {
-    fn tell(self, attempts: u32) -> Error {
+    fn into_error(self, attempts: u32) -> Error {
         match self {
             Self::Problem(problem) => Error::Problem(problem),
             Self::Transport(last) => Error::Unreachable { attempts, executed: Some(false), last },
         }
     }
 
-    async fn of(response: Response, within: Duration) -> Self {
+    async fn from_response(response: Response, within: Duration) -> Self {
         let status = response.status().as_u16();
         let body = timeout(within, response.bytes()).await.ok().and_then(Result::ok);
         Self::Problem(Box::new(read_problem(status, &body.unwrap_or_default())))

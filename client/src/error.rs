@@ -177,7 +177,7 @@ impl Error {
 /// Whether the same request may succeed later. Overload and a missing leader are temporary. A component
 /// timeout is not retried, because the caller's time limit is already used up.
 pub(crate) fn is_retryable(problem: &Problem) -> bool {
-    let passing =
+    let is_transient =
         matches!(problem.status, 429 | 502..=504) && problem.code != crate::wire::codes::COMPONENT_TIMEOUT;
-    passing || problem.retryable
+    is_transient || problem.retryable
 }

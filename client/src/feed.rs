@@ -47,11 +47,11 @@ impl Feed {
             self.connect(last).await?;
             return Ok(events);
         };
-        let goes_on = match timeout(SILENCE_MAX, connection.body.next()).await {
+        let continues = match timeout(SILENCE_MAX, connection.body.next()).await {
             Ok(Some(Ok(chunk))) => connection.parser.push(&chunk, &mut events).is_ok(),
             Ok(Some(Err(_)) | None) | Err(_) => false,
         };
-        if goes_on {
+        if continues {
             self.failures = 0;
         } else {
             tracing::debug!(target = %self.target, last, "event stream broke");

@@ -2,6 +2,7 @@
 //! the call succeeds or its deadline passes. A call uses the node's call channel if possible, and a plain
 //! HTTP request otherwise.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,6 +22,8 @@ use crate::{Client, Error, socket};
 /// The maximum size of a body that is sent over a channel, in bytes. Larger bodies use a plain HTTP request.
 const CHANNEL_BODY_MAX: usize = 1 << 20;
 
+pub(crate) type BoxedCall<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
+
 /// A request with its timeout and retry settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
@@ -30,7 +33,7 @@ pub(crate) struct Call {
     headers: Vec<(&'static str, String)>,
     /// How long the node may hold the request before answering. This time is added to the timeouts of the
     /// attempt and of the call.
-    patience: Duration,
+    server_wait: Duration,
     /// If set, the call is retried only when the failed attempt is known to have had no effect.
     once: bool,
 }
@@ -64,7 +67,7 @@ impl Call {
 
     fn new(method: Method, path: impl Into<String>) -> Self {
         let (target, headers) = (path.into(), Vec::new());
-        Self { method, target, body: None, headers, patience: Duration::ZERO, once: false }
+        Self { method, target, body: None, headers, server_wait: Duration::ZERO, once: false }
     }
 
     pub(crate) fn json<B: Serialize>(mut self, body: &B) -> Result<Self, Error> {
@@ -94,8 +97,8 @@ impl Call {
         }
     }
 
-    pub(crate) fn patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    pub(crate) fn server_wait(mut self, server_wait: Duration) -> Self {
+        self.server_wait = server_wait;
         self
     }
 
@@ -124,11 +127,11 @@ enum Failure {
 
 impl Failure {
     fn allows_retry(&self, call: &Call) -> bool {
-        let passing = match self {
+        let is_transient = match self {
             Self::Transport { error, .. } => !error.is_usage(),
             Self::Problem { problem, .. } => is_retryable(problem),
         };
-        passing && (!call.once || self.executed() == Some(false))
+        is_transient && (!call.once || self.executed() == Some(false))
     }
 
     fn executed(&self) -> Option<bool> {
@@ -166,7 +169,7 @@ impl Client {
     }
 
     async fn send(&self, call: &Call) -> Result<Bytes, Error> {
-        let timeout = self.timeout() + call.patience;
+        let timeout = self.timeout() + call.server_wait;
         let deadline = Instant::now() + timeout;
         let (mut position, mut attempts, mut executed) = (self.preferred(), 0, Some(false));
         let nodes = u32::try_from(self.nodes().len()).unwrap_or(u32::MAX);
@@ -194,7 +197,7 @@ impl Client {
             }
             let pause = failure.pause(attempts, nodes);
             if Instant::now() + pause >= deadline {
-                return Err(out_of_time(failure, timeout, attempts, executed));
+                return Err(deadline_error(failure, timeout, attempts, executed));
             }
             tokio::time::sleep(pause).await;
             position += 1;
@@ -202,10 +205,10 @@ impl Client {
     }
 
     async fn attempt(&self, position: usize, call: &Call, remaining: Duration) -> Result<Bytes, Failure> {
-        let timeout = remaining.min(self.attempt_timeout() + call.patience);
+        let timeout = remaining.min(self.attempt_timeout() + call.server_wait);
         let answer = match self.over_channel(position, call, timeout).await {
             Some(answer) => answer?,
-            None => self.plainly(position, call, timeout).await.map_err(|error| Failure::Transport {
+            None => self.over_http(position, call, timeout).await.map_err(|error| Failure::Transport {
                 is_refused: is_refused(&error),
                 error: error.into(),
             })?,
@@ -258,7 +261,7 @@ impl Client {
     }
 
     /// Sends a call as a plain HTTP request.
-    async fn plainly(
+    async fn over_http(
         &self,
         position: usize,
         call: &Call,
@@ -334,7 +337,7 @@ fn final_error(failure: Failure, attempts: u32, executed: Option<bool>) -> Error
     }
 }
 
-fn out_of_time(failure: Failure, timeout: Duration, attempts: u32, executed: Option<bool>) -> Error {
+fn deadline_error(failure: Failure, timeout: Duration, attempts: u32, executed: Option<bool>) -> Error {
     match failure {
         Failure::Transport { error: last, .. } => Error::Unreachable { attempts, executed, last },
         Failure::Problem { problem, .. } => Error::DeadlineExceeded {

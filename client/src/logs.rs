@@ -25,9 +25,12 @@ pub(crate) async fn page(
 /// Opens a stream of the log of a run or task. `template` is the route to call.
 pub(crate) fn follow(client: Client, template: &str, id: &str, query: &LogsQuery) -> LogFollower {
     let target = format!("{}{}", paths::fill(template, id), wire::write_query(query));
-    let following =
-        Following { feed: Feed::new(client, target), last: String::new(), ready: Vec::new().into_iter() };
-    LogFollower { inner: unfold(Some(following), Following::step).boxed() }
+    let subscription = LogSubscription {
+        feed: Feed::new(client, target),
+        last: String::new(),
+        ready: Vec::new().into_iter(),
+    };
+    LogFollower { inner: unfold(Some(subscription), LogSubscription::step).boxed() }
 }
 
 /// A stream of log pages. The stream reconnects automatically and delivers each line exactly once. It ends
@@ -44,23 +47,23 @@ impl Stream for LogFollower {
     }
 }
 
-struct Following {
+struct LogSubscription {
     feed: Feed,
     /// The `next` of the last page that the caller has received.
     last: String,
     ready: std::vec::IntoIter<crate::sse::SseEvent>,
 }
 
-impl Following {
-    async fn step(following: Option<Self>) -> Option<(Result<LogPage, Error>, Option<Self>)> {
-        let mut this = following?;
+impl LogSubscription {
+    async fn step(subscription: Option<Self>) -> Option<(Result<LogPage, Error>, Option<Self>)> {
+        let mut this = subscription?;
         loop {
             if let Some(event) = this.ready.next() {
                 return match serde_json::from_str::<LogPage>(&event.data) {
                     Ok(page) => {
                         this.last.clone_from(&page.next);
-                        let goes_on = !page.ended;
-                        Some((Ok(page), goes_on.then_some(this)))
+                        let continues = !page.ended;
+                        Some((Ok(page), continues.then_some(this)))
                     }
                     Err(error) => Some((Err(Error::Decode(error)), None)),
                 };

@@ -1,27 +1,32 @@
 //! Calls for starting, inspecting, controlling and retrying runs.
 
 use std::collections::BTreeMap;
+use std::future::IntoFuture;
+use std::time::Duration;
 
 use reqwest::Method;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
-use crate::http::Call;
+use crate::http::{BoxedCall, Call};
 use crate::logs::{self, LogFollower};
-use crate::run_wait::{RunWait, WaitTarget};
+use crate::wait::{LONG_POLL_MAX, millis, wait_until};
 use crate::wire::{
-    self, Explanation, LogPage, LogsQuery, Page, Priority, Raw, Reason, RunChanged, RunStarted, RunStatus,
-    RunSummary, RunView, RunsQuery, StartRun, paths,
+    self, ChildView, Explanation, ItemView, ItemsQuery, LogPage, LogsQuery, Page, PageQuery, Priority, Raw,
+    Reason, RerunRun, RetryRun, RunChanged, RunGraph, RunStarted, RunStatus, RunSummary, RunView, RunsQuery,
+    StartQuery, StartRun, StepView, paths,
 };
 use crate::{Client, Error};
 
 /// The workflow that a run executes.
 #[derive(Debug)]
 pub struct Workflow {
-    what: What,
+    source: WorkflowSource,
 }
 
 #[derive(Debug)]
-enum What {
+enum WorkflowSource {
     Definition(Result<Raw, serde_json::Error>),
     Named(String, Option<u64>),
 }
@@ -30,19 +35,19 @@ impl Workflow {
     /// A definition that is sent with the request: an object with the workflow's name and steps.
     #[must_use]
     pub fn definition<D: Serialize>(definition: D) -> Self {
-        Self { what: What::Definition(wire::raw(&definition)) }
+        Self { source: WorkflowSource::Definition(wire::raw(&definition)) }
     }
 
     /// The latest version of a stored workflow.
     #[must_use]
     pub fn named(name: impl Into<String>) -> Self {
-        Self { what: What::Named(name.into(), None) }
+        Self { source: WorkflowSource::Named(name.into(), None) }
     }
 
     /// A given version of a stored workflow.
     #[must_use]
     pub fn version(name: impl Into<String>, version: u64) -> Self {
-        Self { what: What::Named(name.into(), Some(version)) }
+        Self { source: WorkflowSource::Named(name.into(), Some(version)) }
     }
 }
 
@@ -194,17 +199,17 @@ impl Start {
     /// Starts the run and waits for it to end: `orc.runs().start(workflow).wait().timeout(limit).await?`.
     /// Only one request is needed if the run ends within 20 s.
     pub fn wait(self) -> RunWait {
-        RunWait { client: self.client.clone(), of: WaitTarget::Start(Box::new(self)), timeout: None }
+        RunWait { client: self.client.clone(), target: WaitTarget::Start(Box::new(self)), timeout: None }
     }
 
-    pub(crate) fn call(self) -> Result<Call, Error> {
-        let (definition, workflow, version) = match self.workflow.what {
-            What::Definition(definition) => {
+    fn call(self) -> Result<Call, Error> {
+        let (definition, workflow, version) = match self.workflow.source {
+            WorkflowSource::Definition(definition) => {
                 let definition =
                     definition.map_err(|error| Error::not_serializable("the definition", &error))?;
                 (Some(definition), None, None)
             }
-            What::Named(name, version) => (None, Some(name), version),
+            WorkflowSource::Named(name, version) => (None, Some(name), version),
         };
         let mut inputs = BTreeMap::new();
         for (name, value) in self.inputs {
@@ -236,8 +241,8 @@ impl Start {
 /// A handle for an existing run.
 #[derive(Clone, Debug)]
 pub struct RunHandle {
-    pub(crate) client: Client,
-    pub(crate) id: String,
+    client: Client,
+    id: String,
 }
 
 impl RunHandle {
@@ -271,7 +276,7 @@ impl RunHandle {
 
     /// Waits for the end of the run: `run.wait().timeout(limit).await?`.
     pub fn wait(&self) -> RunWait {
-        RunWait { client: self.client.clone(), of: WaitTarget::Run(self.id.clone()), timeout: None }
+        RunWait { client: self.client.clone(), target: WaitTarget::Run(self.id.clone()), timeout: None }
     }
 
     /// Cancels the run. Running attempts get time to stop, and the workflow's handlers are executed.
@@ -279,7 +284,7 @@ impl RunHandle {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn cancel(&self, reason: Option<&str>) -> Result<RunStatus, Error> {
-        self.steer(paths::RUN_CANCEL, reason).await
+        self.change_status(paths::RUN_CANCEL, reason).await
     }
 
     /// Pauses the run. Running attempts may finish, but no further steps start.
@@ -287,7 +292,7 @@ impl RunHandle {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn pause(&self, reason: Option<&str>) -> Result<RunStatus, Error> {
-        self.steer(paths::RUN_PAUSE, reason).await
+        self.change_status(paths::RUN_PAUSE, reason).await
     }
 
     /// Resumes a paused run.
@@ -295,7 +300,7 @@ impl RunHandle {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn resume(&self, reason: Option<&str>) -> Result<RunStatus, Error> {
-        self.steer(paths::RUN_RESUME, reason).await
+        self.change_status(paths::RUN_RESUME, reason).await
     }
 
     /// Deletes the run, which must have ended.
@@ -312,7 +317,7 @@ impl RunHandle {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn terminate(&self, reason: Option<&str>) -> Result<RunStatus, Error> {
-        self.steer(paths::RUN_TERMINATE, reason).await
+        self.change_status(paths::RUN_TERMINATE, reason).await
     }
 
     /// Sends a signal to the run. The signal is stored until a step consumes it.
@@ -325,10 +330,156 @@ impl RunHandle {
         Ok(changed.status)
     }
 
-    async fn steer(&self, template: &str, reason: Option<&str>) -> Result<RunStatus, Error> {
+    async fn change_status(&self, template: &str, reason: Option<&str>) -> Result<RunStatus, Error> {
         let body = Reason { reason: reason.map(str::to_owned) };
         let changed: RunChanged =
             self.client.call(Call::post(paths::fill(template, &self.id), &body)?).await?;
         Ok(changed.status)
+    }
+
+    /// Starts a new run that continues from the failed steps of this run. This run must have ended
+    /// unsuccessfully.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn retry(&self, asked: &RetryRun) -> Result<RunStarted, Error> {
+        self.client.call(Call::post(paths::fill(paths::RUN_RETRY, &self.id), asked)?).await
+    }
+
+    /// Starts a new run that repeats this one, from its start or from a given step. This run must have ended.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn rerun(&self, asked: &RerunRun) -> Result<RunStarted, Error> {
+        self.client.call(Call::post(paths::fill(paths::RUN_RERUN, &self.id), asked)?).await
+    }
+
+    /// Reads a step of the run.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn step(&self, step: &str) -> Result<StepView, Error> {
+        self.client.call(Call::get(self.step_path(paths::RUN_STEP, step))).await
+    }
+
+    /// Lists the items of a `foreach` step in their order.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn items(&self, step: &str, query: &ItemsQuery) -> Result<Page<ItemView>, Error> {
+        self.client.call(Call::get(self.step_path(paths::RUN_ITEMS, step)).query(query)).await
+    }
+
+    /// Lists the runs that this run has started, newest first.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn children(&self, query: &PageQuery) -> Result<Page<ChildView>, Error> {
+        self.client.call(Call::get(paths::fill(paths::RUN_CHILDREN, &self.id)).query(query)).await
+    }
+
+    /// Reads the steps of the run and their dependencies as a graph.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn graph(&self) -> Result<RunGraph, Error> {
+        self.client.call(Call::get(paths::fill(paths::RUN_GRAPH, &self.id))).await
+    }
+
+    fn step_path(&self, template: &str, step: &str) -> String {
+        paths::fill(&paths::fill(template, &self.id), step)
+    }
+}
+
+/// Waits for a run to end. Await this value to get the [`RunResult`].
+#[derive(Debug)]
+#[must_use = "the wait only begins when it is awaited"]
+pub struct RunWait {
+    client: Client,
+    target: WaitTarget,
+    timeout: Option<Duration>,
+}
+
+#[derive(Debug)]
+enum WaitTarget {
+    /// The id of an existing run.
+    Run(String),
+    /// A run that must be started before the wait begins.
+    Start(Box<Start>),
+}
+
+impl RunWait {
+    /// Sets a timeout after which the wait fails with [`Error::DeadlineExceeded`]. By default, the wait
+    /// continues for as long as nodes answer.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
+        self
+    }
+}
+
+impl IntoFuture for RunWait {
+    type Output = Result<RunResult, Error>;
+    type IntoFuture = BoxedCall<RunResult>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move {
+            let begun = Instant::now();
+            let id = match self.target {
+                WaitTarget::Run(id) => id,
+                WaitTarget::Start(start) => {
+                    let wait = self.timeout.map_or(LONG_POLL_MAX, |timeout| timeout.min(LONG_POLL_MAX));
+                    let query = StartQuery { wait: Some(millis(wait)) };
+                    let view: RunView =
+                        self.client.call(start.call()?.query(&query).server_wait(wait)).await?;
+                    if view.status.is_terminal() {
+                        return Ok(RunResult { view });
+                    }
+                    view.id
+                }
+            };
+            let path = paths::fill(paths::RUN_WAIT, &id);
+            let ended = |view: &RunView| view.status.is_terminal();
+            wait_until(&self.client, &path, begun, self.timeout, ended).await.map(|view| RunResult { view })
+        })
+    }
+}
+
+/// The result of a run that has ended.
+#[derive(Clone, Debug)]
+pub struct RunResult {
+    view: RunView,
+}
+
+impl RunResult {
+    /// The final status of the run.
+    #[must_use]
+    pub fn status(&self) -> &RunStatus {
+        &self.view.status
+    }
+
+    /// The steps of the run, in the order of the definition.
+    #[must_use]
+    pub fn steps(&self) -> &[StepView] {
+        &self.view.steps
+    }
+
+    /// The complete final state of the run.
+    #[must_use]
+    pub fn view(&self) -> &RunView {
+        &self.view
+    }
+
+    /// Deserializes the outputs of the run. Missing outputs are treated as `null`.
+    ///
+    /// # Errors
+    /// [`Error::NotCompleted`] if the run did not complete, [`Error::Decode`] if its outputs do not have the
+    /// shape of `T`.
+    pub fn output<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        let view = &self.view;
+        if view.status != RunStatus::Completed {
+            let (id, status, error) = (view.id.clone(), view.status.to_string(), view.error.clone());
+            return Err(Error::NotCompleted { id, status, error });
+        }
+        serde_json::from_str(view.outputs.as_deref().map_or("null", |raw| raw.get())).map_err(Error::Decode)
     }
 }

@@ -11,8 +11,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use crate::events::subscribe;
-use crate::http::Call;
-use crate::run_wait::BoxedCall;
+use crate::http::{BoxedCall, Call};
 use crate::snapshots::Snapshots;
 use crate::wire::{
     self, Event, ExportQuery, KeysQuery, Page, SetState, StateChanged, StateDeleted, StateDiff, StateEntry,

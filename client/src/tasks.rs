@@ -4,24 +4,27 @@
 use std::future::IntoFuture;
 use std::time::Duration;
 
+use reqwest::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use crate::http::Call;
+use crate::http::{BoxedCall, Call};
 use crate::logs::{self, LogFollower};
-use crate::run_wait::{BoxedCall, wait_until};
+use crate::wait::wait_until;
 use crate::wire::{
-    self, AttemptHeartbeat, AttemptPulse, CompleteAttempt, FailAttempt, FailAttemptLeaving, LogEntry,
-    LogPage, LogToken, LogsQuery, Millis, Page, Priority, Reason, Retry, ScheduleTask, ScheduleTasks,
-    TaskChanged, TaskScheduled, TaskStatus, TaskView, TasksQuery, TasksScheduled, When, paths,
+    self, ActionBacklog, ActionChanged, AttemptHeartbeat, AttemptPulse, ChangeTask, CompleteAttempt,
+    DeadQuery, Explanation, FailAttempt, FailAttemptLeaving, LogEntry, LogPage, LogToken, LogsQuery, Millis,
+    Page, Priority, Reason, Retry, ScheduleTask, ScheduleTasks, SelectDead, TaskChanged, TaskRequeued,
+    TaskScheduled, TaskStatus, TaskView, TasksDropped, TasksQuery, TasksRequeued, TasksScheduled, When,
+    paths,
 };
 use crate::{Client, Error};
 
 /// Calls for tasks, see [`Client::tasks`].
 #[derive(Clone, Debug)]
 pub struct Tasks {
-    pub(crate) client: Client,
+    client: Client,
 }
 
 impl Tasks {
@@ -139,6 +142,87 @@ impl Tasks {
     pub async fn log(&self, id: &str, token: u64, lines: &[LogEntry]) -> Result<(), Error> {
         let call = Call::post_lines(paths::fill(paths::TASK_LOGS, id), lines)?;
         self.client.call_unit(call.query(&LogToken { token })).await
+    }
+
+    /// Explains why a task waits, or how it ended.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn explain(&self, id: &str) -> Result<Explanation, Error> {
+        self.client.call(Call::get(paths::fill(paths::TASK_EXPLAIN, id))).await
+    }
+
+    /// Changes the priority of a task that is not running.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails. The error code is `INVALID_TRANSITION` if the task is running
+    /// or has ended.
+    pub async fn set_priority(&self, id: &str, priority: Priority) -> Result<TaskStatus, Error> {
+        let call =
+            Call::mutation(Method::PATCH, paths::fill(paths::TASK, id)).json(&ChangeTask { priority })?;
+        let changed: TaskChanged = self.client.call(call).await?;
+        Ok(changed.status)
+    }
+
+    /// Counts the waiting and running tasks of each action.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn backlog(&self) -> Result<Page<ActionBacklog>, Error> {
+        self.client.call(Call::get(paths::TASKS_BACKLOG)).await
+    }
+
+    /// Pauses an action: its tasks are not assigned to workers. Running attempts continue.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn pause_action(&self, action: &str) -> Result<ActionChanged, Error> {
+        let path = paths::fill(paths::ACTION_PAUSE, action);
+        self.client.call(Call::post(path, &Reason::default())?).await
+    }
+
+    /// Resumes a paused action.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn resume_action(&self, action: &str) -> Result<ActionChanged, Error> {
+        let path = paths::fill(paths::ACTION_RESUME, action);
+        self.client.call(Call::post(path, &Reason::default())?).await
+    }
+
+    /// Lists the dead-lettered tasks, newest first. A standalone task is dead-lettered when all its attempts
+    /// have failed.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn dead(&self, query: &DeadQuery) -> Result<Page<TaskView>, Error> {
+        self.client.call(Call::get(paths::TASKS_DEAD).query(query)).await
+    }
+
+    /// Replaces a dead-lettered task with a new one.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails. The error code is `INVALID_TRANSITION` if the task is not on
+    /// the dead-letter list.
+    pub async fn retry(&self, id: &str) -> Result<TaskRequeued, Error> {
+        self.client.call(Call::post(paths::fill(paths::TASK_RETRY, id), &Reason::default())?).await
+    }
+
+    /// Replaces several dead-lettered tasks with new tasks. One call handles a limited number of tasks, so
+    /// repeat the call until [`TasksRequeued::remaining`] is 0.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn requeue_dead(&self, which: &SelectDead) -> Result<TasksRequeued, Error> {
+        self.client.call(Call::post(paths::TASKS_DEAD_REQUEUE, which)?).await
+    }
+
+    /// Removes tasks from the dead-letter list. The tasks themselves can still be read.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn drop_dead(&self, which: &SelectDead) -> Result<TasksDropped, Error> {
+        self.client.call(Call::post(paths::TASKS_DEAD_DROP, which)?).await
     }
 }
 
@@ -323,7 +407,7 @@ impl IntoFuture for TaskWait {
         Box::pin(async move {
             let path = paths::fill(paths::TASK_WAIT, &self.id);
             let ended = |view: &TaskView| view.status.is_terminal();
-            wait_until(&self.client, &path, (Instant::now(), self.timeout), ended)
+            wait_until(&self.client, &path, Instant::now(), self.timeout, ended)
                 .await
                 .map(|view| TaskResult { view })
         })

@@ -5,7 +5,7 @@ mod support;
 use orc_client::{Client, Error};
 use serde_json::json;
 use support::http::{FakeHttp, ScriptedAnswer};
-use support::soon;
+use support::with_timeout;
 
 fn refusal(status: u16, code: &str) -> ScriptedAnswer {
     ScriptedAnswer::Answer(status, "", json!({ "status": status, "code": code }).to_string())
@@ -17,7 +17,7 @@ async fn a_backup_comes_from_the_first_node_that_sends_one() {
     let whole = ScriptedAnswer::Answer(200, "orc-index: 7\r\n", "a whole backup".to_owned());
     let second = FakeHttp::start([refusal(429, "LIMIT_EXCEEDED"), whole]).await;
     let client = Client::builder().nodes([&first.url, &second.url]).build().expect("nodes");
-    let mut backup = soon("a backup", client.cluster().backup()).await.expect("it begins");
+    let mut backup = with_timeout("a backup", client.cluster().backup()).await.expect("the download starts");
     assert_eq!((backup.rev(), backup.size()), (7, 14));
     let mut file = Vec::new();
     assert_eq!(backup.write_to(&mut file).await.expect("the whole backup arrives"), 14);
@@ -29,7 +29,7 @@ async fn a_backup_comes_from_the_first_node_that_sends_one() {
 async fn a_permanent_refusal_is_returned_at_once() {
     let node = FakeHttp::start([refusal(403, "FORBIDDEN")]).await;
     let client = Client::builder().nodes([&node.url]).build().expect("a node");
-    let refused = soon("an answer", client.cluster().backup_stale()).await;
+    let refused = with_timeout("an answer", client.cluster().backup_stale()).await;
     assert!(matches!(refused, Err(Error::Problem(problem)) if problem.code == "FORBIDDEN"));
     assert_eq!(node.requests()[0].line, "GET /api/v1/cluster/backup?consistency=stale");
 }
@@ -40,7 +40,9 @@ async fn an_incomplete_backup_is_an_error() {
         FakeHttp::start([ScriptedAnswer::Cut("orc-index: 7\r\ncontent-length: 100\r\n", "half".to_owned())])
             .await;
     let client = Client::builder().nodes([&node.url]).build().expect("a node");
-    let mut backup = soon("a backup", client.cluster().backup()).await.expect("it begins");
-    let error = soon("the end", backup.write_to(&mut Vec::new())).await.expect_err("half");
+    let mut backup = with_timeout("a backup", client.cluster().backup()).await.expect("the download starts");
+    let error = with_timeout("the end", backup.write_to(&mut Vec::new()))
+        .await
+        .expect_err("the backup is incomplete");
     assert!(matches!(error, Error::Unreachable { .. }), "{error:?}");
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use orc_client::{Client, Error, Workflow};
 use serde_json::{Value, json};
 use support::http::{FakeHttp, ScriptedAnswer};
-use support::soon;
+use support::with_timeout;
 use tokio::net::TcpListener;
 
 fn client(nodes: &[&FakeHttp]) -> Client {
@@ -43,7 +43,7 @@ async fn a_mutation_is_tried_on_all_nodes_with_the_same_key() {
         FakeHttp::start([problem(503, "NO_LEADER", json!(false)), problem(429, "QUEUE_FULL", json!(false))])
             .await;
     let client = client(&[&first, &second]);
-    let set = soon("the answer", async { client.state().set("a/b", 1).if_version(2).await })
+    let set = with_timeout("the answer", async { client.state().set("a/b", 1).if_version(2).await })
         .await
         .expect("the third attempt succeeds");
     assert_eq!((set.version, set.rev), (3, 42));
@@ -59,7 +59,7 @@ async fn a_mutation_is_tried_on_all_nodes_with_the_same_key() {
     keys.dedup();
     assert!(keys.len() == 1 && keys[0].is_some(), "{keys:?}");
 
-    client.state().get("k").await.expect("the node that worked last");
+    client.state().get("k").await.expect("the read goes to the node that answered last");
     assert_eq!(first.requests().len(), 4);
     assert_eq!(first.header("orc-min-index")[3].as_deref(), Some("42"), "a read is as new as the last write");
 }
@@ -87,7 +87,7 @@ async fn permanent_errors_are_not_retried() {
         .expect_err("a time-out");
     assert_eq!(silent.code(), "COMPONENT_TIMEOUT");
     assert_eq!(node.requests()[1].line, "POST /api/v1/components/c/messages?timeout=5");
-    assert!(client.state().get("k").await.expect("no key is no error").is_none());
+    assert!(client.state().get("k").await.expect("a missing key is not an error").is_none());
     assert_eq!(node.requests().len(), 3);
 }
 
@@ -129,16 +129,16 @@ async fn a_deadline_error_contains_the_last_failure() {
     assert_eq!((error.code(), error.executed(), error.is_retryable()), ("NO_LEADER", Some(false), true));
 
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let nobody = format!("http://{}", listener.local_addr().expect("bound"));
+    let unused = format!("http://{}", listener.local_addr().expect("bound"));
     drop(listener);
     let client =
-        Client::builder().nodes([nobody]).timeout(Duration::from_millis(300)).build().expect("an address");
+        Client::builder().nodes([unused]).timeout(Duration::from_millis(300)).build().expect("an address");
     let error = client.state().set("k", 1).await.expect_err("no node is reachable");
     assert_eq!((error.code(), error.executed()), ("UNREACHABLE", Some(false)));
 }
 
 /// Returns an address with no server behind it.
-async fn nowhere() -> String {
+async fn unused_address() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     format!("http://{}", listener.local_addr().expect("bound"))
 }
@@ -149,8 +149,8 @@ async fn refused_connections_fail_at_once_unless_a_node_answers() {
         let client = Client::builder().nodes(nodes).timeout(Duration::from_secs(60));
         client.give_up_when_refused().build().expect("addresses")
     };
-    let client = build(vec![nowhere().await, nowhere().await]);
-    let error = soon("the error", async { client.state().set("k", 1).await })
+    let client = build(vec![unused_address().await, unused_address().await]);
+    let error = with_timeout("the error", async { client.state().set("k", 1).await })
         .await
         .expect_err("no node is reachable");
     assert!(matches!(error, Error::Unreachable { attempts: 2, executed: Some(false), .. }), "{error:?}");
@@ -158,8 +158,8 @@ async fn refused_connections_fail_at_once_unless_a_node_answers() {
     // One node is down while the others elect a leader. This failure is temporary, so the call is retried.
     let elects = problem(503, "NO_LEADER", json!(false));
     let node = FakeHttp::start([elects.clone(), elects, entry()]).await;
-    let client = build(vec![nowhere().await, node.url.clone()]);
-    soon("the answer", async { client.state().set("k", 1).await })
+    let client = build(vec![unused_address().await, node.url.clone()]);
+    with_timeout("the answer", async { client.state().set("k", 1).await })
         .await
         .expect("the cluster has a leader again");
     assert_eq!(node.requests().len(), 3);

@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt};
 use orc_client::{Client, Error};
 use serde_json::json;
 use support::http::{FakeHttp, ScriptedAnswer};
-use support::soon;
+use support::with_timeout;
 
 fn events(seqs: impl IntoIterator<Item = u64>) -> String {
     let event = |seq| {
@@ -36,7 +36,7 @@ async fn a_reconnected_stream_delivers_each_event_once() {
     .await;
     let client = Client::builder().nodes([&first.url, &second.url]).build().expect("nodes");
     let stream = client.events().types(["state.*", "task.*"]).since_now().stream().await.expect("a page");
-    let items: Vec<_> = soon("events", stream.take(6).collect()).await;
+    let items: Vec<_> = with_timeout("events", stream.take(6).collect()).await;
 
     let seen: Vec<String> = items
         .iter()
@@ -58,7 +58,7 @@ async fn a_watch_reads_changes() {
     let node = FakeHttp::start([ScriptedAnswer::Stream(events([1, 2]))]).await;
     let client = Client::builder().nodes([&node.url]).build().expect("a node");
     let changes = client.state().watch_since("app.*", 0).take(2).try_collect::<Vec<_>>();
-    let changes = soon("changes", changes).await.expect("changes");
+    let changes = with_timeout("changes", changes).await.expect("changes");
     assert_eq!((changes[1].event.seq, changes[1].change.version), (2, 2));
     assert_eq!(node.requests()[0].line, "GET /api/v1/state/watch?pattern=app.*");
 }
@@ -69,7 +69,7 @@ async fn a_watch_from_a_log_index_resumes_after_the_last_event() {
         FakeHttp::start([ScriptedAnswer::Stream(events([5])), ScriptedAnswer::Stream(events([5, 6]))]).await;
     let client = Client::builder().nodes([&node.url]).build().expect("a node");
     let changes = client.state().watch_from_rev("app.*", 9).take(2).try_collect::<Vec<_>>();
-    let changes = soon("changes", changes).await.expect("changes");
+    let changes = with_timeout("changes", changes).await.expect("changes");
     assert_eq!(changes.iter().map(|change| change.event.seq).collect::<Vec<_>>(), [5, 6]);
     assert_eq!(node.requests()[0].line, "GET /api/v1/state/watch?pattern=app.*&rev=9");
     let asked = node.header("last-event-id");
@@ -82,7 +82,7 @@ async fn a_quiet_watch_resumes_after_the_last_heartbeat() {
     let node = FakeHttp::start([quiet, ScriptedAnswer::Stream(events([41]))]).await;
     let client = Client::builder().nodes([&node.url]).build().expect("a node");
     let mut changes = client.state().watch_from_rev("app.*", 9);
-    let change = soon("a change", changes.try_next()).await.expect("a change").expect("one");
+    let change = with_timeout("a change", changes.try_next()).await.expect("a change").expect("one");
     assert_eq!(change.event.seq, 41);
     assert_eq!(node.header("last-event-id")[1].as_deref(), Some("40"));
 }
@@ -93,6 +93,6 @@ async fn a_refused_stream_ends() {
     let node = FakeHttp::start([ScriptedAnswer::Answer(410, "", problem)]).await;
     let client = Client::builder().nodes([&node.url]).build().expect("a node");
     let stream = client.events().since(1).stream().await.expect("no call yet");
-    let items: Vec<_> = soon("the end", stream.collect()).await;
+    let items: Vec<_> = with_timeout("the end", stream.collect()).await;
     assert!(matches!(&items[..], [Err(error)] if error.code() == "EVENTS_COMPACTED"), "{items:?}");
 }

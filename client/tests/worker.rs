@@ -10,7 +10,7 @@ use orc_client::wire::session::ComponentMessage;
 use orc_client::{Client, TaskCtx, TaskError, Worker, WorkerError};
 use serde_json::{Value, json};
 use support::session::{FakeNode, FakeSession, TIME};
-use support::soon;
+use support::with_timeout;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinHandle;
 
@@ -82,12 +82,12 @@ impl Drop for PermitOnDrop {
 }
 
 async fn take(permits: &Semaphore) {
-    soon("a permit", permits.acquire()).await.expect("never closed").forget();
+    with_timeout("a permit", permits.acquire()).await.expect("never closed").forget();
 }
 
 #[tokio::test]
 async fn deadlines_follow_the_time_of_the_cluster() {
-    let (_rig, mut session) = fixture().await;
+    let (_fixture, mut session) = fixture().await;
     let deadline = TIME + 60_000;
     session
         .send(&format!(
@@ -100,7 +100,7 @@ async fn deadlines_follow_the_time_of_the_cluster() {
 
 #[tokio::test]
 async fn results_and_replies_reach_the_node() {
-    let (_rig, mut session) = fixture().await;
+    let (_fixture, mut session) = fixture().await;
     let hello = &session.hello;
     assert_eq!((hello.name.as_str(), hello.kind.as_str(), hello.slots), ("w", "worker", 3));
     assert_eq!(hello.capabilities, ["double", "gated", "left", "stubborn", "talker"]);
@@ -156,7 +156,7 @@ async fn a_cancelled_attempt_is_dropped_after_its_grace() {
 
 #[tokio::test]
 async fn log_lines_are_sent_before_the_result() {
-    let (_rig, mut session) = fixture().await;
+    let (_fixture, mut session) = fixture().await;
     session.send_task("t", 5, "talker", "3").await;
     let mut lines = Vec::new();
     loop {
@@ -234,7 +234,7 @@ async fn draining_waits_for_the_last_result() {
     assert!(!fixture.run.is_finished());
     session.accept("t", 1).await;
     session.send(r#"{"type":"bye","reason":"drained"}"#).await;
-    soon("the end", fixture.run).await.expect("no panic").expect("drained");
+    with_timeout("the end", fixture.run).await.expect("no panic").expect("drained");
 }
 
 #[tokio::test]
@@ -243,7 +243,7 @@ async fn a_superseded_worker_stops() {
     session.send_task("t", 1, "stubborn", "{}").await;
     take(&fixture.begun).await;
     session.send(r#"{"type":"bye","reason":"superseded"}"#).await;
-    let end = soon("the end", fixture.run).await.expect("no panic");
+    let end = with_timeout("the end", fixture.run).await.expect("no panic");
     assert!(matches!(end, Err(WorkerError::Superseded)), "{end:?}");
     take(&fixture.dropped).await;
 }
@@ -254,7 +254,7 @@ async fn a_refused_worker_stops() {
     let problem = r#"{"status":422,"code":"VALIDATION_FAILED","detail":"bad id"}"#;
     let node = FakeHttp::start([ScriptedAnswer::Answer(422, "", problem.to_owned())]).await;
     let client = Client::builder().nodes([&node.url]).build().expect("a node");
-    let end = soon("the end", Worker::new(client).run(pending())).await;
+    let end = with_timeout("the end", Worker::new(client).run(pending())).await;
     assert!(matches!(&end, Err(WorkerError::Refused(problem)) if problem.detail == "bad id"), "{end:?}");
 }
 
@@ -265,7 +265,7 @@ async fn a_background_worker_reports_its_connection_and_its_end() {
     let (connected, mut session) = tokio::join!(worker().start().connected(), node.welcome());
     let connected = connected.expect("the worker has a session");
     session.send(r#"{"type":"bye","reason":"superseded"}"#).await;
-    assert!(matches!(soon("its end", connected.stop()).await, Err(WorkerError::Superseded)));
+    assert!(matches!(with_timeout("its end", connected.stop()).await, Err(WorkerError::Superseded)));
 
     let (connected, mut session) = tokio::join!(worker().start().connected(), node.welcome());
     drop(connected.expect("the worker has a session"));

@@ -20,7 +20,8 @@ const RESULT_MAX: usize = 256 * 1024;
 /// Runs an attempt to its end and returns the message for the node.
 pub(super) async fn run(
     handler: Option<Arc<dyn TaskHandler>>,
-    (ctx, stop): (TaskCtx, StopHandle),
+    ctx: TaskCtx,
+    stop: StopHandle,
     payload: Raw,
     grace: Duration,
 ) -> ComponentMessage {
@@ -123,7 +124,7 @@ mod tests {
         if payload.get() == "99" {
             stop.cancel("enough");
         }
-        match run(Some(Arc::new(FnHandler::new(handler))), (ctx, stop), payload, GRACE).await {
+        match run(Some(Arc::new(FnHandler::new(handler))), ctx, stop, payload, GRACE).await {
             ComponentMessage::Complete(complete) => complete.output.get().to_owned(),
             ComponentMessage::Fail(fail) => format!("{} {:?}", fail.error.code, fail.error.retryable),
             other => panic!("no outcome: {other:?}"),
@@ -162,7 +163,7 @@ mod tests {
                 async { Err::<u64, _>(TaskError::new("EXIT_1", "why")) }
             });
             let payload = crate::wire::raw(&json!(1)).expect("writes");
-            match run(Some(Arc::new(handler)), (ctx, stop), payload, GRACE).await {
+            match run(Some(Arc::new(handler)), ctx, stop, payload, GRACE).await {
                 ComponentMessage::Fail(fail) => fail.output.map(|output| output.get().to_owned()),
                 other => panic!("no failure: {other:?}"),
             }
@@ -173,24 +174,25 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn heartbeats_are_sent_while_an_attempt_works() {
-        let (beats, mut heard) = tokio::sync::mpsc::channel(64);
+        let (heartbeats, mut receiver) = tokio::sync::mpsc::channel(64);
         let mut order = order("1", None);
         order.heartbeat_timeout = Some(300);
-        let (ctx, _stop) = TaskCtx::attached(order, ClusterTime::new(None), Logs::default(), Some(beats));
+        let (ctx, _stop) =
+            TaskCtx::attached(order, ClusterTime::new(None), Logs::default(), Some(heartbeats));
         ctx.alive_while(tokio::time::sleep(Duration::from_millis(950))).await;
         drop(ctx);
-        let mut signs = Vec::new();
-        while let Some(attempt) = heard.recv().await {
-            signs.push((attempt.task_id, attempt.token));
+        let mut received = Vec::new();
+        while let Some(attempt) = receiver.recv().await {
+            received.push((attempt.task_id, attempt.token));
         }
-        assert_eq!(signs, vec![("t".to_owned(), 1); 10], "one heartbeat every 100 ms");
+        assert_eq!(received, vec![("t".to_owned(), 1); 10], "one heartbeat every 100 ms");
     }
 
     #[tokio::test]
     async fn an_unknown_action_is_not_retried() {
         let (ctx, stop) = TaskCtx::detached(order("1", None));
         let payload = crate::wire::raw(&json!(1)).expect("writes");
-        let ComponentMessage::Fail(fail) = run(None, (ctx, stop), payload, GRACE).await else {
+        let ComponentMessage::Fail(fail) = run(None, ctx, stop, payload, GRACE).await else {
             panic!("no handler")
         };
         assert_eq!((fail.error.code.as_str(), fail.error.retryable), (codes::ACTION_UNKNOWN, Some(false)));

@@ -27,7 +27,7 @@ pub(super) struct Durable {
     busy: bool,
     /// The latest delivery round in which a message was not acknowledged. Messages from this round or earlier
     /// rounds are skipped, because the cluster will redeliver them.
-    void: Option<u64>,
+    failed_round: Option<u64>,
     /// The ids of handled messages whose acknowledgement is not confirmed. If such a message is delivered
     /// again, it is acknowledged without running the handler.
     done: BTreeSet<String>,
@@ -44,7 +44,7 @@ impl Durable {
             handlers,
             waiting: VecDeque::new(),
             busy: false,
-            void: None,
+            failed_round: None,
             done: BTreeSet::new(),
             rounds: BTreeMap::new(),
             session: 0,
@@ -57,7 +57,7 @@ impl Durable {
         self.session += 1;
         self.waiting.clear();
         self.rounds.clear();
-        self.void = None;
+        self.failed_round = None;
     }
 
     /// Whether a message is being handled or waiting.
@@ -66,12 +66,12 @@ impl Durable {
     }
 
     /// Adds a message. Returns the acknowledgements that can be sent at once.
-    pub(super) fn take(&mut self, order: DurableOrder) -> Vec<ComponentMessage> {
-        if self.void.is_some_and(|void| order.round <= void) {
+    pub(super) fn receive(&mut self, order: DurableOrder) -> Vec<ComponentMessage> {
+        if self.failed_round.is_some_and(|failed_round| order.round <= failed_round) {
             return Vec::new();
         }
         self.waiting.push_back(order);
-        self.go_on()
+        self.start_next()
     }
 
     /// Handles the cluster's answer to an acknowledgement.
@@ -96,12 +96,12 @@ impl Durable {
                 self.done.pop_first(); // the smallest id is the oldest
             }
         }
-        let mut said = Vec::new();
+        let mut acks = Vec::new();
         if session == self.session {
-            said.push(self.answer(&order, result));
+            acks.push(self.answer(&order, result));
         }
-        said.extend(self.go_on());
-        said
+        acks.extend(self.start_next());
+        acks
     }
 
     fn answer(&mut self, order: &DurableOrder, result: Result<(), TaskError>) -> ComponentMessage {
@@ -117,23 +117,23 @@ impl Durable {
     }
 
     fn skip(&mut self, round: u64) {
-        self.void = self.void.max(Some(round));
-        self.waiting.retain(|order| self.void.is_none_or(|void| order.round > void));
+        self.failed_round = self.failed_round.max(Some(round));
+        self.waiting.retain(|order| self.failed_round.is_none_or(|failed_round| order.round > failed_round));
     }
 
     /// Starts handling the next message unless a handler is still running. A message that was already handled
     /// is acknowledged immediately.
-    fn go_on(&mut self) -> Vec<ComponentMessage> {
-        let mut said = Vec::new();
+    fn start_next(&mut self) -> Vec<ComponentMessage> {
+        let mut acks = Vec::new();
         while !self.busy
             && let Some(order) = self.waiting.pop_front()
         {
             match self.done.contains(&order.message_id) {
-                true => said.push(self.answer(&order, Ok(()))),
+                true => acks.push(self.answer(&order, Ok(()))),
                 false => self.begin(order),
             }
         }
-        said
+        acks
     }
 
     fn begin(&mut self, order: DurableOrder) {

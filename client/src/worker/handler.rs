@@ -124,7 +124,7 @@ pub struct TaskCtx {
     stop: watch::Receiver<Option<StopReason>>,
     logs: Logs,
     /// The channel for the attempt's heartbeats. `None` in a detached context.
-    beats: Option<mpsc::Sender<AttemptRef>>,
+    heartbeats: Option<mpsc::Sender<AttemptRef>>,
     /// The output to report if the attempt fails.
     left: Arc<Mutex<Option<Raw>>>,
 }
@@ -137,17 +137,20 @@ impl TaskCtx {
         Self::attached(order, ClusterTime::new(None), Logs::default(), None)
     }
 
-    /// Creates a context that writes its log to `logs` and its heartbeats to `beats`.
+    /// Creates a context that writes its log to `logs` and its heartbeats to `heartbeats`.
     pub(super) fn attached(
         order: TaskOrder,
         time: ClusterTime,
         logs: Logs,
-        beats: Option<mpsc::Sender<AttemptRef>>,
+        heartbeats: Option<mpsc::Sender<AttemptRef>>,
     ) -> (Self, StopHandle) {
         let (sender, stop) = watch::channel(None);
         let deadline = order.deadline.map(|deadline| time.instant(deadline));
         let left = Arc::default();
-        (Self { order: Arc::new(order), deadline, stop, logs, beats, left }, StopHandle(Arc::new(sender)))
+        (
+            Self { order: Arc::new(order), deadline, stop, logs, heartbeats, left },
+            StopHandle(Arc::new(sender)),
+        )
     }
 
     /// Sets the output to report if the attempt fails. Later steps can read this output, for example to clean
@@ -166,16 +169,16 @@ impl TaskCtx {
     /// heartbeats must stay below that timeout. This method is cheap, so call it whenever the work makes
     /// progress.
     pub fn heartbeat(&self) {
-        let Some(beats) = &self.beats else { return };
+        let Some(heartbeats) = &self.heartbeats else { return };
         // The channel has capacity for one heartbeat per attempt. If the channel is full, an earlier
         // heartbeat is still waiting to be sent.
-        beats.try_send(AttemptRef { task_id: self.order.task_id.clone(), token: self.order.token }).ok();
+        heartbeats.try_send(AttemptRef { task_id: self.order.task_id.clone(), token: self.order.token }).ok();
     }
 
     /// Runs `work` and sends heartbeats until it ends. This is for work that cannot report its own progress.
     pub async fn alive_while<T>(&self, work: impl Future<Output = T>) -> T {
         let Some(limit) = self.order.heartbeat_timeout else { return work.await };
-        let beats = async {
+        let heartbeats = async {
             loop {
                 self.heartbeat();
                 tokio::time::sleep(Duration::from_millis((limit / 3).max(1))).await;
@@ -183,7 +186,7 @@ impl TaskCtx {
         };
         tokio::select! {
             done = work => done,
-            () = beats => unreachable!("the loop of heartbeats does not end"),
+            () = heartbeats => unreachable!("the loop of heartbeats does not end"),
         }
     }
 
@@ -263,7 +266,7 @@ impl TaskCtx {
     /// node accepts lines for 10 s.
     pub async fn log_in_turn(&self, stream: &LogStream, line: impl AsRef<str>) {
         let line = line.as_ref();
-        if self.beats.is_some() {
+        if self.heartbeats.is_some() {
             tokio::select! {
                 biased;
                 () = self.logs.add_when_room(&self.order, stream, line) => return,

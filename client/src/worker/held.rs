@@ -16,7 +16,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The held attempts, keyed by task id. A task has at most one attempt at a time.
 #[derive(Default)]
-pub(super) struct Held {
+pub(super) struct HeldAttempts {
     attempts: BTreeMap<String, Attempt>,
 }
 
@@ -30,7 +30,7 @@ enum Stage {
     Ended { result: Arc<str>, due: Instant },
 }
 
-impl Held {
+impl HeldAttempts {
     pub(super) fn len(&self) -> usize {
         self.attempts.len()
     }
@@ -48,7 +48,7 @@ impl Held {
     }
 
     /// Whether `token` is newer than any attempt that the worker holds for the task.
-    pub(super) fn is_news(&self, task: &str, token: u64) -> bool {
+    pub(super) fn is_newer(&self, task: &str, token: u64) -> bool {
         self.attempts.get(task).is_none_or(|attempt| attempt.token < token)
     }
 
@@ -80,7 +80,7 @@ impl Held {
 
     /// Stores a result for an attempt that this worker is not running. The result is kept until a node
     /// accepts or rejects it.
-    pub(super) fn answer(&mut self, task: String, token: u64, result: Arc<str>) {
+    pub(super) fn add_result(&mut self, task: String, token: u64, result: Arc<str>) {
         let stage = Stage::Ended { result, due: Instant::now() };
         self.attempts.entry(task).or_insert(Attempt { token, stage });
     }
@@ -150,7 +150,7 @@ impl Attempt {
     }
 }
 
-impl Drop for Held {
+impl Drop for HeldAttempts {
     /// Aborts all running attempts.
     fn drop(&mut self) {
         for (_, attempt) in std::mem::take(&mut self.attempts) {

@@ -22,10 +22,10 @@ const BATCH_BYTES: usize = 64 * 1024;
 /// The capacity of a worker's log buffer in bytes, including lines that are being written.
 const BYTES_MAX: usize = 1024 * 1024;
 /// The overhead of each line in bytes.
-const LINE_COST: usize = 64;
+const LINE_OVERHEAD: usize = 64;
 /// How long a caller waits for buffer space while no node accepts lines. After this long without a
 /// connection, the cluster considers the attempt lost anyway.
-const PATIENCE: Duration = Duration::from_secs(10);
+const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The log lines of a worker's attempts that have not been written to a node yet. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
@@ -33,14 +33,14 @@ pub(super) struct Logs(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<Buffer>,
     changed: Notify,
     /// Wakes callers that are waiting for buffer space.
     room: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Buffer {
     /// The attempts by their fencing token, which is unique.
     attempts: BTreeMap<u64, Attempt>,
     /// The bytes of the lines that are waiting.
@@ -69,8 +69,8 @@ impl Logs {
         self.add_to(&mut self.0.waiting.lock(), order, stream, text);
     }
 
-    /// Buffers `text` as soon as there is space, or after [`PATIENCE`] has expired. If the future is dropped,
-    /// the text is not added.
+    /// Buffers `text` as soon as there is space, or after [`BACKPRESSURE_TIMEOUT`] has expired. If the future
+    /// is dropped, the text is not added.
     pub(super) async fn add_when_room(&self, order: &TaskOrder, stream: &LogStream, text: &str) {
         loop {
             let mut room = pin!(self.0.room.notified());
@@ -86,7 +86,7 @@ impl Logs {
         }
     }
 
-    fn add_to(&self, waiting: &mut Waiting, order: &TaskOrder, stream: &LogStream, text: &str) {
+    fn add_to(&self, waiting: &mut Buffer, order: &TaskOrder, stream: &LogStream, text: &str) {
         let at = now_ms();
         let before = waiting.is_urgent();
         for line in lines(text) {
@@ -169,7 +169,7 @@ impl Logs {
     }
 }
 
-impl Waiting {
+impl Buffer {
     fn add(&mut self, order: &TaskOrder, line: Logged) {
         let attempt = self.attempts.entry(order.token).or_insert_with(|| Attempt {
             task_id: order.task_id.clone(),
@@ -192,12 +192,12 @@ impl Waiting {
     fn room_deadline(&mut self, text: &str) -> Option<Instant> {
         let used = self.bytes + self.taken;
         let most = LOG_LINE_BYTES_MAX + '…'.len_utf8();
-        let cost: usize = lines(text).map(|line| line.len().min(most) + LINE_COST).sum();
+        let cost: usize = lines(text).map(|line| line.len().min(most) + LINE_OVERHEAD).sum();
         // If the buffer is empty, do not wait, even if the text exceeds the buffer's capacity.
         if used == 0 || used + cost <= BYTES_MAX {
             return None;
         }
-        Some(*self.full_since.get_or_insert_with(Instant::now) + PATIENCE)
+        Some(*self.full_since.get_or_insert_with(Instant::now) + BACKPRESSURE_TIMEOUT)
     }
 
     fn is_urgent(&self) -> bool {
@@ -243,7 +243,7 @@ fn now_ms() -> u64 {
 }
 
 fn cost(line: &Logged) -> usize {
-    line.text.len() + LINE_COST
+    line.text.len() + LINE_OVERHEAD
 }
 
 #[cfg(test)]
@@ -285,13 +285,13 @@ mod tests {
         }
         let begun = Instant::now();
         logs.due().await;
-        assert_eq!(begun.elapsed(), Duration::ZERO, "a full batch waits for nothing");
+        assert_eq!(begun.elapsed(), Duration::ZERO, "a full batch is sent without delay");
     }
 
     #[tokio::test(start_paused = true)]
     async fn lines_beyond_the_limit_are_dropped_and_counted() {
         let logs = Logs::default();
-        let line = "x".repeat(1024 - LINE_COST);
+        let line = "x".repeat(1024 - LINE_OVERHEAD);
         add(&logs, 2, "another attempt keeps its lines");
         for number in 0..1100 {
             add(&logs, 1, &format!("{number:04}{}", &line[4..]));
@@ -315,7 +315,7 @@ mod tests {
             .collect();
         let first = &lines[0].lines;
         assert!(first[0].text.starts_with("77 lines were dropped here"), "{}", first[0].text);
-        assert!(first[1].text.starts_with("0077"), "the oldest go first");
+        assert!(first[1].text.starts_with("0077"), "the oldest lines are dropped first");
         assert_eq!(lines.last().map(|log| log.task_id.as_str()), Some("t2"));
     }
 
@@ -333,7 +333,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_writer_that_waits_for_the_queue_loses_no_line() {
         let logs = Logs::default();
-        let line = "x".repeat(1024 - LINE_COST);
+        let line = "x".repeat(1024 - LINE_OVERHEAD);
         let writer = {
             let logs = logs.clone();
             tokio::spawn(async move {
@@ -348,7 +348,7 @@ mod tests {
             logs.due().await;
             all.extend(texts(&logs));
             // Simulate a connection that is slow but still makes progress.
-            tokio::time::sleep(PATIENCE / 2).await;
+            tokio::time::sleep(BACKPRESSURE_TIMEOUT / 2).await;
             logs.written();
         }
         writer.await.expect("the writer ends without a panic");
@@ -364,12 +364,12 @@ mod tests {
         for _ in 0..3000 {
             logs.add_when_room(&order(1), &LogStream::Stdout, &"x".repeat(1024)).await;
         }
-        assert_eq!(begun.elapsed(), PATIENCE);
+        assert_eq!(begun.elapsed(), BACKPRESSURE_TIMEOUT);
         assert!(texts(&logs)[0].contains("lines were dropped here"));
         logs.written();
-        add(&logs, 1, &"x\n".repeat(BYTES_MAX / (LINE_COST + 1)));
+        add(&logs, 1, &"x\n".repeat(BYTES_MAX / (LINE_OVERHEAD + 1)));
         let begun = Instant::now();
         logs.add_when_room(&order(1), &LogStream::Stdout, &"x".repeat(1024)).await;
-        assert_eq!(begun.elapsed(), PATIENCE, "the next batch waits again");
+        assert_eq!(begun.elapsed(), BACKPRESSURE_TIMEOUT, "the next batch waits again");
     }
 }

@@ -57,7 +57,7 @@ pub enum WorkerError {
         held: usize,
     },
     /// The process cannot install its signal handlers.
-    #[error("signals cannot be listened to")]
+    #[error("the signal handlers cannot be installed")]
     Signal(#[source] std::io::Error),
 }
 

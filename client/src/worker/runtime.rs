@@ -1,5 +1,5 @@
 //! The main loop of a worker. The loop handles messages from the node and reconnects until the worker is
-//! drained, superseded or refused. [`Held`] stores the attempts, and [`Link`] owns the socket.
+//! drained, superseded or refused. [`HeldAttempts`] stores the attempts, and [`Link`] owns the socket.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -11,7 +11,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
 use super::durable::Durable;
 use super::handler::{TaskCtx, TaskError};
-use super::held::Held;
+use super::held::HeldAttempts;
 use super::link::{Link, LinkError};
 use super::logs::Logs;
 use super::time::ClusterTime;
@@ -38,14 +38,14 @@ const WAITING_MAX: usize = 64;
 pub(super) type Shutdown<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;
 
 /// The result of an attempt, encoded as a protocol message.
-struct Ended {
+struct AttemptResult {
     task_id: String,
     token: u64,
     line: Arc<str>,
 }
 
 /// The reason why a session ended.
-enum End {
+enum SessionEnd {
     Broken,
     Drained,
     Superseded,
@@ -54,11 +54,10 @@ enum End {
 
 pub(super) struct Runtime {
     worker: Worker,
-    held: Held,
-    ended: (mpsc::Sender<Ended>, mpsc::Receiver<Ended>),
+    held: HeldAttempts,
+    ended: (mpsc::Sender<AttemptResult>, mpsc::Receiver<AttemptResult>),
     replies: (mpsc::Sender<Reply>, mpsc::Receiver<Reply>),
-    /// Heartbeats of attempts.
-    beats: (mpsc::Sender<AttemptRef>, mpsc::Receiver<AttemptRef>),
+    heartbeats: (mpsc::Sender<AttemptRef>, mpsc::Receiver<AttemptRef>),
     outbox: VecDeque<Arc<str>>,
     logs: Logs,
     durable: Durable,
@@ -72,16 +71,16 @@ pub(super) struct Runtime {
 impl Runtime {
     pub(super) fn new(worker: Worker) -> Self {
         let (ended, replies) = (mpsc::channel(WAITING_MAX), mpsc::channel(WAITING_MAX));
-        let beats = mpsc::channel(WAITING_MAX.max(worker.slots as usize));
+        let heartbeats = mpsc::channel(WAITING_MAX.max(worker.slots as usize));
         let (outbox, logs) = (VecDeque::new(), Logs::default());
-        let (held, durable) = (Held::default(), Durable::new(worker.messages.clone()));
+        let (held, durable) = (HeldAttempts::default(), Durable::new(worker.messages.clone()));
         let (time, connected) = (ClusterTime::new(None), watch::Sender::new(false));
         Self {
             worker,
             held,
             ended,
             replies,
-            beats,
+            heartbeats,
             outbox,
             logs,
             durable,
@@ -127,11 +126,13 @@ impl Runtime {
                     self.connected.send_replace(true);
                     self.time = session.time;
                     match self.session(session, shutdown.as_mut()).await {
-                        End::Broken if begun.elapsed() > SESSION_MIN => failures = 0,
-                        End::Broken => failures = failures.saturating_add(1),
-                        End::Drained => return Ok(()),
-                        End::Superseded => return Err(WorkerError::Superseded),
-                        End::DrainTimeout => return Err(WorkerError::DrainTimeout { held: self.held.len() }),
+                        SessionEnd::Broken if begun.elapsed() > SESSION_MIN => failures = 0,
+                        SessionEnd::Broken => failures = failures.saturating_add(1),
+                        SessionEnd::Drained => return Ok(()),
+                        SessionEnd::Superseded => return Err(WorkerError::Superseded),
+                        SessionEnd::DrainTimeout => {
+                            return Err(WorkerError::DrainTimeout { held: self.held.len() });
+                        }
                     }
                 }
                 Err(LinkError::Refused(problem)) if problem.status != 429 && !problem.retryable => {
@@ -157,37 +158,38 @@ impl Runtime {
         let hello = encode_frame([&ComponentMessage::Hello(self.worker.hello(self.held.refs()))]);
         let (link, welcome, first) = Link::open(self.worker.client.node(position), &path, hello).await?;
         tracing::info!(component = %welcome.component_id, node = %welcome.node, held = self.held.len(), "session open");
-        let beat = Duration::from_millis(welcome.heartbeat_interval / 3).max(Duration::from_millis(10));
-        Ok(Session { link, beat, time: ClusterTime::new(welcome.time), first })
+        let heartbeat_interval =
+            Duration::from_millis(welcome.heartbeat_interval / 3).max(Duration::from_millis(10));
+        Ok(Session { link, heartbeat_interval, time: ClusterTime::new(welcome.time), first })
     }
 
-    async fn session(&mut self, session: Session, mut shutdown: Shutdown<'_>) -> End {
-        let Session { link: Link { mut incoming, outgoing }, beat, first, .. } = session;
+    async fn session(&mut self, session: Session, mut shutdown: Shutdown<'_>) -> SessionEnd {
+        let Session { link: Link { mut incoming, outgoing }, heartbeat_interval, first, .. } = session;
         self.outbox.clear();
         self.logs.lost();
         self.held.make_results_due();
         self.durable.begin_session();
         if self.drain_until.is_some() {
-            self.say(&Drain {}.into());
+            self.enqueue(&Drain {}.into());
         }
         for message in first {
-            if let Some(end) = self.obey(message) {
+            if let Some(end) = self.handle_message(message) {
                 return end;
             }
         }
-        let mut heartbeat = interval(beat);
+        let mut heartbeat = interval(heartbeat_interval);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut heard, mut emptied) = (Instant::now(), None);
+        let (mut last_received, mut bye_due) = (Instant::now(), None);
         loop {
             self.fill_outbox();
             let drained = self.drain_until.is_some() && self.is_idle();
-            emptied = if drained { emptied.or_else(|| Some(Instant::now() + BYE_TIMEOUT)) } else { None };
+            bye_due = if drained { bye_due.or_else(|| Some(Instant::now() + BYE_TIMEOUT)) } else { None };
             tokio::select! {
                 messages = incoming.read() => {
-                    let Some(messages) = messages else { return End::Broken };
-                    heard = Instant::now();
+                    let Some(messages) = messages else { return SessionEnd::Broken };
+                    last_received = Instant::now();
                     for message in messages {
-                        if let Some(end) = self.obey(message) {
+                        if let Some(end) = self.handle_message(message) {
                             outgoing.close().await;
                             return end;
                         }
@@ -204,32 +206,32 @@ impl Runtime {
                         self.held.end(&ended.task_id, ended.token, ended.line);
                     }
                 }
-                Some(reply) = self.replies.1.recv() => self.say(&reply.into()),
-                said = self.durable.next() => said.iter().for_each(|message| self.say(message)),
+                Some(reply) = self.replies.1.recv() => self.enqueue(&reply.into()),
+                acks = self.durable.next() => acks.iter().for_each(|message| self.enqueue(message)),
                 () = self.logs.due(), if self.outbox.is_empty() => {}
                 written = outgoing.write(&mut self.outbox), if !self.outbox.is_empty() => {
                     if written.is_none() {
-                        return End::Broken;
+                        return SessionEnd::Broken;
                     }
                 }
                 _ = heartbeat.tick() => {
-                    if heard.elapsed() > (beat * 3 / 2).max(SILENCE_MIN) {
-                        return End::Broken;
+                    if last_received.elapsed() > (heartbeat_interval * 3 / 2).max(SILENCE_MIN) {
+                        return SessionEnd::Broken;
                     }
                     outgoing.ping();
-                    self.say(&Heartbeat::default().into());
+                    self.enqueue(&Heartbeat::default().into());
                 }
-                Some(attempt) = self.beats.1.recv() => self.send_heartbeats(attempt),
+                Some(attempt) = self.heartbeats.1.recv() => self.send_heartbeats(attempt),
                 () = until(self.held.next_due()) => {}
                 () = shutdown.as_mut(), if self.drain_until.is_none() => {
                     self.drain_until = Some(Instant::now() + self.worker.drain_timeout);
-                    self.say(&Drain {}.into());
+                    self.enqueue(&Drain {}.into());
                 }
-                () = until(emptied) => {
+                () = until(bye_due) => {
                     outgoing.close().await;
-                    return End::Drained;
+                    return SessionEnd::Drained;
                 }
-                () = until(self.drain_until) => return End::DrainTimeout,
+                () = until(self.drain_until) => return SessionEnd::DrainTimeout,
             }
         }
     }
@@ -250,29 +252,29 @@ impl Runtime {
     /// Sends the heartbeat of `attempt` and all other queued heartbeats in one message.
     fn send_heartbeats(&mut self, attempt: AttemptRef) {
         let mut attempts = vec![attempt];
-        while let Ok(more) = self.beats.1.try_recv() {
+        while let Ok(more) = self.heartbeats.1.try_recv() {
             attempts.push(more);
         }
-        self.say(&Heartbeat { attempts }.into());
+        self.enqueue(&Heartbeat { attempts }.into());
     }
 
-    fn say(&mut self, message: &ComponentMessage) {
+    fn enqueue(&mut self, message: &ComponentMessage) {
         self.outbox.push_back(encode_frame([message]).into());
     }
 
     /// Handles a message from the node. Returns `Some` if the message ends the session.
-    fn obey(&mut self, message: NodeMessage) -> Option<End> {
+    fn handle_message(&mut self, message: NodeMessage) -> Option<SessionEnd> {
         match message {
             NodeMessage::Task(order) => self.start(order),
             NodeMessage::Cancel(order) => self.cancel(order),
             NodeMessage::Message(order) => {
                 if let Some(reply) = self.worker.messages.handle(order, self.time, &self.replies.0) {
-                    self.say(&reply.into());
+                    self.enqueue(&reply.into());
                 }
             }
             NodeMessage::Durable(order) => {
-                let said = self.durable.take(order);
-                said.iter().for_each(|message| self.say(message));
+                let acks = self.durable.receive(order);
+                acks.iter().for_each(|message| self.enqueue(message));
             }
             NodeMessage::Settled(settled) => self.durable.settle(&settled),
             NodeMessage::Accepted(accepted) => self.held.forget(&accepted.task_id, accepted.token),
@@ -286,9 +288,9 @@ impl Runtime {
             NodeMessage::Bye(Bye { reason }) => {
                 tracing::info!(%reason, "the node ends the session");
                 return Some(match reason {
-                    ByeReason::Superseded => End::Superseded,
-                    ByeReason::Drained => End::Drained,
-                    ByeReason::Shutdown | ByeReason::Protocol | ByeReason::Unknown(_) => End::Broken,
+                    ByeReason::Superseded => SessionEnd::Superseded,
+                    ByeReason::Drained => SessionEnd::Drained,
+                    ByeReason::Shutdown | ByeReason::Protocol | ByeReason::Unknown(_) => SessionEnd::Broken,
                 });
             }
             NodeMessage::Welcome(_) | NodeMessage::Unknown(_) => {}
@@ -298,19 +300,20 @@ impl Runtime {
 
     fn start(&mut self, order: TaskOrder) {
         let (task_id, token) = (order.task_id.clone(), order.token);
-        if !self.held.is_news(&task_id, token) {
+        if !self.held.is_newer(&task_id, token) {
             return;
         }
         tracing::debug!(task = %task_id, token, attempt = order.attempt, action = %order.action, "attempt started");
         let handler = self.worker.handlers.get(&order.action).cloned();
         let (payload, grace) = (order.payload.clone(), self.worker.cancel_grace);
-        let (ctx, stop) = TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.beats.0.clone()));
+        let (ctx, stop) =
+            TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.heartbeats.0.clone()));
         let (ended, name, handle) = (self.ended.0.clone(), task_id.clone(), stop.clone());
         let work = tokio::spawn(async move {
-            let message = attempt::run(handler, (ctx, handle), payload, grace).await;
+            let message = attempt::run(handler, ctx, handle, payload, grace).await;
             let line = encode_frame([&message]).into();
             // Sending fails only if the worker has been dropped, and then the result is not needed.
-            ended.send(Ended { task_id: name, token, line }).await.ok();
+            ended.send(AttemptResult { task_id: name, token, line }).await.ok();
         });
         self.held.begin(task_id, token, stop, work.abort_handle());
     }
@@ -319,7 +322,7 @@ impl Runtime {
         let CancelOrder { task_id, token, reason } = order;
         if !self.held.cancel(&task_id, token, &reason) {
             let fail = attempt::failure(task_id.clone(), token, TaskError::cancelled(reason));
-            self.held.answer(task_id, token, encode_frame([&ComponentMessage::Fail(fail)]).into());
+            self.held.add_result(task_id, token, encode_frame([&ComponentMessage::Fail(fail)]).into());
         }
     }
 }
@@ -328,7 +331,7 @@ impl Runtime {
 /// came with the welcome.
 struct Session {
     link: Link,
-    beat: Duration,
+    heartbeat_interval: Duration,
     time: ClusterTime,
     first: Vec<NodeMessage>,
 }

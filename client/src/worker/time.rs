@@ -8,20 +8,20 @@ use tokio::time::Instant;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClusterTime {
     /// The cluster time at the instant `at`, in milliseconds since 1970.
-    told: u64,
+    cluster_ms: u64,
     at: Instant,
 }
 
 impl ClusterTime {
     /// Starts from the time that the node has just sent. Falls back to the local wall clock if the node sent
     /// no time.
-    pub(super) fn new(told: Option<u64>) -> Self {
-        let own = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64);
-        Self { told: told.unwrap_or_else(own), at: Instant::now() }
+    pub(super) fn new(cluster_ms: Option<u64>) -> Self {
+        let local_ms = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64);
+        Self { cluster_ms: cluster_ms.unwrap_or_else(local_ms), at: Instant::now() }
     }
 
     /// Converts a cluster time, in milliseconds since 1970, to a local instant.
     pub(super) fn instant(self, ms: u64) -> Instant {
-        self.at + Duration::from_millis(ms.saturating_sub(self.told))
+        self.at + Duration::from_millis(ms.saturating_sub(self.cluster_ms))
     }
 }

@@ -41,15 +41,15 @@ pub struct FakeHttp {
 impl FakeHttp {
     /// Starts a node that answers each request with the next entry of `script`. The last entry is repeated
     /// for all further requests.
-    pub async fn start(acts: impl IntoIterator<Item = ScriptedAnswer>) -> Self {
+    pub async fn start(script: impl IntoIterator<Item = ScriptedAnswer>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let acts = Arc::new(Mutex::new(acts.into_iter().collect::<VecDeque<_>>()));
+        let script = Arc::new(Mutex::new(script.into_iter().collect::<VecDeque<_>>()));
         let seen = Arc::clone(&requests);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(serve(stream, Arc::clone(&acts), Arc::clone(&seen)));
+                tokio::spawn(serve(stream, Arc::clone(&script), Arc::clone(&seen)));
             }
         });
         Self { url, requests }
@@ -67,7 +67,7 @@ impl FakeHttp {
 
 async fn serve(
     stream: TcpStream,
-    acts: Arc<Mutex<VecDeque<ScriptedAnswer>>>,
+    script: Arc<Mutex<VecDeque<ScriptedAnswer>>>,
     seen: Arc<Mutex<Vec<Request>>>,
 ) -> Option<()> {
     let mut stream = BufReader::new(stream);
@@ -78,11 +78,11 @@ async fn serve(
             continue;
         }
         seen.lock().expect("no panic").push(request);
-        let act = {
-            let mut acts = acts.lock().expect("no panic");
-            if acts.len() > 1 { acts.pop_front() } else { acts.front().cloned() }
+        let scripted = {
+            let mut script = script.lock().expect("no panic");
+            if script.len() > 1 { script.pop_front() } else { script.front().cloned() }
         };
-        match act? {
+        match scripted? {
             ScriptedAnswer::Answer(status, headers, body) => {
                 let answer =
                     format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n{headers}\r\n{body}", body.len());

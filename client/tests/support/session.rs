@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{WebSocketStream, accept_async};
 
-use super::soon;
+use super::with_timeout;
 
 /// The cluster time in every `welcome` message, in milliseconds since 1970. It is far in the past, so a test
 /// can detect a worker that uses its own clock instead.
@@ -38,7 +38,7 @@ impl FakeNode {
             let (stream, _) = self.listener.accept().await.expect("accepts");
             accept_async(stream).await.expect("upgrades")
         };
-        let socket = soon("a session", accept).await;
+        let socket = with_timeout("a session", accept).await;
         let empty = Hello {
             name: String::new(),
             kind: String::new(),
@@ -88,7 +88,7 @@ impl FakeSession {
                 Some(line) => return Some(line),
                 None => {}
             }
-            match soon("a message", self.socket.next()).await? {
+            match with_timeout("a message", self.socket.next()).await? {
                 Ok(Message::Text(text)) => self.lines.extend(frame_lines(&text).map(str::to_owned)),
                 Ok(Message::Close(_)) | Err(_) => return None,
                 Ok(_) => {}
