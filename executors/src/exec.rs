@@ -70,7 +70,7 @@ fn read_output(text: &str) -> Result<Raw, TaskError> {
     whole.or_else(|_| serde_json::from_str(last_line)).map_err(|error| {
         TaskError::permanent(
             codes::INVALID_OUTPUT,
-            format!("the last line of the output is no JSON: {error}"),
+            format!("the last line of the output is not JSON: {error}"),
         )
     })
 }
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_errors_of_a_program_are_its_log() {
+    async fn only_stderr_is_logged() {
         let (ctx, _stop) = context();
         let handler = exec_handler(["sh", "-c", "echo working >&2; echo 1"].map(str::to_owned).to_vec());
         handler.run(ctx.clone(), orc_client::wire::raw_null()).await.expect("a result");

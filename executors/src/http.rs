@@ -64,7 +64,7 @@ pub(crate) async fn http(ctx: TaskCtx, request: Request) -> Result<Answer, TaskE
     };
     let answer = tokio::select! {
         answer = ctx.alive_while(tokio::time::timeout(timeout, exchange)) => answer
-            .unwrap_or_else(|_| Err(TaskError::new("HTTP_TIMEOUT", format!("no whole answer within {timeout:?}"))))?,
+            .unwrap_or_else(|_| Err(TaskError::new("HTTP_TIMEOUT", format!("no complete answer within {timeout:?}"))))?,
         () = ctx.cancelled() => return Err(TaskError::cancelled("cancelled while waiting for the answer")),
     };
     check(answer, &expect)
@@ -77,7 +77,7 @@ fn prepare(request: Request) -> Result<RequestBuilder, TaskError> {
     }
     let method = request.method.as_deref().unwrap_or(if request.body.is_some() { "POST" } else { "GET" });
     let method = Method::from_bytes(method.to_ascii_uppercase().as_bytes())
-        .map_err(|_| invalid(format!("{method} is no method")))?;
+        .map_err(|_| invalid(format!("{method} is not an HTTP method")))?;
     let mut builder = CLIENT.request(method, &request.url);
     let has_type = request.headers.keys().any(|name| name.eq_ignore_ascii_case("content-type"));
     for (name, value) in &request.headers {
@@ -223,11 +223,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_header_that_cannot_be_sent_is_named() {
+    async fn the_error_names_an_invalid_header() {
         let answer = "HTTP/1.1 200 X\r\ncontent-length: 0\r\n\r\n";
         let (outcome, request) =
             exchange(answer, json!({ "headers": { "authorization": "Bearer abc\r\n" } })).await;
-        outcome.expect("the line's end is no part of it");
+        outcome.expect("the trailing line break is trimmed");
         assert!(request.contains("authorization: Bearer abc\r\n"), "{request}");
         for (headers, message) in [
             (json!({ "x-key": "secret\nlines" }), "the value of the header x-key has a line break"),

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_built_in_can_be_allowed() {
+    fn allowing_an_unknown_action_is_an_error() {
         let worker = || Worker::new(Client::builder().nodes(["127.0.0.1:1"]).build().expect("an address"));
         assert!(builtin(worker(), &BUILTIN).is_ok());
         let unknown = builtin(worker(), &["echo", "rm"]).err().expect("refused");

@@ -78,14 +78,14 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
     let shell = Shell::new(run.shell.as_deref().unwrap_or("sh"), run.errexit)?;
     let folder = Folder::new()?;
     let files = Files::write(folder.path(), &run, &shell)?;
-    let place = workdir.of(&ctx, run.workdir, &files.work)?;
+    let dir = workdir.resolve(&ctx, run.workdir, &files.work)?;
     let mut env: Vec<(OsString, OsString)> =
         run.env.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
     env.push(("ORC_INPUT".into(), files.input.into()));
     env.push(("ORC_OUTPUT".into(), files.output.clone().into()));
     let program = Program {
         argv: shell.argv(&files.script, run.args.into_iter().map(crate::text)),
-        dir: Some(place.path.clone()),
+        dir: Some(dir.path.clone()),
         scrubbed: true,
         env,
         input: Vec::new(),
@@ -98,8 +98,8 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
             let failure = finished.failure();
             (finished, failure)
         }
-        Err(Stopped { error, left: Some(finished) }) => (finished, Some(error)),
-        Err(Stopped { error, left: None }) => return Err(error),
+        Err(Stopped { error, partial: Some(finished) }) => (finished, Some(error)),
+        Err(Stopped { error, partial: None }) => return Err(error),
     };
     let output = read_output(&files.output);
     let Some(failure) = failure else { return result(&finished, output?) };
@@ -121,14 +121,15 @@ fn read_output(path: &Path) -> Result<Map<String, Value>, TaskError> {
     let unreadable = |error: io::Error| invalid(&format!("cannot be read: {error}"));
     let file = fs::metadata(path).map_err(unreadable)?;
     if !file.is_file() {
-        return Err(invalid("is no file any more"));
+        return Err(invalid("is no longer a file"));
     }
     if file.len() > RESULT_BYTES_MAX as u64 {
         return Err(too_large());
     }
     let text = fs::read_to_string(path).map_err(unreadable)?;
     if text.trim_start().starts_with('{') {
-        return serde_json::from_str(&text).map_err(|error| invalid(&format!("is no JSON object: {error}")));
+        return serde_json::from_str(&text)
+            .map_err(|error| invalid(&format!("is not a JSON object: {error}")));
     }
     read_lines(&text)
 }
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_script_writes_is_logged_while_it_runs() {
+    async fn output_is_logged_while_the_script_runs() {
         let (ctx, stop) = context();
         let payload =
             serde_json::from_value(json!({ "run": "echo out; echo err >&2; printf half; sleep 600" }));
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_started_is_told_by_name() {
+    async fn a_spawn_failure_names_its_cause() {
         let check = async |payload: Value, message: &str| {
             let failure = outcome(payload).await.expect_err("not started");
             assert_eq!((failure.code.as_str(), failure.retryable), ("SPAWN_FAILED", false));
@@ -292,7 +293,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_program_is_what_the_step_says() {
+    async fn a_script_runs_in_the_shell_that_the_step_names() {
         let print = |shell: &str, script: &str| json!({ "run": script, "shell": shell, "errexit": true });
         let output = outcome(print("/usr/bin/env python3 -u", "print(1 + 1)")).await.expect("a result");
         assert_eq!(output["stdout"], "2\n");
@@ -307,14 +308,15 @@ mod tests {
     #[tokio::test]
     async fn a_payload_without_errexit_continues_after_a_failure() {
         for shell in [json!(null), json!("sh"), json!("bash")] {
-            let output =
-                outcome(json!({ "run": "false; echo went on", "shell": shell })).await.expect("as ever");
+            let output = outcome(json!({ "run": "false; echo went on", "shell": shell }))
+                .await
+                .expect("the script continues");
             assert_eq!(output["stdout"], "went on\n");
         }
     }
 
     #[tokio::test]
-    async fn a_script_that_fails_leaves_its_outputs() {
+    async fn a_failed_script_still_reports_its_outputs() {
         let (ctx, _stop) = context();
         let script = "echo renting; echo oops >&2; echo server=s1 >> $ORC_OUTPUT; exit 3";
         outcome_of(ctx.clone(), json!({ "run": script })).await.expect_err("exit 3");
@@ -338,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_several_lines_stand_between_two_words() {
+    fn multi_line_values_use_heredoc_syntax() {
         let read = |text: &str| read_lines(text).map(Value::Object).map_err(|error| error.message);
         let text = "notes<<EOF\nfixed a=b\n\n  \"quotes\"\nEOF\n\n rows = 10\ncommand=cat <<EOF\n";
         let expected = json!({ "notes": "fixed a=b\n\n  \"quotes\"", "rows": 10, "command": "cat <<EOF" });
@@ -395,7 +397,7 @@ mod tests {
     /// Builds a script that starts two children that ignore SIGTERM. One child stays in the process group,
     /// and the other starts a new session. After both have written their process ids to `pids`, the script
     /// executes `end`.
-    fn family(pids: &Path, end: &str) -> Value {
+    fn script_with_children(pids: &Path, end: &str) -> Value {
         let (file, stubborn) =
             (pids.display(), "trap '' TERM; echo $$ >> $0; while true; do sleep 0.1; done");
         let script = format!(
@@ -429,12 +431,12 @@ mod tests {
             path
         };
         let left_behind = pids("left");
-        outcome(family(&left_behind, "exit 0")).await.expect("a result");
+        outcome(script_with_children(&left_behind, "exit 0")).await.expect("a result");
         assert_eq!(survivors(&left_behind).await, [""; 0]);
 
         let cancelled = pids("cancelled");
         let (ctx, stop) = context();
-        let work = tokio::spawn(outcome_of(ctx, family(&cancelled, "wait")));
+        let work = tokio::spawn(outcome_of(ctx, script_with_children(&cancelled, "wait")));
         both_started(&cancelled).await;
         stop.cancel("enough");
         let failure = work.await.expect("no panic").expect_err("cancelled");
@@ -442,13 +444,13 @@ mod tests {
         assert_eq!(survivors(&cancelled).await, [""; 0]);
 
         let dropped = pids("dropped");
-        let work = tokio::spawn(outcome(family(&dropped, "wait")));
+        let work = tokio::spawn(outcome(script_with_children(&dropped, "wait")));
         both_started(&dropped).await;
         work.abort();
         assert!(work.await.expect_err("aborted").is_cancelled());
         let begun = Instant::now();
         while !survivors(&dropped).await.is_empty() {
-            assert!(begun.elapsed() < Duration::from_secs(10), "they live");
+            assert!(begun.elapsed() < Duration::from_secs(10), "the child processes are still running");
             tokio::task::yield_now().await;
         }
     }

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_gets_the_script_where_its_arguments_say_or_at_their_end() {
+    fn the_script_path_replaces_the_placeholder_or_is_appended() {
         check("python3", "python3 /f/script arg");
         check("/usr/bin/env node --no-warnings", "/usr/bin/env node --no-warnings /f/script arg");
         check("deno run {0} --fast", "deno run /f/script --fast arg");

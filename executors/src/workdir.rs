@@ -13,9 +13,9 @@ use crate::process;
 /// The placeholder for the run's id in a folder name.
 const RUN: &str = "{run}";
 /// How long the folder of a run is kept after its last use, by default.
-const KEPT: Duration = Duration::from_secs(7 * 86_400);
+const DEFAULT_RETENTION: Duration = Duration::from_secs(7 * 86_400);
 /// The shortest interval between two searches for unused folders.
-const LOOK: Duration = Duration::from_secs(600);
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The working directory of scripts and agents. By default, each attempt gets a temporary folder.
 /// [`Workdir::at`] sets a persistent folder instead. `{run}` in the folder's path is replaced by the run's
@@ -30,39 +30,39 @@ pub struct Workdir(Option<Arc<Shared>>);
 #[derive(Debug)]
 struct Shared {
     template: String,
-    kept: Duration,
-    looked: Mutex<Option<Instant>>,
+    retention: Duration,
+    last_cleanup: Mutex<Option<Instant>>,
 }
 
 /// The working directory of one attempt.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct AttemptDir {
     pub(crate) path: PathBuf,
-    _run: Option<InUse>,
+    _run: Option<FolderLock>,
 }
 
 /// A lock on a run's folder while an attempt uses it.
 #[derive(Debug)]
-struct InUse(File);
+struct FolderLock(File);
 
-impl InUse {
+impl FolderLock {
     /// Creates the folder if it is missing, and locks it.
-    fn hold(folder: &Path) -> std::io::Result<Self> {
+    fn acquire(folder: &Path) -> std::io::Result<Self> {
         loop {
             fs::create_dir_all(folder)?;
-            let held = File::open(folder)?;
+            let lock = File::open(folder)?;
             // On file systems without locks, only the time of the last use protects the folder.
-            held.lock_shared().ok();
+            lock.lock_shared().ok();
             // The folder may have been removed between the two calls above.
             if folder.is_dir() {
-                held.set_modified(SystemTime::now()).ok();
-                return Ok(Self(held));
+                lock.set_modified(SystemTime::now()).ok();
+                return Ok(Self(lock));
             }
         }
     }
 }
 
-impl Drop for InUse {
+impl Drop for FolderLock {
     fn drop(&mut self) {
         // The retention period starts when the attempt ends.
         self.0.set_modified(SystemTime::now()).ok();
@@ -73,43 +73,56 @@ impl Workdir {
     /// Uses the given folder on the worker's machine. The folder is created if it does not exist.
     #[must_use]
     pub fn at(folder: impl Into<String>) -> Self {
-        Self(Some(Arc::new(Shared { template: folder.into(), kept: KEPT, looked: Mutex::new(None) })))
+        Self(Some(Arc::new(Shared {
+            template: folder.into(),
+            retention: DEFAULT_RETENTION,
+            last_cleanup: Mutex::new(None),
+        })))
     }
 
     /// Sets how long the folder of a run is kept after its last use (default one week).
     #[must_use]
     pub fn keep(self, kept: Duration) -> Self {
         let template = self.0.map(|shared| shared.template.clone());
-        Self(template.map(|template| Arc::new(Shared { template, kept, looked: Mutex::new(None) })))
+        Self(
+            template.map(|template| {
+                Arc::new(Shared { template, retention: kept, last_cleanup: Mutex::new(None) })
+            }),
+        )
     }
 
-    /// Returns the working directory of an attempt. `fresh` is the attempt's temporary folder. `asked` is the
-    /// `workdir` setting of the step.
-    pub(crate) fn of(&self, ctx: &TaskCtx, asked: Option<PathBuf>, fresh: &Path) -> Result<Place, TaskError> {
+    /// Returns the working directory of an attempt. `temp_dir` is the attempt's temporary folder. `step_dir`
+    /// is the `workdir` setting of the step.
+    pub(crate) fn resolve(
+        &self,
+        ctx: &TaskCtx,
+        step_dir: Option<PathBuf>,
+        temp_dir: &Path,
+    ) -> Result<AttemptDir, TaskError> {
         let Some(shared) = &self.0 else {
-            return Ok(Place { path: asked.unwrap_or_else(|| fresh.to_owned()), _run: None });
+            return Ok(AttemptDir { path: step_dir.unwrap_or_else(|| temp_dir.to_owned()), _run: None });
         };
         self.remove_unused();
         let run = ctx.run_id().unwrap_or(ctx.task_id());
         let folder = PathBuf::from(shared.template.replace(RUN, run));
-        let of_run = shared.of_runs().map(|(parent, name)| parent.join(name.replace(RUN, run)));
-        let held = of_run.map(|of_run| InUse::hold(&of_run)).transpose();
-        let made = held.and_then(|held| fs::create_dir_all(&folder).map(|()| held));
-        let held = made.map_err(|error| {
+        let run_folder = shared.run_folders().map(|(parent, name)| parent.join(name.replace(RUN, run)));
+        let lock = run_folder.map(|run_folder| FolderLock::acquire(&run_folder)).transpose();
+        let made = lock.and_then(|lock| fs::create_dir_all(&folder).map(|()| lock));
+        let lock = made.map_err(|error| {
             TaskError::new("NO_FOLDER", format!("the folder {} cannot be made: {error}", folder.display()))
         })?;
-        Ok(Place { path: asked.map_or(folder.clone(), |asked| folder.join(asked)), _run: held })
+        Ok(AttemptDir { path: step_dir.map_or(folder.clone(), |step_dir| folder.join(step_dir)), _run: lock })
     }
 
     /// Removes the unused folders of runs, in the background.
     pub(crate) fn remove_unused(&self) {
         let Some(shared) = self.0.clone() else { return };
         {
-            let mut looked = shared.looked.lock().unwrap_or_else(PoisonError::into_inner);
-            if looked.is_some_and(|looked| looked.elapsed() < LOOK) {
+            let mut last_cleanup = shared.last_cleanup.lock().unwrap_or_else(PoisonError::into_inner);
+            if last_cleanup.is_some_and(|last_cleanup| last_cleanup.elapsed() < CLEANUP_INTERVAL) {
                 return;
             }
-            *looked = Some(Instant::now());
+            *last_cleanup = Some(Instant::now());
         }
         std::thread::spawn(move || shared.remove_unused());
     }
@@ -117,7 +130,7 @@ impl Workdir {
 
 impl Shared {
     /// The parent of the runs' folders, and the template of their names.
-    fn of_runs(&self) -> Option<(&Path, &str)> {
+    fn run_folders(&self) -> Option<(&Path, &str)> {
         let has_run =
             |path: &&Path| path.file_name().and_then(OsStr::to_str).is_some_and(|name| name.contains(RUN));
         let path = Path::new(&self.template).ancestors().filter(has_run).last()?;
@@ -125,16 +138,16 @@ impl Shared {
     }
 
     fn remove_unused(&self) {
-        let Some((parent, name)) = self.of_runs() else { return };
+        let Some((parent, name)) = self.run_folders() else { return };
         let (before, after) = name.split_once(RUN).unwrap_or((name, ""));
-        let is_of_run = |name: &str| {
+        let is_run_folder = |name: &str| {
             let id = name.strip_prefix(before).and_then(|rest| rest.strip_suffix(after)).unwrap_or_default();
             let number = id.strip_prefix("run_").or_else(|| id.strip_prefix("task_")).unwrap_or_default();
             !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
         };
         for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-            if entry.file_name().to_str().is_some_and(is_of_run) {
-                process::remove_unused(&entry.path(), self.kept);
+            if entry.file_name().to_str().is_some_and(is_run_folder) {
+                process::remove_unused(&entry.path(), self.retention);
             }
         }
     }
@@ -150,24 +163,24 @@ mod tests {
         let (ctx, _stop) = context();
         let parent = tempfile::tempdir().expect("a folder");
         let workdir = Workdir::at(parent.path().join("{run}").display().to_string());
-        let of = |asked: Option<&str>| {
+        let resolve = |step_dir: Option<&str>| {
             workdir
-                .of(&ctx, asked.map(PathBuf::from), Path::new("/fresh"))
+                .resolve(&ctx, step_dir.map(PathBuf::from), Path::new("/fresh"))
                 .expect("the folder can be created")
                 .path
         };
         let own = parent.path().join("run_1");
         assert_eq!(
-            (of(None), of(Some("src")), of(Some("/tmp"))),
+            (resolve(None), resolve(Some("src")), resolve(Some("/tmp"))),
             (own.clone(), own.join("src"), "/tmp".into())
         );
         assert!(own.is_dir());
-        let plain = Workdir::default().of(&ctx, None, Path::new("/fresh")).expect("the folder exists");
+        let plain = Workdir::default().resolve(&ctx, None, Path::new("/fresh")).expect("the folder exists");
         assert_eq!(plain.path, Path::new("/fresh"));
     }
 
     #[test]
-    fn folders_of_runs_are_removed_after_their_time() {
+    fn run_folders_are_removed_after_the_retention_period() {
         let (ctx, _stop) = context();
         let parent = tempfile::tempdir().expect("a folder");
         let template = parent.path().join("ci-{run}/src").display().to_string();
@@ -184,16 +197,16 @@ mod tests {
             names
         };
         let shared = workdir.0.clone().expect("a shared folder is configured");
-        *shared.looked.lock().expect("no thread panicked") = Some(Instant::now());
-        let place = workdir.of(&ctx, None, Path::new("/fresh")).expect("the folder can be created");
+        *shared.last_cleanup.lock().expect("no thread panicked") = Some(Instant::now());
+        let dir = workdir.resolve(&ctx, None, Path::new("/fresh")).expect("the folder can be created");
         shared.remove_unused();
         assert_eq!(
             names(),
             ["ci-mine", "ci-run_1", "run_06ex"],
             "one folder is in use, two do not belong to runs"
         );
-        assert_eq!(place.path, parent.path().join("ci-run_1/src"));
-        drop(place);
+        assert_eq!(dir.path, parent.path().join("ci-run_1/src"));
+        drop(dir);
         shared.remove_unused();
         assert_eq!(names(), ["ci-mine", "run_06ex"]);
     }

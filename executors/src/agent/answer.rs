@@ -5,38 +5,38 @@ use orc_client::TaskError;
 use orc_client::wire::codes;
 use serde_json::{Map, Value, json};
 
-use super::stream::Ending;
+use super::stream::ResultMessage;
 use crate::process::Finished;
 use crate::{RESULT_BYTES_MAX, too_large};
 
 /// The maximum number of schema errors listed in one message.
-const MISTAKES_MAX: usize = 5;
+const SCHEMA_ERRORS_MAX: usize = 5;
 /// The maximum length of the description of one schema error.
-const MISTAKE_BYTES_MAX: usize = 300;
+const SCHEMA_ERROR_BYTES_MAX: usize = 300;
 
 /// The JSON Schema that an answer must match.
-pub(super) struct Shape(Validator);
+pub(super) struct OutputSchema(Validator);
 
-impl Shape {
+impl OutputSchema {
     pub(super) fn new(schema: &Value) -> Result<Self, TaskError> {
         // Schemas come from users, so their patterns are matched by a linear-time regex engine.
         let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
-        let is_schema = |error| format!("outputSchema is no JSON Schema: {error}");
+        let is_schema = |error| format!("outputSchema is not a valid JSON Schema: {error}");
         let validator = options.build(schema);
         validator.map(Self).map_err(|error| TaskError::permanent(codes::INVALID_PAYLOAD, is_schema(error)))
     }
 
     fn check(&self, value: &Value) -> Result<(), TaskError> {
-        let mistakes = self.0.iter_errors(value).take(MISTAKES_MAX).map(|mistake| {
-            let text = mistake.to_string();
-            let text = &text[..text.floor_char_boundary(MISTAKE_BYTES_MAX)];
-            match mistake.instance_path().as_str() {
+        let errors = self.0.iter_errors(value).take(SCHEMA_ERRORS_MAX).map(|error| {
+            let text = error.to_string();
+            let text = &text[..text.floor_char_boundary(SCHEMA_ERROR_BYTES_MAX)];
+            match error.instance_path().as_str() {
                 "" => text.to_owned(),
                 place => format!("{place}: {text}"),
             }
         });
-        let mistakes: Vec<String> = mistakes.collect();
-        if mistakes.is_empty() { Ok(()) } else { Err(invalid(&mistakes.join("; "))) }
+        let errors: Vec<String> = errors.collect();
+        if errors.is_empty() { Ok(()) } else { Err(invalid(&errors.join("; "))) }
     }
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Answer {
     text: String,
     /// Whether only the end of the text was kept.
     truncated: bool,
-    facts: Map<String, Value>,
+    metadata: Map<String, Value>,
 }
 
 impl Answer {
@@ -53,23 +53,27 @@ impl Answer {
     /// the answer. An error reported by the agent takes precedence over the less informative exit status.
     pub(super) fn of(finished: &Finished) -> Result<Self, TaskError> {
         let output = finished.stdout.text();
-        let ending = Ending::of(&output);
-        let failure = ending.as_ref().and_then(Ending::failure).or_else(|| finished.failure());
-        match (failure, ending) {
+        let result_message = ResultMessage::of(&output);
+        let failure = result_message.as_ref().and_then(ResultMessage::failure).or_else(|| finished.failure());
+        match (failure, result_message) {
             (Some(failure), _) => Err(failure),
-            (None, Some(ending)) => Ok(Self { text: ending.text(), truncated: false, facts: ending.facts() }),
+            (None, Some(result_message)) => Ok(Self {
+                text: result_message.text(),
+                truncated: false,
+                metadata: result_message.metadata(),
+            }),
             (None, None) => {
                 let text = output.trim_end().to_owned();
-                Ok(Self { text, truncated: finished.stdout.is_longer_than(usize::MAX), facts: Map::new() })
+                Ok(Self { text, truncated: finished.stdout.is_longer_than(usize::MAX), metadata: Map::new() })
             }
         }
     }
 
     /// Builds a text output. If the text is too long, only its end is kept.
-    pub(super) fn plain(self) -> Result<Value, TaskError> {
+    pub(super) fn into_text_output(self) -> Result<Value, TaskError> {
         let (mut text, mut truncated) = (self.text.as_str(), self.truncated);
         loop {
-            let mut output = json!({ "text": text, "agent": self.facts });
+            let mut output = json!({ "text": text, "agent": self.metadata });
             if truncated {
                 output["truncated"] = true.into();
             }
@@ -86,14 +90,14 @@ impl Answer {
     }
 
     /// Builds the output from the JSON in the answer, which must match the schema.
-    pub(super) fn shaped(self, shape: &Shape) -> Result<Value, TaskError> {
+    pub(super) fn into_json_output(self, output_schema: &OutputSchema) -> Result<Value, TaskError> {
         let value = json_in(&self.text).ok_or_else(|| invalid("it has no JSON"))?;
-        shape.check(&value)?;
+        output_schema.check(&value)?;
         let mut output = match value {
             Value::Object(object) => object,
             other => Map::from_iter([("value".to_owned(), other)]),
         };
-        output.entry("agent").or_insert(Value::Object(self.facts));
+        output.entry("agent").or_insert(Value::Object(self.metadata));
         let output = Value::Object(output);
         if fits(&output) { Ok(output) } else { Err(too_large()) }
     }
@@ -127,8 +131,8 @@ mod tests {
     use super::*;
 
     fn answer(text: &str) -> Answer {
-        let facts = Map::from_iter([("turns".to_owned(), json!(2))]);
-        Answer { text: text.to_owned(), truncated: false, facts }
+        let metadata = Map::from_iter([("turns".to_owned(), json!(2))]);
+        Answer { text: text.to_owned(), truncated: false, metadata }
     }
 
     #[test]
@@ -148,38 +152,47 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_of_the_shape_is_the_output() {
-        let shape = |schema: Value| Shape::new(&schema).map_err(|error| (error.code, error.retryable));
+    fn an_answer_that_matches_the_schema_becomes_the_output() {
+        let output_schema =
+            |schema: Value| OutputSchema::new(&schema).map_err(|error| (error.code, error.retryable));
         let count =
             json!({ "type": "object", "required": ["n"], "properties": { "n": { "type": "integer" } } });
-        let count = shape(count).expect("a schema");
-        let shaped = |text: &str, shape: &Shape| answer(text).shaped(shape).map_err(|error| error.message);
-        assert_eq!(shaped("{\"n\":1}", &count), Ok(json!({ "n": 1, "agent": { "turns": 2 } })));
-        assert_eq!(shaped("{\"n\":1,\"agent\":\"x\"}", &count), Ok(json!({ "n": 1, "agent": "x" })));
+        let count = output_schema(count).expect("a schema");
+        let into_json_output = |text: &str, output_schema: &OutputSchema| {
+            answer(text).into_json_output(output_schema).map_err(|error| error.message)
+        };
+        assert_eq!(into_json_output("{\"n\":1}", &count), Ok(json!({ "n": 1, "agent": { "turns": 2 } })));
         assert_eq!(
-            shaped("{\"n\":\"many\"}", &count),
+            into_json_output("{\"n\":1,\"agent\":\"x\"}", &count),
+            Ok(json!({ "n": 1, "agent": "x" }))
+        );
+        assert_eq!(
+            into_json_output("{\"n\":\"many\"}", &count),
             Err("the answer does not fit outputSchema: /n: \"many\" is not of type \"integer\"".to_owned())
         );
         assert_eq!(
-            shaped("n is 1", &count),
+            into_json_output("n is 1", &count),
             Err("the answer does not fit outputSchema: it has no JSON".to_owned())
         );
-        let list = shape(json!({ "type": "array" })).expect("a schema");
-        assert_eq!(shaped("[1]", &list), Ok(json!({ "value": [1], "agent": { "turns": 2 } })));
-        assert_eq!(shape(json!({ "type": 7 })).err(), Some(("INVALID_PAYLOAD".to_owned(), false)));
-        let any = shape(json!(true)).expect("a schema");
+        let list = output_schema(json!({ "type": "array" })).expect("a schema");
+        assert_eq!(into_json_output("[1]", &list), Ok(json!({ "value": [1], "agent": { "turns": 2 } })));
+        assert_eq!(output_schema(json!({ "type": 7 })).err(), Some(("INVALID_PAYLOAD".to_owned(), false)));
+        let any = output_schema(json!(true)).expect("a schema");
         let long = Value::from("x".repeat(RESULT_BYTES_MAX)).to_string();
-        assert_eq!(answer(&long).shaped(&any).expect_err("too long").code, "RESULT_TOO_LARGE");
+        assert_eq!(answer(&long).into_json_output(&any).expect_err("too long").code, "RESULT_TOO_LARGE");
     }
 
     #[test]
     fn the_end_of_a_long_text_is_kept() {
         let output = answer(&format!("{}end", "ä\"".repeat(RESULT_BYTES_MAX)))
-            .plain()
+            .into_text_output()
             .expect("the output is shortened");
         let text = output["text"].as_str().expect("text");
         assert!(text.ends_with("\"end") && text.len() > RESULT_BYTES_MAX / 8, "{}", text.len());
         assert_eq!((&output["truncated"], &output["agent"]), (&json!(true), &json!({ "turns": 2 })));
-        assert_eq!(answer("short").plain(), Ok(json!({ "text": "short", "agent": { "turns": 2 } })));
+        assert_eq!(
+            answer("short").into_text_output(),
+            Ok(json!({ "text": "short", "agent": { "turns": 2 } }))
+        );
     }
 }

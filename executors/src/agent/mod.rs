@@ -17,7 +17,7 @@ use orc_client::wire::{self, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 
 use crate::process::{self, Folder, OutputLog, Program};
-use answer::{Answer, Shape};
+use answer::{Answer, OutputSchema};
 use request::Request;
 
 pub use providers::Agents;
@@ -66,36 +66,36 @@ struct Handler {
 
 impl TaskHandler for Handler {
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
-        ask(Arc::clone(&self.agents), ctx, payload).boxed()
+        run_agent(Arc::clone(&self.agents), ctx, payload).boxed()
     }
 }
 
-async fn ask(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Raw, TaskError> {
+async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Raw, TaskError> {
     let request: Request = serde_json::from_str(payload.get()).map_err(|error| {
         TaskError::permanent(
             codes::INVALID_PAYLOAD,
-            format!("the payload is no request to an agent: {error}"),
+            format!("the payload is not a valid agent request: {error}"),
         )
     })?;
     let provider = agents.find(request.provider())?;
-    let shape = request.output_schema.as_ref().map(Shape::new).transpose()?;
+    let schema = request.output_schema.as_ref().map(OutputSchema::new).transpose()?;
     let folder = Folder::new()?;
-    let place = agents.workdir.of(&ctx, request.workdir.clone(), folder.path())?;
+    let dir = agents.workdir.resolve(&ctx, request.workdir.clone(), folder.path())?;
     let program = Program {
         argv: provider.argv(&request)?,
-        dir: Some(place.path.clone()),
+        dir: Some(dir.path.clone()),
         scrubbed: true,
         env: request.environment(std::env::vars_os()),
         input: request.full_prompt().into_bytes(),
         timeout: request.timeout.map(Duration::from),
         output_bytes: OUTPUT_BYTES_MAX,
-        output_log: OutputLog::Read(stream::readable),
+        output_log: OutputLog::Formatted(stream::readable),
     };
     let finished = process::run(program, &ctx, &folder).await?;
     let answer = Answer::of(&finished)?;
-    let output = match shape {
-        Some(shape) => answer.shaped(&shape)?,
-        None => answer.plain()?,
+    let output = match schema {
+        Some(schema) => answer.into_json_output(&schema)?,
+        None => answer.into_text_output()?,
     };
     wire::raw(&output).map_err(|error| TaskError::permanent(codes::INVALID_OUTPUT, error.to_string()))
 }

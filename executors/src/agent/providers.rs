@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_is_there_where_its_setting_is_given() {
+    fn a_flag_is_passed_only_if_its_setting_is_given() {
         let agents = Agents::default();
         let bare = arguments(&agents, json!({ "prompt": "p" })).expect("a command");
         assert_eq!(bare, "claude -p --output-format stream-json --verbose");

@@ -12,7 +12,7 @@ use super::providers::CLAUDE_CODE;
 
 /// An agent inherits the worker's environment variables with these prefixes. They hold its API keys and
 /// settings.
-const PASSED: [&str; 3] = ["ANTHROPIC_", "CLAUDE_", "OPENAI_"];
+const INHERITED_PREFIXES: [&str; 3] = ["ANTHROPIC_", "CLAUDE_", "OPENAI_"];
 /// The maximum size of a setting that is passed as an environment variable. Linux limits each variable to 128
 /// KiB, including its name.
 const VARIABLE_BYTES_MAX: usize = 64 * 1024;
@@ -55,16 +55,16 @@ impl Request {
         &self,
         worker: impl Iterator<Item = (OsString, OsString)>,
     ) -> Vec<(OsString, OsString)> {
-        let is_passed = |name: &OsString| {
+        let is_inherited = |name: &OsString| {
             let name = name.to_string_lossy();
-            PASSED.iter().any(|prefix| name.starts_with(prefix))
+            INHERITED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
         };
         let fits = |value: &String| value.len() <= VARIABLE_BYTES_MAX && !value.contains('\0');
         let own = self.env.iter().map(|(name, value)| (name.into(), value.into()));
         let settings = Setting::ALL
             .into_iter()
             .filter_map(|setting| Some((setting.variable().into(), setting.of(self).filter(fits)?.into())));
-        worker.filter(|(name, _)| is_passed(name)).chain(own).chain(settings).collect()
+        worker.filter(|(name, _)| is_inherited(name)).chain(own).chain(settings).collect()
     }
 }
 
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_of_agents_pass_and_other_secrets_do_not() {
+    fn an_agent_inherits_its_api_keys_but_no_other_secrets() {
         let worker = [
             ("ANTHROPIC_API_KEY", "a"),
             ("AWS_SECRET_ACCESS_KEY", "b"),
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_variables_where_they_are_given_and_fit() {
+    fn empty_or_oversized_settings_are_not_passed_as_variables() {
         let given = environment(
             json!({ "prompt": "x".repeat(VARIABLE_BYTES_MAX + 1), "model": "m", "maxTurns": 3, "allowedTools": ["a", "b"] }),
             &[],

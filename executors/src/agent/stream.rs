@@ -6,17 +6,17 @@ use serde_json::{Map, Value};
 
 /// The fields that are copied from the final message to the output, as (name in the message, name in the
 /// output).
-const FACTS: [(&str, &str); 4] =
+const METADATA_FIELDS: [(&str, &str); 4] =
     [("total_cost_usd", "costUsd"), ("num_turns", "turns"), ("usage", "usage"), ("session_id", "sessionId")];
 /// The maximum number of bytes of the agent's answer that an error message quotes.
 const MESSAGE_BYTES_MAX: usize = 2048;
 
 /// Formats the agent's messages and tool calls as readable text. Other lines are returned unchanged.
 pub(super) fn readable(line: &str) -> String {
-    said(line).unwrap_or_else(|| line.to_owned())
+    assistant_text(line).unwrap_or_else(|| line.to_owned())
 }
 
-fn said(line: &str) -> Option<String> {
+fn assistant_text(line: &str) -> Option<String> {
     let message = message(line, "assistant")?;
     match message.get("message")?.get("content")? {
         Value::String(text) => Some(text.clone()),
@@ -47,9 +47,9 @@ fn message(line: &str, kind: &str) -> Option<Map<String, Value>> {
 }
 
 /// The final message of a stream.
-pub(super) struct Ending(Map<String, Value>);
+pub(super) struct ResultMessage(Map<String, Value>);
 
-impl Ending {
+impl ResultMessage {
     /// Finds the last `result` message in the output, if any.
     pub(super) fn of(output: &str) -> Option<Self> {
         output.lines().rev().find_map(|line| message(line, "result")).map(Self)
@@ -64,12 +64,12 @@ impl Ending {
     }
 
     /// The agent's cost, turns, usage and session.
-    pub(super) fn facts(&self) -> Map<String, Value> {
-        let fact = |(theirs, ours): (&str, &str)| {
+    pub(super) fn metadata(&self) -> Map<String, Value> {
+        let field = |(theirs, ours): (&str, &str)| {
             let value = self.0.get(theirs).filter(|value| !value.is_null())?;
             Some((ours.to_owned(), value.clone()))
         };
-        FACTS.into_iter().filter_map(fact).collect()
+        METADATA_FIELDS.into_iter().filter_map(field).collect()
     }
 
     /// Returns an error if the agent failed. An agent that ran out of turns may report the failure only in
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_of_the_agent_are_readable_and_all_else_stays() {
+    fn agent_messages_are_formatted_and_other_lines_are_unchanged() {
         let blocks = r#"{"type":"assistant","message":{"content":[{"type":"text","text":"I look.\nYes."},
             {"type":"tool_use","name":"Read","input":{}},{"type":"thinking"}]}}"#;
         for (line, expected) in [
@@ -114,19 +114,19 @@ mod tests {
 
     #[test]
     fn the_last_result_ends_a_stream() {
-        let ending = Ending::of(
+        let result_message = ResultMessage::of(
             "{\"type\":\"result\",\"result\":\"a\"}\n{\"type\":\"result\",\"result\":\"b\"}\nbye\n",
         );
-        assert_eq!(ending.expect("an ending").text(), "b");
+        assert_eq!(result_message.expect("an ending").text(), "b");
         for plain in ["", "result", "{}", "{\"type\":1}", "{\"type\":\"assistant\"}", "{\"type\":\"result\""]
         {
-            assert!(Ending::of(plain).is_none(), "{plain}");
+            assert!(ResultMessage::of(plain).is_none(), "{plain}");
         }
     }
 
     #[test]
-    fn an_agent_may_fail_in_words_or_by_a_subtype() {
-        let failure = |line: &str| Ending::of(line)?.failure().map(|error| error.message);
+    fn an_agent_reports_failure_by_error_flag_or_subtype() {
+        let failure = |line: &str| ResultMessage::of(line)?.failure().map(|error| error.message);
         for (line, expected) in [
             (r#"{"type":"result","is_error":true,"result":"no key\n"}"#, Some("the agent failed: no key")),
             (r#"{"type":"result","subtype":"error_max_turns"}"#, Some("the agent failed: error_max_turns")),

@@ -16,7 +16,7 @@ fn fake(script: &str) -> Agents {
     Agents::default().with("fake", ["sh", "-c", script].map(str::to_owned).to_vec())
 }
 
-async fn ask_with(ctx: TaskCtx, agents: Agents, payload: Value) -> Result<Value, TaskError> {
+async fn run_handler(ctx: TaskCtx, agents: Agents, payload: Value) -> Result<Value, TaskError> {
     let output = agent_handler(agents).run(ctx, raw(&payload).expect("the data is JSON")).await?;
     Ok(serde_json::from_str(output.get()).expect("JSON"))
 }
@@ -24,11 +24,11 @@ async fn ask_with(ctx: TaskCtx, agents: Agents, payload: Value) -> Result<Value,
 /// Runs `script` as the agent with the given payload.
 async fn outcome(script: &str, mut payload: Value) -> Result<Value, TaskError> {
     payload["provider"] = "fake".into();
-    ask_with(context().0, fake(script), payload).await
+    run_handler(context().0, fake(script), payload).await
 }
 
 /// A script that writes these lines.
-fn says(lines: &[Value]) -> String {
+fn script_printing(lines: &[Value]) -> String {
     let lines: Vec<String> = lines.iter().map(Value::to_string).collect();
     format!("cat <<'END'\n{}\nEND", lines.join("\n"))
 }
@@ -42,8 +42,8 @@ fn install(program: &Path, script: &str) {
 }
 
 #[tokio::test]
-async fn a_stream_is_a_log_for_people_and_a_result_with_its_cost() {
-    let script = says(&[
+async fn stream_json_yields_a_readable_log_and_a_result_with_its_cost() {
+    let script = script_printing(&[
         json!({ "type": "system", "subtype": "init" }),
         json!({ "type": "assistant", "message": { "content": [{ "type": "text", "text": "I look." },
             { "type": "tool_use", "name": "Read", "input": {} }] } }),
@@ -55,9 +55,10 @@ async fn a_stream_is_a_log_for_people_and_a_result_with_its_cost() {
     ]);
     let (ctx, _stop) = context();
     let agents = fake(&format!("echo why >&2; {script}\necho bye"));
-    let output = ask_with(ctx.clone(), agents, json!({ "provider": "fake", "prompt": "Look" })).await;
-    let facts = json!({ "costUsd": 0.25, "turns": 3, "usage": { "output_tokens": 9 }, "sessionId": "s-1" });
-    assert_eq!(output, Ok(json!({ "text": "Two bugs.", "agent": facts })));
+    let output = run_handler(ctx.clone(), agents, json!({ "provider": "fake", "prompt": "Look" })).await;
+    let metadata =
+        json!({ "costUsd": 0.25, "turns": 3, "usage": { "output_tokens": 9 }, "sessionId": "s-1" });
+    assert_eq!(output, Ok(json!({ "text": "Two bugs.", "agent": metadata })));
 
     let logged = ctx.logged();
     let of = |stream: &str| -> Vec<&str> {
@@ -65,10 +66,16 @@ async fn a_stream_is_a_log_for_people_and_a_result_with_its_cost() {
         lines.map(|line| &line.text[..line.text.len().min(12)]).collect()
     };
     assert_eq!(of("stderr"), ["why"]);
-    let said = of("stdout");
-    assert!(said[0].starts_with('{') && said[3].starts_with('{') && said[6].starts_with('{'), "{said:?}");
-    assert_eq!((said[1], said[2], said[4], said[5]), ("I look.", "tool Read", "yyyyyyyyyyyy", "tool Edit"));
-    assert_eq!(said[7..], ["bye"]);
+    let stdout = of("stdout");
+    assert!(
+        stdout[0].starts_with('{') && stdout[3].starts_with('{') && stdout[6].starts_with('{'),
+        "{stdout:?}"
+    );
+    assert_eq!(
+        (stdout[1], stdout[2], stdout[4], stdout[5]),
+        ("I look.", "tool Read", "yyyyyyyyyyyy", "tool Edit")
+    );
+    assert_eq!(stdout[7..], ["bye"]);
 }
 
 #[tokio::test]
@@ -108,7 +115,7 @@ async fn an_answer_must_match_the_output_schema() {
         async move { outcome(&script, payload).await }
     };
     let answer = "I see one.\n```json\n{\"blocking\": 1}\n```";
-    let output = ask(says(&[json!({ "type": "result", "result": answer, "num_turns": 4 })])).await;
+    let output = ask(script_printing(&[json!({ "type": "result", "result": answer, "num_turns": 4 })])).await;
     assert_eq!(output, Ok(json!({ "blocking": 1, "agent": { "turns": 4 } })));
     let output = ask("echo '{\"blocking\": 0}'".to_owned()).await;
     assert_eq!(output, Ok(json!({ "blocking": 0, "agent": {} })));
@@ -138,7 +145,7 @@ async fn failures_of_agents_have_codes() {
         (failure.code, failure.message, failure.retryable)
     };
     let prompt = json!({ "prompt": "p" });
-    let error = says(&[json!({ "type": "result", "is_error": true, "result": "no credit" })]);
+    let error = script_printing(&[json!({ "type": "result", "is_error": true, "result": "no credit" })]);
     let expected = ("AGENT_FAILED".to_owned(), "the agent failed: no credit".to_owned(), true);
     assert_eq!(failure(error.clone(), prompt.clone()).await, expected);
     assert_eq!(
@@ -146,7 +153,7 @@ async fn failures_of_agents_have_codes() {
         expected,
         "the message is more useful than the exit code"
     );
-    let good = says(&[json!({ "type": "result", "result": "done" })]);
+    let good = script_printing(&[json!({ "type": "result", "result": "done" })]);
     let (code, message, _) = failure(format!("{good}\necho why >&2; exit 3"), prompt).await;
     assert_eq!((code.as_str(), message.as_str()), ("EXIT_3", "exit code 3: why"));
     let (code, _, retryable) = failure("touch began".to_owned(), json!({})).await;
@@ -158,32 +165,32 @@ async fn failures_of_agents_have_codes() {
     assert_eq!((code.as_str(), retryable), ("TASK_TIMEOUT", true));
 
     let unknown = json!({ "provider": "codex", "prompt": "p" });
-    let unknown = ask_with(context().0, fake("true"), unknown).await.expect_err("unknown");
+    let unknown = run_handler(context().0, fake("true"), unknown).await.expect_err("unknown");
     assert_eq!((unknown.code.as_str(), unknown.retryable), ("UNKNOWN_PROVIDER", false));
     assert_eq!(unknown.message, "there is no provider codex, only claude-code, fake");
 }
 
 #[tokio::test]
-async fn claude_code_is_asked_by_its_command_line() {
+async fn claude_code_gets_its_settings_as_arguments() {
     let folder = tempfile::tempdir().expect("a folder");
     let script = "#!/bin/sh\nprintf '{\"type\":\"result\",\"result\":\"%s < %s\"}\\n' \"$*\" \"$(cat)\"\n";
     install(&folder.path().join("claude"), script);
     let path = format!("{}:/usr/bin:/bin", folder.path().display());
     let payload = json!({ "prompt": "Hi", "model": "m", "env": { "PATH": path } });
-    let output = ask_with(context().0, Agents::default(), payload).await.expect("a result");
+    let output = run_handler(context().0, Agents::default(), payload).await.expect("a result");
     assert_eq!(output["text"], json!("-p --output-format stream-json --verbose --model m < Hi"));
 
     let payload = json!({ "prompt": "Hi", "env": { "PATH": "/nonexistent" } });
-    let failure = ask_with(context().0, Agents::default(), payload).await.expect_err("not installed");
+    let failure = run_handler(context().0, Agents::default(), payload).await.expect_err("not installed");
     assert_eq!((failure.code.as_str(), failure.retryable), ("SPAWN_FAILED", false));
     assert!(failure.message.starts_with("claude could not be started"), "{failure}");
 }
 
 #[tokio::test]
-async fn a_cancelled_agent_is_gone() {
+async fn cancelling_an_agent_kills_its_processes() {
     let (ctx, stop) = context();
     let agents = fake("sleep 600 & echo $$; echo $!; wait");
-    let work = tokio::spawn(ask_with(ctx.clone(), agents, json!({ "provider": "fake", "prompt": "p" })));
+    let work = tokio::spawn(run_handler(ctx.clone(), agents, json!({ "provider": "fake", "prompt": "p" })));
     while ctx.logged().len() < 2 {
         yield_now().await;
     }

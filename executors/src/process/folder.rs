@@ -14,12 +14,12 @@ use tempfile::TempDir;
 const PREFIX: &str = "orc-attempt-";
 /// Folders younger than this are never removed as abandoned, because their worker may not have locked them
 /// yet.
-const HELD_WITHIN: Duration = Duration::from_secs(60);
+const ABANDONED_AGE_MIN: Duration = Duration::from_secs(60);
 
 pub(crate) struct Folder {
     dir: TempDir,
     /// Locked until the attempt ends.
-    _held: Option<File>,
+    _lock: Option<File>,
 }
 
 impl Folder {
@@ -30,8 +30,8 @@ impl Folder {
             TaskError::new("NO_FOLDER", format!("no temporary folder could be made: {error}"))
         })?;
         // On file systems without locks, no folder is ever recognized as abandoned.
-        let held = File::open(dir.path()).ok().filter(|folder| folder.try_lock().is_ok());
-        Ok(Self { dir, _held: held })
+        let lock = File::open(dir.path()).ok().filter(|folder| folder.try_lock().is_ok());
+        Ok(Self { dir, _lock: lock })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -43,15 +43,15 @@ impl Folder {
 pub(crate) fn remove_abandoned() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        std::thread::spawn(|| remove_abandoned_in(&std::env::temp_dir(), HELD_WITHIN));
+        std::thread::spawn(|| remove_abandoned_in(&std::env::temp_dir(), ABANDONED_AGE_MIN));
     });
 }
 
-fn remove_abandoned_in(parent: &Path, held_within: Duration) {
+fn remove_abandoned_in(parent: &Path, age_min: Duration) {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
         let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(PREFIX));
         if is_ours {
-            remove_unused(&entry.path(), held_within);
+            remove_unused(&entry.path(), age_min);
         }
     }
 }
@@ -87,9 +87,9 @@ mod tests {
             path
         };
         let (killed, at_work, other) = (make("orc-attempt-1"), make("orc-attempt-2"), make("orc-other"));
-        let held = File::open(&at_work).expect("the folder exists");
-        held.try_lock().expect("the folder is not locked");
-        remove_abandoned_in(parent.path(), HELD_WITHIN);
+        let lock = File::open(&at_work).expect("the folder exists");
+        lock.try_lock().expect("the folder is not locked");
+        remove_abandoned_in(parent.path(), ABANDONED_AGE_MIN);
         assert!(killed.exists(), "a new folder is kept");
         remove_abandoned_in(parent.path(), Duration::ZERO);
         assert_eq!((killed.exists(), at_work.exists(), other.exists()), (false, true, true));

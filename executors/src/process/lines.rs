@@ -3,31 +3,30 @@
 use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream};
 
-/// Lines are truncated to this many bytes before they are passed to a [`Reading`].
-const READ_LINE_BYTES_MAX: usize = 1024 * 1024;
+/// Lines are truncated to this many bytes before they are passed to a [`LineFormatter`].
+const FORMATTER_INPUT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Converts a machine-readable line to human-readable text.
-pub(crate) type Reading = fn(&str) -> String;
+pub(crate) type LineFormatter = fn(&str) -> String;
 
 /// How the standard output of a program is logged.
 pub(crate) enum OutputLog {
     Nothing,
     Lines,
-    /// Each line is formatted before it is logged.
-    Read(Reading),
+    Formatted(LineFormatter),
 }
 
 /// Collects one line and logs it when it is complete.
 pub(super) struct Lines {
     ctx: TaskCtx,
     stream: LogStream,
-    reading: Option<Reading>,
+    formatter: Option<LineFormatter>,
     line: Vec<u8>,
 }
 
 impl Lines {
     pub(super) fn new(ctx: TaskCtx, stream: LogStream) -> Self {
-        Self { ctx, stream, reading: None, line: Vec::new() }
+        Self { ctx, stream, formatter: None, line: Vec::new() }
     }
 
     /// Creates the logger for a program's standard output. Returns `None` if that output is not logged.
@@ -36,18 +35,18 @@ impl Lines {
         match log {
             OutputLog::Nothing => None,
             OutputLog::Lines => Some(lines),
-            OutputLog::Read(reading) => Some(Self { reading: Some(*reading), ..lines }),
+            OutputLog::Formatted(formatter) => Some(Self { formatter: Some(*formatter), ..lines }),
         }
     }
 
     /// Logs the lines that `chunk` completes. Waits while the log buffer is full.
     pub(super) async fn push(&mut self, chunk: &[u8]) {
-        for (place, piece) in chunk.split(|&byte| byte == b'\n').enumerate() {
-            if place > 0 {
+        for (index, piece) in chunk.split(|&byte| byte == b'\n').enumerate() {
+            if index > 0 {
                 self.log().await;
             }
             // Keep one byte more than the limit, so that the logger marks the line as truncated.
-            let max = self.reading.map_or(LOG_LINE_BYTES_MAX + 1, |_| READ_LINE_BYTES_MAX);
+            let max = self.formatter.map_or(LOG_LINE_BYTES_MAX + 1, |_| FORMATTER_INPUT_BYTES_MAX);
             let room = max.saturating_sub(self.line.len());
             self.line.extend(&piece[..piece.len().min(room)]);
         }
@@ -62,8 +61,8 @@ impl Lines {
 
     async fn log(&mut self) {
         let line = String::from_utf8_lossy(&self.line);
-        match self.reading {
-            Some(reading) => self.ctx.log_in_turn(&self.stream, reading(&line)).await,
+        match self.formatter {
+            Some(formatter) => self.ctx.log_in_turn(&self.stream, formatter(&line)).await,
             None => self.ctx.log_in_turn(&self.stream, line).await,
         }
         self.line.clear();

@@ -27,7 +27,7 @@ use tail::{Reader, Tail};
 use tree::Tree;
 
 /// The variables that a program inherits from the worker even if its environment is scrubbed.
-const KEPT: [&str; 5] = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
+const INHERITED_VARIABLES: [&str; 5] = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
 /// How long to wait for processes to exit after SIGTERM.
 const TERM_GRACE: Duration = Duration::from_secs(2);
 /// How long to wait for the output streams to close after the last process has exited.
@@ -39,7 +39,7 @@ const VARIABLE_BYTES_MAX: usize = 128 * 1024;
 pub(crate) struct Program {
     pub(crate) argv: Vec<OsString>,
     pub(crate) dir: Option<PathBuf>,
-    /// Whether the program inherits only the variables in [`KEPT`] from the worker.
+    /// Whether the program inherits only the variables in [`INHERITED_VARIABLES`] from the worker.
     pub(crate) scrubbed: bool,
     /// Additional environment variables.
     pub(crate) env: Vec<(OsString, OsString)>,
@@ -73,7 +73,7 @@ impl Finished {
         let code = self.exit_code();
         let message = || match self.stderr.last(2048).trim() {
             "" => format!("exit code {code}"),
-            said => format!("exit code {code}: {said}"),
+            stderr => format!("exit code {code}: {stderr}"),
         };
         (code != 0).then(|| TaskError::new(format!("EXIT_{code}"), message()))
     }
@@ -84,12 +84,12 @@ impl Finished {
 pub(crate) struct Stopped {
     pub(crate) error: TaskError,
     /// The program's exit status and its output so far, if the program was started.
-    pub(crate) left: Option<Finished>,
+    pub(crate) partial: Option<Finished>,
 }
 
 impl From<TaskError> for Stopped {
     fn from(error: TaskError) -> Self {
-        Self { error, left: None }
+        Self { error, partial: None }
     }
 }
 
@@ -138,7 +138,7 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
         Err(error) => {
             tree.terminate();
             // Reap the child while waiting for its descendants to exit.
-            timeout(TERM_GRACE, async { tokio::join!(child.wait(), tree.emptied()).1 }).await.ok();
+            timeout(TERM_GRACE, async { tokio::join!(child.wait(), tree.wait_until_empty()).1 }).await.ok();
             tree.kill().await;
             match timeout(OUTPUT_GRACE, child.wait()).await {
                 Ok(Ok(status)) => (status, Some(error)),
@@ -152,7 +152,7 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
     let finished = Finished { status, stdout, stderr };
     match error {
         None => Ok(finished),
-        Some(error) => Err(Stopped { error, left: Some(finished) }),
+        Some(error) => Err(Stopped { error, partial: Some(finished) }),
     }
 }
 
@@ -165,7 +165,9 @@ fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskEr
         command.current_dir(dir);
     }
     if program.scrubbed {
-        command.env_clear().envs(KEPT.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+        command
+            .env_clear()
+            .envs(INHERITED_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
     }
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
     command

@@ -14,7 +14,7 @@ use super::lines::Lines;
 const CHUNK_BYTES: usize = 16 * 1024;
 /// The maximum number of switches between reading and logging after the program has exited. This is enough to
 /// empty the pipe.
-const PIPE_TURNS_MAX: u32 = 256;
+const SWITCHES_MAX: u32 = 256;
 
 /// After truncation, a partial first line is dropped if it is shorter than this.
 const CUT_LINE_BYTES: usize = 1024;
@@ -63,7 +63,7 @@ pub(super) struct Reader {
     tail: Arc<Mutex<Tail>>,
     /// Counts how often the task has switched between reading and logging. The count is even while the task
     /// is reading.
-    turns: Arc<AtomicU32>,
+    switches: Arc<AtomicU32>,
     task: JoinHandle<()>,
 }
 
@@ -76,36 +76,36 @@ impl Reader {
     ) -> Self {
         let tail = Arc::new(Mutex::new(Tail::default()));
         let shared = Arc::clone(&tail);
-        let turns = Arc::new(AtomicU32::new(0));
-        let turn = Arc::clone(&turns);
+        let switches = Arc::new(AtomicU32::new(0));
+        let task_switches = Arc::clone(&switches);
         let task = tokio::spawn(async move {
             let mut chunk = vec![0; CHUNK_BYTES];
             // Treat a read error as the end of the pipe.
             while let Ok(count @ 1..) = stream.read(&mut chunk).await {
                 shared.lock().unwrap_or_else(PoisonError::into_inner).push(&chunk[..count], max);
-                turn.fetch_add(1, Ordering::Relaxed);
+                task_switches.fetch_add(1, Ordering::Relaxed);
                 if let Some(log) = &mut log {
                     log.push(&chunk[..count]).await;
                 }
-                turn.fetch_add(1, Ordering::Relaxed);
+                task_switches.fetch_add(1, Ordering::Relaxed);
             }
-            turn.fetch_add(1, Ordering::Relaxed);
+            task_switches.fetch_add(1, Ordering::Relaxed);
             if let Some(log) = log {
                 log.end().await;
             }
         });
-        Self { tail, turns, task }
+        Self { tail, switches, task }
     }
 
     /// Waits for the end of the stream and returns its tail. The wait continues while lines are being logged.
     /// It stops if no data arrives for `grace`, because an untracked process may be keeping the stream open.
     pub(super) async fn finish(mut self, grace: Duration) -> Tail {
-        let begun = self.turns.load(Ordering::Relaxed);
+        let begun = self.switches.load(Ordering::Relaxed);
         let mut before = begun;
         while timeout(grace, &mut self.task).await.is_err() {
-            let now = self.turns.load(Ordering::Relaxed);
+            let now = self.switches.load(Ordering::Relaxed);
             let only_reads = now == before && now.is_multiple_of(2);
-            if only_reads || now.wrapping_sub(begun) > PIPE_TURNS_MAX {
+            if only_reads || now.wrapping_sub(begun) > SWITCHES_MAX {
                 break;
             }
             before = now;

@@ -18,7 +18,7 @@ pub(super) const MARKER: &str = "ORC_TASK_TOKEN";
 /// The maximum number of searches for processes to kill. One search is not enough, because processes may fork
 /// in the meantime.
 const ROUNDS_MAX: u32 = 50;
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The processes of one attempt. They are killed when this value is dropped.
 pub(super) struct Tree {
@@ -40,11 +40,11 @@ impl Tree {
     }
 
     /// Waits until no process is left, without sending a signal.
-    pub(super) async fn emptied(&self) {
-        let mut pause = LOOK_AGAIN;
+    pub(super) async fn wait_until_empty(&self) {
+        let mut pause = POLL_INTERVAL;
         while !self.members().is_empty() {
             sleep(pause).await;
-            pause = (pause * 2).min(LOOK_AGAIN * 10);
+            pause = (pause * 2).min(POLL_INTERVAL * 10);
         }
     }
 
@@ -57,7 +57,7 @@ impl Tree {
                 return;
             }
             self.signal(&members, Signal::KILL);
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         tracing::error!(members = self.members().len(), "processes survive SIGKILL");
     }
