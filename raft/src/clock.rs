@@ -1,9 +1,8 @@
-//! The cluster time, with which log entries are stamped (`docs/internals/decisions/019`).
+//! The cluster time, which provides the timestamps of log entries (`docs/internals/decisions/019`).
 //!
-//! It starts as the wall clock of the founding node or, after all nodes were down, as the median of their
-//! wall clocks. From there it advances with the leader's monotonic clock, except for leaps of that clock. A
-//! jump of a wall clock therefore fires no timers: the cluster time only catches up slowly with a wall clock
-//! that is ahead.
+//! The cluster time starts at the wall clock of the first node. After all nodes were down, it restarts at the
+//! median of their wall clocks. It then advances with the leader's monotonic clock, ignoring sudden leaps. If
+//! a wall clock jumps ahead, the cluster time catches up only slowly, so the jump fires no timers.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,11 +11,11 @@ use parking_lot::Mutex;
 
 use crate::{store::StateReader, ticker::Ticks};
 
-/// While the wall clock is ahead, the cluster time runs faster by one part in this many.
+/// While the wall clock is ahead, the cluster time gains one millisecond per this many milliseconds.
 const CATCH_UP_DIVISOR: u32 = 2_000;
-/// A larger difference between the wall clock and the cluster time is logged.
+/// A warning is logged if the wall clock and the cluster time differ by more than this.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
-/// Minimum time between two such log lines.
+/// The minimum time between two warnings about clock skew.
 const CLOCK_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The cluster time as this node knows it.
@@ -25,18 +24,18 @@ pub struct Clock {
     reported: Mutex<ReportedTime>,
 }
 
-/// The last time that was given out. It is finer than a timestamp, because truncated parts would add up.
+/// The time that the clock returned last. It is more precise than a timestamp, so that rounding errors do not
+/// add up.
 #[derive(Debug, Clone, Copy)]
 struct ReportedTime {
-    /// [`Ticks::skipped`] when the time became known, from another node or as the median of all guesses. The
-    /// time stays known as long as no further leap is left out. `None` means that it is only a guess of this
-    /// node.
+    /// The value of [`Ticks::skipped`] when this node learned the cluster time. The time is trusted until the
+    /// next clock leap changes that value. `None` means that this node can only guess the time.
     known_at_skipped: Option<Duration>,
-    /// Since 1970.
+    /// The time since 1970.
     time: Duration,
-    /// [`Ticks::counted`] when `time` was given out.
+    /// The value of [`Ticks::counted`] when the clock returned `time`.
     at: Duration,
-    /// When the wall clock was last reported as wrong.
+    /// When the last warning about clock skew was logged.
     warned_at: Option<Duration>,
 }
 
@@ -54,25 +53,26 @@ impl Clock {
         }
     }
 
-    /// Must be read before another node is asked for the time, and passed on with the answer.
+    /// Reads the local tick counter. Call this before asking another node for the time, and pass the result
+    /// to [`Clock::adopt`] or [`Clock::adopt_median`].
     pub(crate) fn ticks(&self) -> Ticks {
         self.reader.ticks()
     }
 
-    /// Adopts the time that another node reported. `asked` is from before the question was sent.
+    /// Adopts the time that another node reported. `asked` holds the ticks from just before the request.
     pub(crate) fn adopt(&self, time: Timestamp, asked: Ticks) {
         self.reader.adopt_time(time);
         self.reported.lock().known_at_skipped = Some(asked.skipped);
     }
 
-    /// Called when this node becomes leader. If no other node has reported the time, the median of its own
-    /// guess and those of the other nodes becomes the time; of an even number, the earlier middle one.
+    /// Sets the time of a new leader to the median of all nodes' guesses, unless the time is already known.
+    /// If the number of guesses is even, the earlier of the two middle values is used.
     pub(crate) fn adopt_median(&self, guesses: &[TimeEstimate], asked: Ticks) {
         let (mut reported, now) = (self.reported.lock(), self.reader.ticks());
-        // If the clock leapt since the question, the caller asks again.
+        // If the clock has leapt since the request, the guesses are ignored and the caller asks again.
         if reported.known_at_skipped != Some(asked.skipped) && now.skipped == asked.skipped {
             let own = self.guess_after(*reported, now);
-            // Nodes that did not answer have delayed this call, so each guess is moved forward to now.
+            // Time has passed while waiting for unresponsive nodes, so each guess is advanced to the present.
             let mut guesses: Vec<Duration> =
                 guesses.iter().map(|guess| guess.at(now.counted)).chain([own]).collect();
             guesses.sort_unstable();
@@ -82,19 +82,20 @@ impl Clock {
         }
     }
 
-    /// The time now; `None` if it is only a guess.
+    /// The current cluster time, or `None` if this node can only guess it.
     pub fn known(&self) -> Option<Timestamp> {
         let known_at_skipped = self.reported.lock().known_at_skipped;
         (known_at_skipped == Some(self.reader.ticks().skipped)).then(|| self.now())
     }
 
-    /// The time now as this node alone estimates it.
+    /// This node's own estimate of the current cluster time.
     pub(crate) fn guess(&self) -> Timestamp {
         let reported = self.reported.lock();
         timestamp(self.guess_after(*reported, self.reader.ticks()))
     }
 
-    /// The wall clock may move the time forward by at most what was left out as leaps.
+    /// Estimates the time. After a clock leap, the wall clock may advance the estimate by at most the length
+    /// of the leap.
     fn guess_after(&self, reported: ReportedTime, now: Ticks) -> Duration {
         let estimated_time = self.reader.estimated_time(now.counted);
         match reported.known_at_skipped {
@@ -106,7 +107,7 @@ impl Clock {
         }
     }
 
-    /// The time now. Once the time is known, it never goes back.
+    /// The current cluster time. Once this node has learned the time, the result never decreases.
     pub fn now(&self) -> Timestamp {
         if planted(Bug::TimerWallClock) {
             return timestamp(wall_clock());
@@ -135,7 +136,6 @@ impl Clock {
 }
 
 impl ReportedTime {
-    /// Moves the time forward to `at`.
     fn advanced_to(self, at: Duration) -> Duration {
         self.time + at.saturating_sub(self.at)
     }
@@ -149,18 +149,18 @@ pub(crate) struct TimeEstimate {
 }
 
 impl TimeEstimate {
-    /// `at` is what this node had counted when the timestamp arrived.
+    /// `at` is the value of [`Ticks::counted`] when the timestamp arrived.
     pub fn new(stamped: Timestamp, at: Duration) -> TimeEstimate {
         TimeEstimate { time: Duration::from_millis(stamped.0), at }
     }
 
-    /// Moves the estimate forward to `at`.
+    /// The estimated time when the local tick counter reads `at`.
     pub fn at(self, at: Duration) -> Duration {
         self.time + at.saturating_sub(self.at)
     }
 
-    /// Adopts a later estimate. An earlier one is ignored, because a log entry may be applied long after it
-    /// was stamped.
+    /// Adopts `other` if it is ahead of this estimate. An estimate that is behind is ignored, because a log
+    /// entry may be applied long after it got its timestamp.
     pub fn adopt(&mut self, other: TimeEstimate) {
         if other.time > self.at(other.at) {
             *self = other;
@@ -168,8 +168,8 @@ impl TimeEstimate {
     }
 }
 
-/// The time at `at`: never before the estimate from log entries, and slowly catching up with a wall clock
-/// that is ahead.
+/// Computes the cluster time at `at`. The result is never earlier than `estimated_time`. If the wall clock is
+/// ahead, the result moves slightly towards it.
 fn next(reported: ReportedTime, at: Duration, estimated_time: Duration, wall: Duration) -> Duration {
     let advanced = reported.advanced_to(at).max(estimated_time);
     advanced + wall.saturating_sub(advanced).min(at.saturating_sub(reported.at) / CATCH_UP_DIVISOR)

@@ -1,8 +1,8 @@
-//! The stored form of every value: bincode in an envelope of kind, version, length and CRC32C. This is the
-//! only file that names bincode.
+//! Encodes stored values. Each value is bincode inside an envelope that holds its kind, version, length and
+//! CRC32C. No other file uses bincode directly.
 //!
-//! A stored struct is frozen per version: to change one, raise its version and decode the old form in
-//! [`Stored::decode_version`].
+//! The layout of a stored struct must not change within a version. To change it, raise the version and decode
+//! the old layout in [`Stored::decode_version`].
 
 mod backup;
 mod batch;
@@ -38,7 +38,7 @@ pub enum Kind {
     Place = 3,
     /// The log position of `state/`, with the hash of its rows.
     Position = 4,
-    /// The facts of the state that are in no table.
+    /// The parts of the state that belong to no table.
     Meta = 5,
     Run = 6,
     Task = 7,
@@ -53,7 +53,7 @@ pub enum Kind {
     Answers = 13,
     /// The list of files in a snapshot folder.
     Manifest = 14,
-    /// The incarnation of the data folder that a log belongs to.
+    /// The random id (incarnation) of the data folder that a log belongs to.
     Owner = 15,
     /// Items of a `foreach`.
     ForEachProgress = 16,
@@ -69,7 +69,7 @@ pub enum Kind {
     /// A state key as it was when a named snapshot was made.
     Saved = 23,
     Message = 24,
-    /// A durable message that was given up.
+    /// A durable message on the dead-letter list.
     DeadMessage = 25,
     /// The beginning of a backup file.
     Backup = 26,
@@ -95,7 +95,7 @@ pub enum Why {
     Short(usize),
     #[error("it is of kind {0}")]
     Kind(u8),
-    /// Written by a newer program, or damaged.
+    /// The value was written by a newer program, or is damaged.
     #[error("version {0} is not known here")]
     Version(u8),
     #[error("{found} bytes instead of {expected}")]
@@ -104,7 +104,7 @@ pub enum Why {
     Checksum { expected: u32, found: u32 },
     #[error("the body cannot be decoded")]
     Body(#[source] bincode::error::DecodeError),
-    /// A log entry that is stored under another index, or has a lower term than the entry before it.
+    /// A log entry is stored under the wrong index, or has a lower term than the entry before it.
     #[error("it is of index {found} instead of {expected}, or its term falls")]
     Misplaced { expected: u64, found: u64 },
     #[error("its rules are version {0}, which a newer program knows: start that one")]
@@ -139,8 +139,8 @@ stored! {
     BackupManifest => Backup, BackupEnd => BackupEnd, Gone => Gone, RunLabels => RunLabels,
 }
 
-/// More than anything stored or sent. bincode allocates as many bytes as the input claims to have before it
-/// reads them: without this limit, a message of nine bytes could exhaust the memory of a node.
+/// The size limit for decoding, which no valid value reaches. bincode allocates memory for a declared length
+/// before it reads the data. Without this limit, a message of nine bytes could exhaust the memory of a node.
 const DECODED_MAX: usize = 1 << 30;
 const CONFIG: Configuration<LittleEndian, Varint, Limit<DECODED_MAX>> =
     bincode::config::standard().with_limit::<DECODED_MAX>();
@@ -177,7 +177,7 @@ pub fn encode_into<T: Stored>(value: &T, out: &mut Vec<u8>) {
     out[CHECKED..HEADER].copy_from_slice(&checksum.to_be_bytes());
 }
 
-/// The length of the body, as the envelope says.
+/// Reads the length of the body from the envelope.
 pub(crate) fn length_after(header: &[u8; HEADER]) -> u32 {
     u32::from_be_bytes([header[2], header[3], header[4], header[5]])
 }
@@ -205,7 +205,7 @@ fn open<T: Stored>(bytes: &[u8]) -> Result<T, Why> {
     T::decode_version(version, body)
 }
 
-/// Covers everything except the checksum itself.
+/// The checksum covers all bytes except the checksum field itself.
 fn checksum(bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&bytes[..CHECKED]), &bytes[HEADER..])
 }
@@ -231,7 +231,7 @@ pub fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Why> {
     decode_body(bytes)
 }
 
-/// The form of a proposal inside a [`Batch`](crate::types::Batch).
+/// Encodes a proposal for use in a [`Batch`](crate::types::Batch).
 pub fn encode_proposal(proposal: &Proposal) -> bytes::Bytes {
     encode_message(proposal).into()
 }

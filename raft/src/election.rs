@@ -1,5 +1,5 @@
-//! Decides when this node stands for election, in place of openraft's timer (`docs/internals/decisions/006`). A
-//! pre-vote asks the voters first, so a node that cannot win never raises the term.
+//! Decides when this node starts an election, replacing openraft's timer (`docs/internals/decisions/006`).
+//! The node first asks the voters in a pre-vote, so a node that cannot win never raises the term.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -25,42 +25,42 @@ use crate::{
     types::{LogId, Member, Raft},
 };
 
-/// Interval at which a node checks whether it should stand.
+/// How often a node checks whether it should start an election.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A pre-vote request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreVote {
     /// Id of the last entry in the log of the candidate.
     pub last_log: Option<LogId>,
 }
 
-/// The state of this node's consensus.
+/// The parts of this node's Raft state that elections depend on.
 struct View {
     leads: bool,
-    /// Whether this node's vote belongs to an elected leader, not to a candidate.
+    /// Whether the node that this node voted for has won its election.
     follows: bool,
-    /// Time since this node last heard a leader or candidate, or stood for election itself.
+    /// The time since this node last received a message from a leader or candidate, or started an election.
     silence: Duration,
     membership: Arc<EffectiveMembership<u64, Member>>,
 }
 
-/// The election timeout. It is drawn again whenever a leader or candidate was heard, so two nodes rarely
-/// stand at the same time, and hardly ever twice in a row. The random number is a parameter, for tests.
+/// The election timeout. A new random timeout is chosen after every message from a leader or candidate, so
+/// two nodes rarely start an election at the same time. The caller supplies the random number, so that tests
+/// can control it.
 struct Timer {
     timings: Timings,
     timeout: Duration,
 }
 
 impl Timer {
-    /// How long this node grants its vote to no other node: `election_min` after the last message of a
-    /// leader, or one round trip after that of a candidate.
+    /// How long this node refuses to vote for another node. The lease lasts `election_min` after a message
+    /// from a leader, and two heartbeat intervals after a message from a candidate.
     fn lease(&self, view: &View) -> Duration {
         if view.follows { self.timings.election_min } else { 2 * self.timings.heartbeat }
     }
 
-    /// How long to wait before this node may stand; zero if it may now. `spread` is a random number between 0
-    /// and 1, and `urged` means that a node with a shorter log has asked for a pre-vote.
+    /// The time until this node may start an election. `spread` is a random number between 0 and 1. `urged`
+    /// means that a node with a shorter log has asked for a pre-vote.
     fn wait(&mut self, view: &View, spread: f64, urged: bool) -> Duration {
         let lease = self.lease(view);
         if view.silence < lease {
@@ -72,9 +72,9 @@ impl Timer {
     }
 }
 
-/// Holds this node back after it granted a pre-vote, so that the other node has time to win. A node that
-/// keeps asking without success holds this one back only half of the time, because this one may be able to
-/// reach a majority.
+/// Delays this node's own election after it has granted a pre-vote, so that the candidate has time to win.
+/// The delay is active at most half of the time. Otherwise, a candidate that keeps losing could block a node
+/// that would win.
 #[derive(Default)]
 struct ElectionBackoff {
     since: Option<Instant>,
@@ -92,7 +92,7 @@ impl ElectionBackoff {
     }
 }
 
-/// The elections of this node. Clones share them.
+/// Runs the elections of this node. Clones share the same state.
 #[derive(Clone)]
 pub struct Elections {
     raft: Raft,
@@ -101,7 +101,8 @@ pub struct Elections {
     gate: Gate,
     timings: Timings,
     started: Instant,
-    /// Notified when a node with a shorter log asks for a pre-vote: that node cannot win, but this one may.
+    /// Notified when a candidate with a shorter log asks for a pre-vote. This node has a better chance to
+    /// win, so it starts its own election early.
     stand_soon: Arc<Notify>,
     election_backoff: Arc<Mutex<ElectionBackoff>>,
     leader_silent: watch::Sender<bool>,
@@ -151,18 +152,18 @@ impl Elections {
         })
     }
 
-    /// Whether this node has not heard its leader for twice the longest election timeout: it is cut off, or
-    /// was removed.
+    /// Whether the leader has been silent for twice the longest election timeout. If so, this node is cut off
+    /// or was removed from the cluster.
     pub fn leader_silent(&self) -> watch::Receiver<bool> {
         self.leader_silent.subscribe()
     }
 
-    /// Holds this node back for a moment, so that the successor of a resigning leader can stand first.
+    /// Briefly delays this node's next election, so that another candidate can win first.
     pub fn postpone(&self) {
         self.election_backoff.lock().postpone(Instant::now(), 2 * self.timings.heartbeat);
     }
 
-    /// Stands for election when no node leads, until consensus ends.
+    /// Starts an election whenever there is no leader. Runs until Raft stops.
     pub async fn run(self) {
         let mut timer = Timer { timings: self.timings, timeout: self.timings.election_max };
         let mut wait = Duration::ZERO;
@@ -199,7 +200,7 @@ impl Elections {
             if self.raft.trigger().elect().await.is_err() {
                 return;
             }
-            // Check again while this node's own vote is fresh, so that the timer draws a new timeout.
+            // Check again soon, because the timer chooses a new timeout only shortly after a vote.
             wait = self.timings.heartbeat;
         }
     }

@@ -1,4 +1,4 @@
-//! Errors of this node itself: why it cannot start, must stop or cannot read its data.
+//! The errors that keep this node from starting, force it to stop, or make a read fail.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -28,7 +28,7 @@ pub enum Fatal {
     Corrupt(#[source] Corrupt),
     #[error("log record {found} was appended after {last}")]
     Hole { last: u64, found: u64 },
-    /// A bug: no thread should panic.
+    /// A thread panicked, which is always a bug.
     #[error("the {0} thread ended by a panic")]
     Panic(&'static str),
 }
@@ -43,7 +43,7 @@ impl Fatal {
         }
     }
 
-    /// Whether stored data is damaged; a restart does not help then.
+    /// Whether stored data is damaged, in which case a restart does not help.
     fn is_damage(&self) -> bool {
         match self {
             Fatal::Corrupt(_)
@@ -60,7 +60,7 @@ impl Fatal {
 /// Called with the [`Fatal`] that stops this node. The failed work is never acknowledged.
 pub type FatalHandler = Arc<dyn Fn(&Fatal) + Send + Sync>;
 
-/// The handler of a real node: logs the reason and exits with [`EXIT_DATA`].
+/// Returns the production handler, which logs the error and exits with [`EXIT_DATA`].
 pub fn exit_when_fatal() -> FatalHandler {
     Arc::new(|fatal| {
         let error = Chain(fatal);
@@ -102,7 +102,7 @@ pub enum SnapshotError {
     Corrupt(#[source] Corrupt),
     #[error("file {name} is not as the manifest says")]
     Mismatch { name: String },
-    /// The snapshot does not continue the log entries applied here (openraft #1892).
+    /// The snapshot is not newer than the state that this node has applied (openraft #1892).
     #[error("it ends at {snapshot}, which does not follow the applied {applied}")]
     Stale { snapshot: String, applied: String },
     #[error("the node is stopping")]
@@ -146,7 +146,7 @@ pub enum StartError {
         #[source]
         source: std::io::Error,
     },
-    /// The database cannot be read or written, but nothing says that its data is damaged.
+    /// The database cannot be read or written, but there is no sign that its data is damaged.
     #[error(
         "the database in {path} cannot be read or written: free some space, check the disk and the permissions, and start again; \
          only if the disk has lost files: {REJOIN}"
@@ -174,7 +174,7 @@ pub enum StartError {
     },
     #[error("{path} is missing beside existing data, so the owner of this data is unknown; {REJOIN}")]
     IdentityMissing { path: PathBuf },
-    /// The length of a log entry on the disk is damaged, so the entries behind it would be lost, too.
+    /// The length field of a log entry is damaged, so all later entries would be lost too.
     #[error(
         "the log file {path} is damaged at byte {at}, so votes and acknowledged writes may be lost; {REJOIN}"
     )]

@@ -1,8 +1,9 @@
-//! CheckQuorum, which openraft 0.9 lacks: a leader that gets no answers from a majority stops sending, so
-//! that the other nodes can elect a new one. It changes neither votes nor logs.
+//! The quorum gate implements CheckQuorum, which openraft 0.9 lacks. If no majority answers the leader, the
+//! gate closes and the leader stops sending, so that the other nodes can elect a new leader. The gate changes
+//! neither votes nor logs.
 //!
-//! If the followers' logs are shorter, none of them can win, and the gate would stay closed for ever. It
-//! therefore opens on probation once a majority answers pings again.
+//! If the followers have shorter logs, they may be unable to elect a leader. The gate therefore reopens for a
+//! trial period once a majority answers pings again.
 
 use std::{
     collections::BTreeSet,
@@ -24,13 +25,13 @@ const PING_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Sample {
-    /// Since the start of the node.
+    /// When the sample was taken, measured from the start of the node.
     at: Duration,
     is_leader: bool,
     /// Time since a majority acknowledged an append, or since this node became leader.
     unheard_for: Duration,
-    /// Time since a question to openraft's core that is still unanswered. It means that the core hangs in an
-    /// append.
+    /// How long a probe of openraft's core has been unanswered. A long wait means that the core is stuck in
+    /// an append.
     stuck_for: Duration,
     /// Whether a majority of the voters answers pings.
     quorum_reachable: bool,
@@ -42,7 +43,7 @@ enum Position {
     Closed {
         since: Duration,
     },
-    /// Open until acknowledgements should have arrived.
+    /// The gate is open for a trial period, and closes again unless a majority acknowledges an append.
     Probation {
         since: Duration,
     },
@@ -81,17 +82,17 @@ impl Gate {
         Gate { closed: Arc::new(watch::Sender::new(false)) }
     }
 
-    /// A leader behind a closed gate must hold back appends, snapshots, proposals and reads.
+    /// While the gate is closed, the leader must not send appends or snapshots, or accept proposals or reads.
     pub fn is_closed(&self) -> bool {
         *self.closed.borrow() && !planted(Bug::NoQuorumGate)
     }
 
-    /// `true` while the gate is closed.
+    /// Returns a channel whose value is `true` while the gate is closed.
     pub fn watch(&self) -> watch::Receiver<bool> {
         self.closed.subscribe()
     }
 
-    /// Samples until the future is dropped; `limit` is twice the longest election timeout.
+    /// Opens and closes the gate until the future is dropped. `limit` is twice the longest election timeout.
     pub async fn run(self, raft: Raft, peers: Peers, limit: Duration) {
         let mut sampler = Sampler::new(raft, peers);
         let mut position = Position::Open;
@@ -123,9 +124,9 @@ struct Sampler {
     peers: Peers,
     epoch: Instant,
     leads_since: Option<Duration>,
-    /// The number of the last question to openraft's core, and when it was asked.
+    /// The number of the last probe of openraft's core, and when the probe was sent.
     asked: (u64, Duration),
-    /// The number of the last question that was answered.
+    /// The number of the last probe that was answered.
     answered: Arc<AtomicU64>,
 }
 

@@ -1,5 +1,5 @@
-//! The identity of a data folder, in `identity.toml`: cluster, node, incarnation and format. An emptied
-//! folder gets a new incarnation, so it cannot pass for the old one.
+//! The file `identity.toml` records the cluster, node, format and incarnation of a data folder. The
+//! incarnation is a random id that changes when the folder is emptied, so the cluster notices lost data.
 
 use std::{fs, io, path::Path};
 
@@ -19,16 +19,16 @@ pub(crate) const FILE: &str = "identity.toml";
 #[serde(deny_unknown_fields)]
 pub struct Identity {
     pub format: u32,
-    /// Chosen when the cluster is founded.
+    /// A random id, chosen when the cluster is created.
     pub cluster_id: Uuid,
-    /// Never reused within its cluster.
+    /// A node id is never reused within a cluster.
     pub node_id: u64,
     /// Random id of this folder, chosen at its first use.
     pub incarnation: Uuid,
 }
 
 impl Identity {
-    /// `None` if the folder has no identity yet.
+    /// Returns `None` if the folder has no identity yet.
     pub fn read(data: &Path) -> Result<Option<Identity>, StartError> {
         let path = data.join(FILE);
         let text = match fs::read_to_string(&path) {
@@ -45,8 +45,9 @@ impl Identity {
         toml::from_str(&text).map(Some).map_err(|source| StartError::Identity { path, source: source.into() })
     }
 
-    /// Reads the identity of a data folder and checks it against this node. At the first use, a new identity
-    /// is written and synced; without a cluster id, the folder then founds a cluster.
+    /// Reads the identity of a data folder and checks that the folder belongs to this node. On first use, a
+    /// new identity is written and synced. If `cluster_id` is `None`, the new identity gets a random cluster
+    /// id.
     pub fn open(data: &Path, node_id: u64, cluster_id: Option<Uuid>) -> Result<Identity, StartError> {
         let Some(stored) = Identity::read(data)? else { return Identity::create(data, node_id, cluster_id) };
         if stored.node_id != node_id {

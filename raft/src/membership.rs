@@ -25,7 +25,7 @@ use crate::{
     types::{Member, Membership, Raft, RaftMetrics},
 };
 
-/// A learner that lacks fewer log entries than this becomes a voter.
+/// A learner becomes a voter once it lags by fewer log entries than this.
 const LAG_MAX: u64 = 1_000;
 /// A node that has sent nothing for this long counts as down.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ fn is_applied(metrics: &RaftMetrics) -> bool {
 pub enum Change {
     /// Admits a node as a learner, or updates the addresses of a member.
     Add(Joiner),
-    /// Gives a learner a vote.
+    /// Promotes a learner to voter.
     Promote(u64),
     /// Removes a node; the leader can remove itself.
     Remove(u64),
@@ -68,7 +68,7 @@ pub enum MembershipError {
     Behind { node: u64 },
     #[error("node-{node} is the last voter")]
     LastVoter { node: u64 },
-    /// The remaining voters that answer would not be a majority.
+    /// Without this node, too few of the remaining voters would be reachable to form a majority.
     #[error(
         "without node-{node} most of the voters that are left would be down, and the cluster with them: \
          bring them back, or remove those first"
@@ -95,7 +95,7 @@ impl Members {
         Members { raft, peers, reader, change_lock: Arc::default() }
     }
 
-    /// The node in the latest membership, whether that is committed or not.
+    /// Looks up a node in the latest membership, which may be uncommitted.
     pub fn get(&self, node: u64) -> Option<Member> {
         self.raft.server_metrics().borrow().membership_config.membership().get_node(&node).cloned()
     }
@@ -126,8 +126,7 @@ impl Members {
         is_applied(&now) && now.membership_config.membership().get_node(&node) == Some(member)
     }
 
-    /// Waits until this node has applied a membership without `node`; `false` if that takes longer than
-    /// `within`.
+    /// Waits until this node has applied a membership without `node`. Returns `false` on timeout.
     pub async fn wait_until_removed(&self, node: u64, within: Duration) -> bool {
         let mut metrics = self.raft.metrics();
         let gone = metrics
@@ -164,7 +163,8 @@ impl Members {
         }
     }
 
-    /// Whether a node was removed. Only a node that has applied the latest membership can tell.
+    /// Whether a node was removed from the cluster. Fails if this node has not applied the latest membership
+    /// yet.
     async fn is_gone(&self, node: u64) -> Result<bool, MembershipError> {
         let latest = *self.raft.server_metrics().borrow().membership_config.log_id();
         let applied_position = self.reader.applied_position().await.ok_or(MembershipError::Unknown)?;
@@ -224,7 +224,7 @@ impl Members {
         let changed = timeout(MEMBERSHIP_CHANGE_TIMEOUT, self.raft.change_membership(change, retain)).await;
         match changed.map_err(|_| MembershipError::Unknown)? {
             Ok(_) => Ok(()),
-            // This node led a moment ago, and may have appended the change.
+            // This node was the leader a moment ago, and may have appended the change.
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(MembershipError::Unknown),
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => Err(match error {
                 ChangeMembershipError::InProgress(_) => MembershipError::Busy,
@@ -237,8 +237,8 @@ impl Members {
         }
     }
 
-    /// Runs for ever, and acts only on the leader: completes a change that an earlier leader left half done,
-    /// and promotes learners.
+    /// While this node is the leader, promotes learners and completes any change that an earlier leader left
+    /// unfinished. Never returns.
     pub async fn maintain(self, leadership: watch::Receiver<Leadership>) {
         let mut tick = ticker::every(PROMOTE_EVERY);
         loop {
@@ -268,7 +268,8 @@ impl Members {
         membership.learner_ids().find(|node| self.has_caught_up(metrics, *node))
     }
 
-    /// A learner must also be alive, because the vote of a dead node could cost the majority.
+    /// The learner must also be reachable, because adding a dead voter could leave the cluster without a
+    /// quorum.
     fn has_caught_up(&self, metrics: &RaftMetrics, node: u64) -> bool {
         lag(metrics, node).is_some_and(|lag| lag < LAG_MAX) && self.answered_recently(node)
     }

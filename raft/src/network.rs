@@ -31,7 +31,7 @@ use crate::{
 };
 
 const BACK_OFF: Duration = Duration::from_millis(100);
-/// After this time no answer is expected, even if the connection is alive.
+/// How long to wait for a response, even if the connection is alive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type CallFailed = RPCError<u64, Member, RaftError<u64>>;
@@ -77,13 +77,14 @@ pub struct Route {
     sent: Option<Sent>,
 }
 
-/// Log entries whose answer is pending. openraft gives an append the time of one heartbeat, and then asks for
-/// the same entries again, or for more. If they were sent again each time, a slow append would never arrive.
+/// An append whose response is pending. openraft times out an append after one heartbeat interval and then
+/// retries it. The retry waits for the pending response, because a slow append would never finish if it were
+/// sent again each time.
 struct Sent {
     vote: Vote,
     after: Option<LogId>,
     last: LogId,
-    /// Never locked: the mutex only makes [`Route`] `Sync`.
+    /// The mutex is never locked. It only makes [`Route`] `Sync`.
     answer: Mutex<BoxFuture<Appended>>,
 }
 
@@ -130,8 +131,8 @@ fn send(node: u64, peers: &Peers, log: &LogStore, rpc: AppendRequest) -> BoxFutu
         let Response::Append(response) = receive(answer.within(RESPONSE_TIMEOUT)).await? else {
             return Err(garbled(node));
         };
-        // The followers' disks may be faster. An entry counts for the quorum only once it is on this disk,
-        // too.
+        // The follower's disk may be faster than the leader's. An entry counts towards the quorum only once
+        // the leader has synced it too.
         if response.is_success() {
             log.synced(last_index).await;
         }
@@ -153,15 +154,16 @@ fn garbled(node: u64) -> CallFailed {
 }
 
 impl RaftNetwork<TypeConfig> for Route {
-    /// openraft drops this future after one heartbeat, and sends no heartbeats until the entries have
-    /// arrived. This function therefore sends them while it waits.
+    /// openraft drops this future after one heartbeat interval, and sends no heartbeats while entries are
+    /// pending. This function therefore sends its own heartbeats while it waits.
     async fn append_entries(&mut self, rpc: AppendRequest, option: RPCOption) -> Appended {
         if self.gate.is_closed() {
             return Err(Unreachable::new(&QuorumGateClosed).into());
         }
         let (vote, after, leader_commit) = (rpc.vote, rpc.prev_log_id, rpc.leader_commit);
         let send = |rpc| send(self.node, &self.peers, &self.log, rpc);
-        // Every heartbeat is sent, because reads take its answer as proof that this node still leads.
+        // A heartbeat never reuses a pending response, because reads rely on heartbeats to prove that this
+        // node is still the leader.
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
             return send(rpc).await;
         };
@@ -175,7 +177,7 @@ impl RaftNetwork<TypeConfig> for Route {
             let beat = AppendRequest { vote, prev_log_id: after, entries: Vec::new(), leader_commit };
             let response = send(beat).await?;
             if response.is_success() {
-                // As for entries: a leader whose disk hangs must not be confirmed as leader.
+                // Wait for the local sync here too, so that a leader with a hanging disk is not confirmed.
                 self.log.synced(last.index).await;
             }
             Appended::Ok(response)
@@ -195,7 +197,7 @@ impl RaftNetwork<TypeConfig> for Route {
             }
             AppendEntriesResponse::Success => Ok(response),
             no => {
-                self.sent = None; // its answer would refer to a log that has changed since
+                self.sent = None; // the pending response would refer to an outdated log
                 Ok(no)
             }
         }
@@ -259,7 +261,7 @@ mod tests {
         types::{LeaderId, LogEntry, Payload},
     };
 
-    /// Accepts heartbeats at once, and entries only when there is a permit.
+    /// A follower that answers heartbeats at once, but waits for a permit before it acknowledges entries.
     struct Slow {
         taken: AtomicUsize,
         answers: Arc<Semaphore>,

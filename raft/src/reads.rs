@@ -1,5 +1,5 @@
-//! Linearizable reads (ReadIndex). Concurrent callers share one proof that this node still leads. A proof
-//! starts only after its callers have asked, and is never reused.
+//! Linearizable reads (ReadIndex). Concurrent callers share one check that this node is still the leader. A
+//! caller only gets the result of a check that started after its call.
 
 use std::{
     future::Future,
@@ -20,17 +20,17 @@ use tokio::{
 
 use crate::{gate::Gate, types::Raft};
 
-/// Proofs in flight; callers that arrive meanwhile share the next one.
+/// The maximum number of concurrent leadership checks. Further callers wait and share the next check.
 const IN_FLIGHT_MAX: usize = 2;
 const WAITING_MAX: usize = 8_192;
-/// A proof takes one round trip.
+/// A leadership check normally takes one round trip.
 const LEADERSHIP_PROOF_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// The log index that must be applied before a read, or why there is none.
+/// The log index that must be applied before a read, or the reason why reads are unavailable.
 pub type ReadIndex = Result<u64, Unavailable>;
 
-/// Collects callers that share one run of the same work. Clones share the queue.
+/// Lets concurrent callers share one request for a read index. Clones share the queue.
 #[derive(Clone)]
 pub struct SharedRead {
     queue: mpsc::Sender<oneshot::Sender<ReadIndex>>,
@@ -47,7 +47,7 @@ impl SharedRead {
         (SharedRead { queue }, gather(callers, work))
     }
 
-    /// The result of work that starts after this call.
+    /// Returns a read index from a request that starts after this call.
     pub async fn get(&self) -> ReadIndex {
         let (reply, result) = oneshot::channel();
         match self.queue.try_send(reply) {
@@ -92,7 +92,7 @@ where
     }
 }
 
-/// Proves that this node still leads; returns the log index that must be applied before a read.
+/// Confirms that this node is still the leader. Returns the log index that must be applied before a read.
 pub async fn prove_leadership(raft: &Raft, gate: &Gate) -> ReadIndex {
     if gate.is_closed() {
         return Err(Unavailable::NoLeader);
@@ -103,7 +103,7 @@ pub async fn prove_leadership(raft: &Raft, gate: &Gate) -> ReadIndex {
             tracing::debug!(%error, "no proof of leadership");
             Err(Unavailable::NoLeader)
         }
-        // Consensus does not answer, for example because the disk hangs.
+        // Raft does not respond, for example because the disk hangs.
         Err(_) => Err(Unavailable::NoLeader),
     }
 }

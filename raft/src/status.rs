@@ -31,11 +31,11 @@ pub struct NodeStatus {
     pub committed: Option<u64>,
     /// The last index applied to the state.
     pub applied: Option<u64>,
-    /// Log index and hash of the state. At equal index, the hash is equal on every node.
+    /// The applied log index and the hash of the state. Nodes at the same index have the same hash.
     pub state_hash: Option<(u64, u64)>,
     /// Index of the last snapshot.
     pub snapshot: Option<u64>,
-    /// On the leader: the last index that each other member has acknowledged.
+    /// The last index that each other member has acknowledged. Only the leader reports this.
     pub matched: BTreeMap<u64, Option<u64>>,
     /// The last index purged from the log.
     pub purged: Option<u64>,
@@ -47,21 +47,21 @@ pub struct NodeStatus {
     pub http_addr: String,
 }
 
-/// How far a node has come with the log.
+/// How far a node has committed, applied and replicated the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
-    /// The last index that this node knows to be committed; `None` if consensus does not answer.
+    /// The last index that this node knows to be committed, or `None` if Raft does not respond.
     pub committed: Option<u64>,
     /// The last index applied to the state.
     pub applied: u64,
-    /// On the leader: the number of log entries that each other member has not acknowledged.
+    /// The number of log entries that each other member has not acknowledged. Only the leader reports this.
     pub peers_behind: BTreeMap<NodeId, u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterStatus {
     pub cluster: Uuid,
-    /// The node that asked the others.
+    /// The node that collected this status.
     pub seen_by: u64,
     /// The leader as `seen_by` knows it.
     pub leader: Option<u64>,

@@ -1,6 +1,6 @@
-//! The time that this process counts: the steps of the monotonic clock, except for leaps. A leap is a step
-//! longer than a running process can take. It means that the process stood still or that the clock jumped,
-//! which look the same from inside.
+//! Measures elapsed time with the monotonic clock, and skips leaps. A leap is an unusually long gap between
+//! two readings of the clock. Either the process was suspended or the clock jumped, and the process cannot
+//! tell which.
 
 use std::time::{Duration, Instant};
 
@@ -9,17 +9,17 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 
 /// The monotonic clock is read at least this often.
 pub(crate) const CLOCK_READ_INTERVAL: Duration = Duration::from_millis(500);
-/// A longer step between two readings is a leap.
+/// A gap between two readings counts as a leap if it is longer than this.
 const STEP_MAX: Duration = Duration::from_secs(2);
 
-/// Ticks now and after each period. Ticks missed during a standstill are not made up for.
+/// Returns a timer that ticks at once and then after each period. Missed ticks are not repeated.
 pub(crate) fn every(period: Duration) -> Interval {
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks
 }
 
-/// Counts the time that passes, provided that it is read at least every [`CLOCK_READ_INTERVAL`].
+/// Measures elapsed time. It must be read at least once per [`CLOCK_READ_INTERVAL`].
 #[derive(Debug)]
 pub(crate) struct Ticker {
     seen: Mutex<(Instant, Ticks)>,
@@ -27,7 +27,7 @@ pub(crate) struct Ticker {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Ticks {
-    /// Since the start of the ticker, without leaps.
+    /// The time since the ticker started, excluding leaps.
     pub counted: Duration,
     /// The total length of all leaps. It is unknown whether this time really passed.
     pub skipped: Duration,
@@ -44,7 +44,7 @@ impl Ticker {
         self.read_at(Instant::now())
     }
 
-    /// [`Ticker::read`] at a given time, for tests.
+    /// Like [`Ticker::read`], but lets tests supply the current time.
     pub fn read_at(&self, now: Instant) -> Ticks {
         let mut seen = self.seen.lock();
         let (at, ticks) = &mut *seen;

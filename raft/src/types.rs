@@ -8,7 +8,7 @@ use orc_domain::Outcome;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// openraft's storage traits, for benches, which may not depend on openraft.
+/// Re-exports openraft's storage traits for the benchmarks, which must not depend on openraft directly.
 #[doc(hidden)]
 pub use openraft::{
     RaftLogReader,
@@ -33,22 +33,23 @@ pub type Payload = openraft::EntryPayload<TypeConfig>;
 pub type LogId = openraft::LogId<u64>;
 /// The term and leader under which a log entry was proposed.
 pub type LeaderId = openraft::CommittedLeaderId<u64>;
-/// The candidate and term that a node voted for; `committed` once a quorum has elected the candidate.
+/// The candidate and term that a node voted for. The vote is `committed` once a quorum has elected the
+/// candidate.
 pub type Vote = openraft::Vote<u64>;
-/// Voters and learners; while the voters change, both the old and the new ones.
+/// The voters and learners. During a membership change, it contains both the old and the new voters.
 pub type Membership = openraft::Membership<u64, Member>;
 /// A membership with the id of the log entry that set it.
 pub type StoredMembership = openraft::StoredMembership<u64, Member>;
-/// The ids of the last purged and of the last log entry.
+/// The ids of the last purged entry and of the last entry in the log.
 pub type LogState = openraft::LogState<TypeConfig>;
 pub type Snapshot = openraft::Snapshot<TypeConfig>;
-/// The last log id and the membership that a snapshot stands for.
+/// The last log id and the membership that a snapshot contains.
 pub type SnapshotMeta = openraft::SnapshotMeta<u64, Member>;
 pub type RaftMetrics = openraft::RaftMetrics<u64, Member>;
 pub type StorageError = openraft::StorageError<u64>;
 pub type RaftError<E = openraft::error::Infallible> = openraft::error::RaftError<u64, E>;
 pub type ClientWriteError = RaftError<openraft::error::ClientWriteError<u64, Member>>;
-/// Log entries to append; without entries, a heartbeat.
+/// A request to append log entries. A request without entries is a heartbeat.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 pub type CheckIsLeaderError = RaftError<openraft::error::CheckIsLeaderError<u64, Member>>;
 
@@ -88,12 +89,12 @@ pub struct BatchOutcome(pub Vec<Outcome>);
 /// A node as the membership stores it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// `host:port` for other nodes.
+    /// The `host:port` at which other nodes reach this node.
     pub peer_addr: String,
     /// Base URL for clients.
     pub http_addr: String,
-    /// The data folder that the node joined with. An emptied folder gets another value, so it cannot come
-    /// back under the same node id.
+    /// The random id of the data folder that the node joined with. An emptied folder gets a new id, so a node
+    /// that lost its data cannot rejoin under its old node id.
     pub incarnation: Uuid,
 }
 
@@ -103,7 +104,7 @@ impl fmt::Display for Member {
     }
 }
 
-/// A folder that holds a finished snapshot, or receives one: a RocksDB checkpoint and its manifest.
+/// The folder of a finished or incoming snapshot. It holds a RocksDB checkpoint and its manifest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SnapshotFolder {
     pub path: PathBuf,

@@ -1,4 +1,4 @@
-//! Background work that runs until it ends by itself: a thread, or a task of a simulated node.
+//! Runs background work to completion on its own thread. In a simulation, a task replaces the thread.
 
 use std::{io, thread};
 
@@ -29,7 +29,7 @@ impl BackgroundThread {
         Ok(BackgroundThread(Kind::Thread(thread)))
     }
 
-    /// Starts work that is not `Send` once it has begun, and may spawn further local tasks.
+    /// Like [`BackgroundThread::start`], but the future need not be `Send` and may spawn local tasks.
     pub fn start_local<F: Future<Output = ()> + 'static>(
         name: &str,
         begin: impl FnOnce() -> F + Send + 'static,

@@ -1,6 +1,6 @@
-//! Fail points: named places where a node aborts, as the variable `FAILPOINTS` says.
-//! `log.written=5*off->return` aborts at the sixth pass. They exist only in programs built with the feature
-//! `fail-points`.
+//! Fail points are named places in the code where a test can make a node abort. The environment variable
+//! `FAILPOINTS` activates them. For example, `log.written=5*off->return` aborts the sixth time that
+//! `log.written` is reached. Fail points exist only in programs built with the feature `fail-points`.
 
 /// Reads `FAILPOINTS` and returns the fail points that are set.
 pub fn begin() -> Vec<(String, String)> {

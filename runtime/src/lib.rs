@@ -1,5 +1,5 @@
-//! Threads and sockets. With the feature `simulation`, all nodes of a simulated cluster run on one thread and
-//! use the network of `turmoil` instead. No other crate has to distinguish the two.
+//! Provides threads and sockets. With the feature `simulation`, all nodes of a cluster run on one thread and
+//! use the simulated network of `turmoil`. Other crates use the same interface in both modes.
 
 mod background_thread;
 pub mod fail_point;
@@ -16,7 +16,7 @@ pub use reads::reading;
 /// Whether this program is a simulation.
 pub const SIMULATED: bool = cfg!(feature = "simulation");
 
-/// The limit of a queue. It is small in a simulation, so that tests reach it.
+/// Selects the capacity of a queue. Simulations use a small capacity, so that tests reach the limit.
 pub const fn bound(most: usize, simulated: usize) -> usize {
     if SIMULATED { simulated } else { most }
 }
@@ -26,8 +26,8 @@ pub const fn bound(most: usize, simulated: usize) -> usize {
 #[error("the work was aborted")]
 pub struct WorkAborted;
 
-/// Runs blocking work on a separate thread. In a simulation it runs directly, because no simulated time
-/// passes.
+/// Runs blocking work on a separate thread. A simulation runs the work inline, because it takes no simulated
+/// time.
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, WorkAborted> {

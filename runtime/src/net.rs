@@ -1,4 +1,4 @@
-//! The TCP types of all parts of a node, real or simulated.
+//! The TCP types that a node uses, which are either real or simulated.
 
 #[cfg(not(feature = "simulation"))]
 pub use tokio::net::{
@@ -15,13 +15,13 @@ pub use turmoil::net::{
 /// connection.
 #[cfg(not(feature = "simulation"))]
 pub async fn listen(address: std::net::SocketAddr, unsent_max: u32) -> std::io::Result<TcpListener> {
-    /// The most connections that wait to be accepted.
+    /// The maximum number of connections that wait to be accepted.
     const WAITING_MAX: u32 = 1024;
     let socket = match address {
         std::net::SocketAddr::V4(_) => tokio::net::TcpSocket::new_v4()?,
         std::net::SocketAddr::V6(_) => tokio::net::TcpSocket::new_v6()?,
     };
-    // A plain bind sets this option too. Accepted connections inherit both options.
+    // `TcpListener::bind` would also set `SO_REUSEADDR`. Accepted connections inherit both options.
     socket.set_reuseaddr(true)?;
     socket.set_send_buffer_size(unsent_max)?;
     socket.bind(address)?;
@@ -43,7 +43,7 @@ pub fn watch(stream: &TcpStream) -> std::io::Result<()> {
         .set_tcp_keepalive(&every.with_interval(Duration::from_secs(5)).with_retries(3))
 }
 
-/// Simulated connections end with their hosts.
+/// Simulated connections need no keepalive, because they close when their host stops.
 #[cfg(feature = "simulation")]
 pub fn watch(_stream: &TcpStream) -> std::io::Result<()> {
     Ok(())

@@ -1,5 +1,5 @@
-//! A small pool of threads for reads on behalf of clients, in order of arrival. With one thread per read,
-//! thousands of concurrent reads would take most of the processor time from consensus.
+//! A small thread pool that runs the reads of clients in order of arrival. With one thread per read,
+//! thousands of concurrent reads would starve Raft of processor time.
 
 use std::{
     io,
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 use crate::{SIMULATED, WorkAborted, blocking};
 
-/// Per processor, one read can compute while another waits for the disk.
+/// With two threads per core, one read can compute while another waits for the disk.
 const THREADS_PER_CORE: usize = 2;
 
 type Read = Box<dyn FnOnce() + Send>;
@@ -58,8 +58,8 @@ pub async fn reading<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'stati
         return blocking(read).await;
     }
     let (reply, result) = oneshot::channel();
-    // Not a semaphore: it would give a permit to the next waiting future even if that future is no longer
-    // polled, because its client has stopped reading.
+    // A queue is used instead of a semaphore. A semaphore could give a permit to a future that is no longer
+    // polled because its client has stalled.
     let read = move || {
         if !reply.is_closed() {
             // The caller may have stopped waiting meanwhile.

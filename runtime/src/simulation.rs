@@ -1,5 +1,5 @@
-//! The interface between a simulation and its nodes: nodes report votes and applied log entries, and the
-//! simulation decides how long disk writes take. In other programs these functions do nothing.
+//! The interface between a simulation and its nodes. Nodes report their votes and applied log entries, and
+//! the simulation decides how long disk writes take. Outside a simulation, these functions do nothing.
 
 #[cfg(feature = "simulation")]
 mod hooks {
@@ -15,7 +15,7 @@ mod hooks {
         static DISK: RefCell<Option<Box<dyn Fn(Id) -> Duration>>> = const { RefCell::new(None) };
     }
 
-    /// A node has granted its vote in this term.
+    /// Reports that a node has granted its vote in this term.
     pub fn vote_given(node: u64, term: u64, candidate: u64) {
         VOTES.with_borrow_mut(|votes| votes.insert(node, (term, candidate)));
         GIVEN.with_borrow_mut(|given| given.push(node));
@@ -35,7 +35,8 @@ mod hooks {
         GIVEN.take()
     }
 
-    /// A node has applied the log entry at `index`, proposed by this leader (a term and a node).
+    /// Reports that a node has applied the log entry at `index`. `leader` is the term and node id of the
+    /// leader that proposed the entry.
     pub fn applied(index: u64, leader: (u64, u64)) {
         let first = RECORDS.with_borrow_mut(|records| *records.entry(index).or_insert(leader));
         if first != leader {
@@ -45,17 +46,18 @@ mod hooks {
         }
     }
 
-    /// The last violation since the previous call.
+    /// Returns the latest safety violation that was detected since the previous call.
     pub fn broken() -> Option<String> {
         BROKEN.take()
     }
 
-    /// Sets how long each disk write takes, by the runtime of the node.
+    /// Sets the function that decides how long a disk write takes. It receives the id of the node's Tokio
+    /// runtime.
     pub fn slow_disks(delay: impl Fn(Id) -> Duration + 'static) {
         DISK.set(Some(Box::new(delay)));
     }
 
-    /// Waits for the time of a disk write.
+    /// Waits for the simulated duration of a disk write.
     pub async fn disk_write() {
         let id = Handle::current().id();
         let delay = DISK.with_borrow(|disk| disk.as_ref().map_or(Duration::ZERO, |delay| delay(id)));
@@ -67,16 +69,16 @@ mod hooks {
 
 #[cfg(not(feature = "simulation"))]
 mod hooks {
-    /// A node has granted its vote in this term.
+    /// Reports that a node has granted its vote in this term.
     pub fn vote_given(_node: u64, _term: u64, _candidate: u64) {}
 
-    /// A node has found this vote on its disk at startup.
+    /// Reports the vote that a node found on its disk at startup.
     pub fn vote_found(_node: u64, _found: Option<(u64, u64)>) {}
 
-    /// A node has applied the log entry at `index`.
+    /// Reports that a node has applied the log entry at `index`.
     pub fn applied(_index: u64, _leader: (u64, u64)) {}
 
-    /// Waits for the time of a disk write.
+    /// Waits for the simulated duration of a disk write.
     pub async fn disk_write() {}
 }
 

@@ -10,7 +10,6 @@ use crate::{
     error::{EXIT_DATA, ReadError, StartError},
 };
 
-/// The version of this program.
 const PROGRAM_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +60,7 @@ pub enum BackupError {
 }
 
 impl BackupError {
-    /// 2 if the command line is wrong, 74 if the data is at fault.
+    /// The exit code is 2 if the command line is wrong, and 74 if the data is at fault.
     pub fn exit_code(&self) -> i32 {
         match self {
             BackupError::NotEmpty { .. } => 2,
@@ -84,7 +83,7 @@ impl BackupError {
         BackupError::Damaged { path: path.to_owned(), at: at.into() }
     }
 
-    /// Bytes that fit their checksum but cannot be decoded are from a newer program.
+    /// Classifies a decoding error. If the checksum is correct, the bytes must come from a newer program.
     pub(super) fn corrupt(path: &Path, at: &str, maker: &str, source: Corrupt) -> BackupError {
         match source.why {
             Why::Version(_) | Why::Body(_) => {

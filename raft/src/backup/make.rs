@@ -1,5 +1,5 @@
-//! Makes a backup: reads a copy of the state, which does not change, piece by piece. Only one piece is in
-//! memory.
+//! Makes a backup by reading an immutable copy of the state piece by piece. Only one piece is in memory at a
+//! time.
 
 use std::path::{Path, PathBuf};
 
@@ -21,17 +21,18 @@ use crate::{
 
 /// Approximate size of one piece.
 const PIECE_BYTES: usize = 256 << 10;
-/// The file is synced after this many bytes, so that the sync of another file never waits for all of it.
+/// The backup is synced each time this many bytes were written. Otherwise, a sync of another file might have
+/// to wait until the whole backup is on the disk.
 const SYNC_BYTES: u64 = 8 << 20;
 
 const UNFINISHED: &str = ".part";
 
-/// The beginning of the file names that [`Backup::write_into`] gives to the backups of a cluster.
+/// The prefix of the file names that [`Backup::write_into`] gives to the backups of a cluster.
 pub fn name_begins(cluster: Uuid) -> String {
     format!("orc-{:08x}-", cluster.as_fields().0)
 }
 
-/// Deletes the partial backups that `node` left in a folder when it ended during a backup.
+/// Deletes the partial files that interrupted backups of `node` left in a folder.
 pub async fn remove_unfinished(folder: &Path, node: u64) -> Result<(), BackupError> {
     let (prefix, path) = (unfinished_prefix(node), folder.to_owned());
     let remove = move || {
@@ -139,9 +140,9 @@ impl Backup {
         Ok(piece.freeze())
     }
 
-    /// Writes the backup into a folder, which is created if it is missing, and returns the path of the file.
-    /// The name has the cluster and the log index, and sorts by the index. The file gets it only once all of
-    /// it is on the disk.
+    /// Writes the backup into a folder, creating the folder if needed, and returns the path of the file. The
+    /// file name contains the cluster id and the log index, so backups sort by index. The file gets its final
+    /// name only after it is completely on the disk.
     pub async fn write_into(mut self, folder: &Path) -> Result<PathBuf, BackupError> {
         let own = name_begins(self.manifest.cluster_id);
         let path = folder.join(format!("{own}{:020}.backup", self.manifest.rev()));
@@ -172,7 +173,7 @@ struct Unfinished {
 }
 
 impl Unfinished {
-    /// Chooses a name in a folder, which is created if it is missing.
+    /// Creates the folder if needed, and chooses a temporary file name in it.
     async fn begin(folder: &Path, node: u64) -> Result<Unfinished, BackupError> {
         let prefix = unfinished_prefix(node);
         let path = folder.join(format!("{prefix}{}{UNFINISHED}", Uuid::new_v4().simple()));

@@ -10,7 +10,7 @@ use std::{
 use super::{BackupEnd, BackupError, BackupManifest, BackupPart, MAGIC, end_length, error::file};
 use crate::codec::{self, HEADER, Stored};
 
-/// Longer than any manifest: a database has some thousand files.
+/// No valid manifest reaches this size, because a database has only a few thousand files.
 const ENVELOPE_MAX: u32 = 64 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -21,7 +21,7 @@ pub(super) struct Source {
     manifest: BackupManifest,
 }
 
-/// Reads a whole file and checks every checksum; blocks.
+/// Reads a whole backup file and checks every checksum. This call blocks.
 pub fn verify(path: &Path) -> Result<BackupManifest, BackupError> {
     let mut source = Source::open(path)?;
     source.take_files(|_| Ok((io::sink(), PathBuf::new())))?;
@@ -98,7 +98,7 @@ impl Source {
     }
 }
 
-/// Checks the format and the file names, because other names could lead out of the folder.
+/// Checks the format version and the file names. An unchecked name could point outside the target folder.
 fn check(path: &Path, manifest: &BackupManifest) -> Result<(), BackupError> {
     if manifest.format != crate::identity::FORMAT {
         let version = codec::Why::Version(u8::try_from(manifest.format).unwrap_or(u8::MAX));
@@ -114,7 +114,7 @@ fn check(path: &Path, manifest: &BackupManifest) -> Result<(), BackupError> {
     Err(BackupError::damaged(path, "its manifest, which has wrong names of files"))
 }
 
-/// Reads a value in its envelope; also returns their length.
+/// Reads a value with its envelope. Returns the value and the number of bytes read.
 fn envelope<T: Stored>(
     input: &mut impl Read,
     path: &Path,

@@ -1,7 +1,7 @@
-//! Restores a backup into the data folder of a new cluster with one node, while no node runs on it.
+//! Restores a backup into the data folder of a new single-node cluster. The node must not be running.
 //!
-//! Everything is built and checked in a subfolder, and then moved into place. The identity is moved last,
-//! because no node starts without it. Nodes that join later get the state as a Raft snapshot.
+//! The data is built and checked in a subfolder, and then moved into place. The identity file is moved last,
+//! because a node cannot start without it. Nodes that join later get the state as a Raft snapshot.
 
 use std::{
     fs::{self, File},
@@ -35,8 +35,8 @@ pub struct Restored {
     pub manifest: BackupManifest,
 }
 
-/// Creates the data folder of a new cluster, with this node as its only member and the state of a backup;
-/// blocks. The folder must be new or empty, and is unchanged after an error.
+/// Creates the data folder of a new cluster from a backup, with this node as the only member. The folder must
+/// be new or empty, and is unchanged after an error. This call blocks.
 pub fn restore(path: &Path, data: &Path, node_id: u64) -> Result<Restored, BackupError> {
     let source = Source::open(path)?;
     must_be_empty(data)?;
@@ -50,7 +50,7 @@ pub fn restore(path: &Path, data: &Path, node_id: u64) -> Result<Restored, Backu
         Ok(restored)
     });
     if built.is_err() {
-        // If this fails, the next restore reports what is left.
+        // If the clean-up fails, the next restore reports the leftover folder.
         let _ = remove_folder(&unfinished);
         if is_new {
             let _ = fs::remove_dir(data);
@@ -109,14 +109,15 @@ fn build(mut source: Source, path: &Path, data: &Path, node_id: u64) -> Result<R
     Ok(Restored { cluster_id: identity.cluster_id, node_id, manifest })
 }
 
-/// The first log entry of the new cluster. It makes the fencing tokens of the old cluster void before
-/// anything else is applied. New tokens begin at the time in 1/1024 of a millisecond. They are higher than
-/// all earlier ones, and differ between clusters that were restored from the same backup.
+/// Builds the first log entry of the new cluster, which invalidates the fencing tokens of the old cluster.
+///
+/// The first new token is the current time in milliseconds, multiplied by 1024. New tokens are therefore
+/// higher than all earlier ones, and differ between clusters that were restored from the same backup.
 fn first_record(after: LogId, node_id: u64) -> LogEntry {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let millis = u64::try_from(since.as_millis()).unwrap_or(0);
     let command = Command::StartFromBackup { token_min: Token(millis << 10) };
-    // Zero keeps the time of the backup, which only a leader moves forward.
+    // A timestamp of zero leaves the cluster time as it is in the backup. Only a leader advances the time.
     let batch =
         Batch::pack(Timestamp(0), &[encode_proposal(&command.into())]).expect("one small proposal fits");
     let leader = LeaderId::new(after.leader_id.term + 1, node_id);

@@ -1,4 +1,4 @@
-//! The beginning and the end of a backup file. Like every stored form, they are frozen per version.
+//! The header and the trailer of a backup file. Changing their layout requires a new version.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -21,19 +21,19 @@ pub struct BackupManifest {
     applied: Place,
     /// The hash by which replicas are compared.
     pub state_hash: u64,
-    /// The files of the state's database, in the order of their content in the backup.
+    /// The files of the state database, in the order in which the backup contains them.
     pub files: Vec<BackupPart>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupPart {
-    /// Without folders.
+    /// The file name, without a path.
     pub name: String,
-    /// In bytes.
+    /// The file size in bytes.
     pub size: u64,
 }
 
-/// The end of a backup file. Its length does not depend on the checksums, so that the length of a backup is
+/// The trailer of a backup file. Its length depends only on the number of files, so the size of a backup is
 /// known in advance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupEnd {
@@ -42,7 +42,7 @@ pub struct BackupEnd {
 }
 
 impl BackupManifest {
-    /// Has no files yet. `None` if nothing is applied.
+    /// Creates a manifest with an empty file list. Returns `None` if no log entry has been applied.
     pub fn new(cluster_id: Uuid, node_id: u64, made_at: u64, position: &Position) -> Option<Self> {
         Some(BackupManifest {
             format: crate::identity::FORMAT,
@@ -61,7 +61,7 @@ impl BackupManifest {
         self.applied.into()
     }
 
-    /// The log index that the backup stands for.
+    /// The log index at which the backup was made.
     pub fn rev(&self) -> u64 {
         self.applied.index
     }

@@ -8,7 +8,7 @@ use super::{Corrupt, Kind, Why, decode_body};
 use crate::types::Batch;
 
 pub const BATCH_COUNT_MAX: usize = 4_096;
-/// Fits into a frame between nodes.
+/// The maximum size of a batch, chosen so that a batch fits into one transport frame.
 pub const BATCH_BYTES_MAX: usize = 3 << 20;
 
 const FORMAT: u8 = 1;

@@ -15,10 +15,10 @@ use crate::{
 };
 
 const ROUNDS: u64 = 20_000;
-/// A run takes about a second on a machine that is busy with other tests.
+/// The time limit of one test, which normally takes about a second even on a busy machine.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// Changes some bytes, removes some, or inserts a length that no data follows.
+/// Truncates or extends the bytes, flips a bit, or inserts a huge length prefix.
 fn distort(rng: &mut Rng, bytes: &mut Vec<u8>) {
     let at = rng.usize(..=bytes.len());
     match rng.u8(..4) {
@@ -92,7 +92,7 @@ fn damaged_rows_do_not_crash_a_node() {
     try_all(&rows, |bytes| parsers::row(&bytes));
 }
 
-/// The inputs with which `make fuzz` starts, including those that it found.
+/// Replays the corpus of `make fuzz`, including the inputs that the fuzzer found.
 #[tokio::test]
 async fn inputs_found_by_fuzzing_do_not_crash_a_node() {
     let corpus = |target: &str| {

@@ -1,7 +1,8 @@
-//! The stored forms, byte for byte. If one changes, it needs a new version, and the old version must still be
-//! readable. Variants of enums are only added at the end, so the last ones are here, too.
+//! Compares the encoding of stored values with `golden.txt`, byte for byte. A changed encoding needs a new
+//! version, and the old version must stay readable. The samples include the last variants of enums, to check
+//! that new variants are only added at the end.
 //!
-//! `ORC_WRITE_GOLDEN=1 cargo test -p orc-raft golden` writes the file again, which is allowed only before the
+//! `ORC_WRITE_GOLDEN=1 cargo test -p orc-raft golden` rewrites the file. This is allowed only before the
 //! first release.
 
 use std::{collections::BTreeMap, fmt::Write, sync::Arc, time::Duration};

@@ -1,5 +1,5 @@
-//! Stored forms of openraft's types, and rows that have no domain type. They are frozen per version, whereas
-//! openraft may change its structs.
+//! Stored copies of openraft's types, and rows that have no domain type. The copies keep the disk format
+//! stable if openraft changes its structs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -56,11 +56,11 @@ impl From<VoteRow> for Vote {
     }
 }
 
-/// The incarnation of the data folder in which a log was created.
+/// The random id (incarnation) of the data folder in which a log was created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner(pub Uuid);
 
-/// The ids of nodes that were members and no longer are.
+/// The ids of the nodes that were removed from the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gone(pub BTreeSet<u64>);
 
@@ -127,14 +127,15 @@ pub struct Position {
     applied: Option<Place>,
     membership_at: Option<Place>,
     members: Members,
-    /// Sum of the hashes of all rows that replicas share.
+    /// The sum of the hashes of all rows that must be equal on every replica.
     pub hash: u64,
-    /// Log index of the snapshot with which this folder began; the log may end below it.
+    /// The log index of the snapshot from which this database was installed. The local log may end before
+    /// this index.
     pub installed: Option<u64>,
 }
 
 impl Position {
-    /// The rows contain every log entry up to this one.
+    /// The last log entry that has been applied to the rows.
     pub fn applied(&self) -> Option<LogId> {
         self.applied.map(LogId::from)
     }
@@ -149,7 +150,7 @@ impl Position {
         StoredMembership::new(self.membership_at.map(LogId::from), self.members.clone().into())
     }
 
-    /// Makes the rows the beginning of a new cluster with one member.
+    /// Makes `node` the only member, so that a new cluster can start from this state.
     pub fn reset_membership(&mut self, node: u64, member: Member) {
         self.membership_at = self.applied;
         self.members = Members { configs: vec![[node].into()], nodes: [(node, member)].into() };
@@ -167,12 +168,12 @@ impl Position {
     }
 }
 
-/// Consecutive events. The key of the row is the number of the first one.
+/// Consecutive events, stored under the sequence number of the first event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EventRow(pub Vec<Arc<Recorded>>);
 
-/// Consecutive answers to idempotent requests. The key of the row has the log index of the last one.
+/// Consecutive answers to idempotent requests, stored under the log index of the last answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct AnswerRow(pub Vec<AnswerRecord>);
@@ -184,15 +185,15 @@ pub struct Manifest {
     applied: Option<Place>,
     membership_at: Option<Place>,
     members: Members,
-    /// Every other file in the folder.
+    /// Every file in the folder except the manifest itself.
     pub files: Vec<ManifestFile>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestFile {
-    /// Without folders.
+    /// The file name, without a path.
     pub name: String,
-    /// In bytes.
+    /// The file size in bytes.
     pub size: u64,
     pub checksum: u32,
 }

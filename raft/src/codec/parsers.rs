@@ -32,8 +32,8 @@ pub fn batch(bytes: &[u8]) {
     let _ = Batch::from_bytes(Bytes::copy_from_slice(bytes)).unpack();
 }
 
-/// Parses the bytes as a row of the log or the state: once as they are, and once without the envelope, as if
-/// the checksum were right.
+/// Parses the bytes as a row of the log or the state. The body is also parsed on its own, so that a wrong
+/// checksum does not keep it from the decoder.
 pub fn row(bytes: &[u8]) {
     let Some((header, body)) = bytes.split_first_chunk::<HEADER>() else { return };
     let kind = header[0];

@@ -1,5 +1,5 @@
-//! The log's database: entries by index in one column family; vote, committed and purged log ids in another.
-//! Every entry that is read is checked for its checksum, index and term.
+//! The log database. One column family holds the entries by index. Another holds the vote and the ids of the
+//! last committed and purged entries. Every read checks the checksum, index and term of each entry.
 
 use std::{ops::Range, path::Path};
 
@@ -21,20 +21,20 @@ const OWNER: &[u8] = b"owner";
 const VOTE: &[u8] = b"vote";
 const COMMITTED: &[u8] = b"committed";
 const PURGED: &[u8] = b"purged";
-/// Sorts after every index.
+/// A key that sorts after every log index.
 const END: [u8; 9] = [0xff; 9];
 
 pub struct LogDisk {
     db: DB,
 }
 
-/// What the disk has at startup.
+/// The state of the log as read from the disk at startup.
 #[derive(Debug, Default)]
 pub struct Recovered {
     pub vote: Option<Vote>,
-    /// The last entry known to be committed; may lag behind.
+    /// The last entry known to be committed. The stored value may be out of date.
     pub committed: Option<LogId>,
-    /// Entries up to here are deleted.
+    /// The last entry that has been purged.
     pub purged: Option<LogId>,
     /// Index of the first entry.
     pub first: Option<u64>,
@@ -42,13 +42,13 @@ pub struct Recovered {
 }
 
 impl Recovered {
-    /// The last index that the log ever reached, whether it is purged or not.
+    /// The last index of the log, even if that entry has been purged.
     pub fn reached(&self) -> Option<u64> {
         self.last.or(self.purged).map(|id| id.index)
     }
 }
 
-/// Writes that reach the disk together.
+/// A batch of writes that reaches the disk atomically.
 pub struct Writes<'a> {
     disk: &'a LogDisk,
     batch: WriteBatch,
@@ -71,8 +71,8 @@ fn check_lengths(path: &Path) -> Result<(), StartError> {
 }
 
 impl LogDisk {
-    /// Opens the database that belongs to the data folder `incarnation`; may create a new one if
-    /// `may_create`.
+    /// Opens the database and checks that it belongs to the data folder with this `incarnation`. A missing
+    /// database is an error unless `may_create` is set.
     pub fn open(path: &Path, incarnation: Uuid, may_create: bool) -> Result<LogDisk, StartError> {
         check_lengths(path)?;
         let families = ["default", FACTS].map(|name| ColumnFamilyDescriptor::new(name, log_options()));
@@ -92,13 +92,13 @@ impl LogDisk {
         }
     }
 
-    /// Approximate bytes of the entries on the disk; `None` if RocksDB does not say.
+    /// The approximate size of the entries on the disk, in bytes, if RocksDB reports it.
     pub fn bytes(&self) -> Option<u64> {
         self.db.property_int_value(rocksdb::properties::TOTAL_SST_FILES_SIZE).ok().flatten()
     }
 
-    /// Creates a log that continues after the entry `after` with `first`, and votes for the leader of
-    /// `first`, whose term must be later than that of `after`.
+    /// Creates a log that is purged up to `after` and contains only the entry `first`. Also stores a vote for
+    /// the leader of `first`. That entry must have a higher term than `after`.
     pub fn create_after(
         path: &Path,
         incarnation: Uuid,
@@ -131,7 +131,7 @@ impl LogDisk {
         bytes.map(|bytes| codec::decode(&bytes)).transpose().map_err(|source| self.damaged_at(name, source))
     }
 
-    /// Reads everything once, and checks that the entries follow each other.
+    /// Reads the whole log, and checks that it has no gaps.
     pub fn scan(&self) -> Result<Recovered, StartError> {
         let mut found = Recovered {
             vote: self.fact::<VoteRow>(VOTE)?.map(Vote::from),
@@ -154,7 +154,7 @@ impl LogDisk {
         Ok(found)
     }
 
-    /// Consecutive entries from the start of `range`; ends early once they have `bytes_max` bytes.
+    /// Reads consecutive entries from the start of `range`, and stops early after `bytes_max` bytes.
     pub fn read(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<LogEntry>, ReadError> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(range.end.to_be_bytes());
@@ -221,12 +221,12 @@ impl Writes<'_> {
         self.batch.put_cf(self.disk.facts(), name, &self.buffer);
     }
 
-    /// Writes everything or, after a crash, nothing; returns when it is synced.
+    /// Writes the batch atomically, and returns once it is synced.
     pub fn sync(self) -> Result<(), rocksdb::Error> {
         self.write(true)
     }
 
-    /// Like [`Writes::sync`], but without `sync` a power cut may undo the write.
+    /// Writes the batch atomically. If `sync` is false, a power cut may undo the write.
     pub fn write(self, sync: bool) -> Result<(), rocksdb::Error> {
         let mut options = WriteOptions::default();
         options.set_sync(sync);

@@ -1,5 +1,5 @@
-//! openraft's log storage: the entries, the vote, and the committed and purged log ids. Entries are deleted
-//! only after `state/` is durable up to them.
+//! openraft's log storage, which holds the entries, the vote, and the committed and purged log ids. An entry
+//! is purged only after its changes to the state are durable.
 
 mod disk;
 mod quorum_of_one;
@@ -31,9 +31,9 @@ use crate::{
     types::{LogEntry, LogId, LogState, Membership, Payload, StorageError, TypeConfig, Vote},
 };
 
-/// Approximate bytes of one read for replication, which must fit into a frame between nodes.
+/// The approximate size limit of one read for replication. The entries must fit into one transport frame.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// How long an append that continues a snapshot waits for its installation.
+/// How long an append waits for the preceding snapshot to be installed.
 const INSTALL_MAX: Duration = Duration::from_secs(60);
 
 pub struct OpenedLog {
@@ -42,16 +42,16 @@ pub struct OpenedLog {
 }
 
 impl OpenedLog {
-    /// Opens the log that belongs to the data folder `incarnation`; may create a new one if `may_create`.
-    /// Missing or damaged entries are an error.
+    /// Opens the log of the data folder with this `incarnation`. A new log is created only if `may_create` is
+    /// set. Missing or damaged entries are an error.
     pub fn open(path: &Path, incarnation: Uuid, may_create: bool) -> Result<OpenedLog, StartError> {
         let disk = LogDisk::open(path, incarnation, may_create)?;
         let found = disk.scan()?;
         Ok(OpenedLog { disk, found })
     }
 
-    /// Fails if the log has lost entries that `state/` has applied, or that this node knew to be committed.
-    /// Up to `installed`, a snapshot replaces the entries.
+    /// Fails if the log has lost entries that this node has applied or knew to be committed. Entries up to
+    /// `installed` may be missing, because a snapshot replaced them.
     pub fn check(&self, applied: Option<u64>, installed: Option<u64>) -> Result<(), StartError> {
         let reached = self.found.reached();
         let short = |reached_before, what| StartError::LogShort {
@@ -104,8 +104,8 @@ impl OpenedLog {
     }
 }
 
-/// Creates a log that continues after the entry `after`, where a restored state stands, with `first` as its
-/// first entry.
+/// Creates the log for a restored state. `after` is the last entry applied to that state, and `first` becomes
+/// the first entry of the log.
 pub(crate) fn create_after(
     path: &Path,
     incarnation: Uuid,
@@ -115,9 +115,9 @@ pub(crate) fn create_after(
     LogDisk::create_after(path, incarnation, after, first)
 }
 
-/// A leader may have sent entries that it lost from its own disk in a crash. In the same term, it must not
-/// send other entries with the same indexes. After a restart it therefore keeps its vote, but not its
-/// leadership.
+/// Makes a restarted leader keep its vote but give up its leadership. The leader may have replicated entries
+/// and then lost them from its own disk in a crash. If it continued in the same term, it could send different
+/// entries with the same indexes.
 fn without_leadership(node: u64, vote: Vote) -> Vote {
     let led = vote.committed && vote.leader_id.node_id == node;
     if led { Vote { committed: false, ..vote } } else { vote }
@@ -136,14 +136,14 @@ struct Shared {
     committed: Arc<Mutex<Option<LogId>>>,
     vote: Mutex<Option<Vote>>,
     quorum_of_one: QuorumOfOne,
-    /// The last entry that is on the disk together with all entries before it.
+    /// The index up to which all entries are on the disk.
     synced: watch::Sender<Option<u64>>,
     flusher: FlusherHandle,
     fatal: FatalHandler,
 }
 
 impl LogStore {
-    /// The id of the last entry, whether that is synced or purged.
+    /// The id of the last entry, even if that entry is not synced yet or already purged.
     pub fn last(&self) -> Option<LogId> {
         self.shared.tail.read().state().last_log_id
     }
@@ -153,23 +153,23 @@ impl LogStore {
         self.shared.disk.bytes().unwrap_or(0)
     }
 
-    /// Waits until an entry and all before it are on this node's disk. Never returns if a new leader removes
-    /// the entry.
+    /// Waits until all entries up to `index` are on this node's disk. Never returns if a new leader removes
+    /// the entry at `index`.
     pub async fn synced(&self, index: u64) {
         let mut synced = self.shared.synced.subscribe();
         if synced.wait_for(|synced| *synced >= Some(index)).await.is_err() {
-            // The store is closing. Returning now would say that the entry is on the disk.
+            // The store is closing. Returning would wrongly signal that the entry is on the disk.
             std::future::pending().await
         }
     }
 
-    /// Learns from the membership at `index` which nodes vote.
+    /// Records which nodes are voters according to the membership at `index`.
     pub fn observe_membership(&self, index: Option<u64>, membership: &Membership) {
         self.shared.quorum_of_one.observe(index, membership);
     }
 
-    /// Whether this node leads other voters. Their answers count only once the entry is on this node's own
-    /// disk.
+    /// Whether this node is the leader of a cluster with other voters. Their acknowledgements count only once
+    /// the entry is also on this node's disk.
     fn leads_others(&self) -> bool {
         let vote = *self.shared.vote.lock();
         let leads = vote
@@ -220,8 +220,8 @@ impl LogStore {
         })
     }
 
-    /// Entries that do not follow the last one continue a snapshot. Once that snapshot is durable, the
-    /// entries before them can be deleted; returns the last of those.
+    /// Handles a gap before the new entry `first`, which is valid only if a snapshot covers the gap. Waits
+    /// until that snapshot is durable, and returns the log id up to which the log can be purged.
     async fn purge_before(&self, first: u64) -> Result<Option<LogId>, StorageError> {
         let (last, purged) = {
             let tail = self.shared.tail.read();
@@ -332,7 +332,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if (planted(Bug::PublishUncommitted) || planted(Bug::DispatchBeforeCommit)) && self.leads_others() {
             self.shared.flusher.publish_speculative(entries.clone()).await;
         }
-        // The followers write at the same time as this node (`docs/internals/decisions/007`).
+        // A leader does not wait for its own disk here, so that the followers can write in parallel
+        // (`docs/internals/decisions/007`).
         let (now, done) = if self.leads_others() { (Some(callback), None) } else { (None, Some(callback)) };
         self.send(Job::Append { entries, purge, done }).await?;
         if let Some(callback) = now {
@@ -341,8 +342,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Goes through the writer's queue, so that entries which still wait are written first and cannot be
-    /// taken for their replacements.
+    /// Truncation goes through the writer's queue, so pending appends finish first. Otherwise, the sync of an
+    /// old entry could be mistaken for the sync of its replacement.
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
         let last = self.id_before(log_id.index).await?;
         self.write(|done| Job::Truncate(log_id.index, last, done)).await?;
@@ -351,9 +352,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Hides the entries at once. They are deleted from the disk when `state/` is durable up to there. After
-    /// a snapshot was built, that is the case. While a snapshot is being installed, it is not, and the next
-    /// append or purge deletes them.
+    /// Hides the entries from readers at once, but deletes them only if the state is durable up to `log_id`.
+    /// While a snapshot is being installed, the state is not durable yet. The next append or purge then
+    /// deletes the entries.
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.shared.tail.write().hide(log_id);
         self.shared.synced.send_modify(|synced| *synced = (*synced).max(Some(log_id.index)));

@@ -9,19 +9,19 @@ pub struct QuorumOfOne {
     seen: Mutex<Seen>,
 }
 
-/// What the membership at log index `index` says.
+/// Whether this node is the only voter in the membership at `index`.
 struct Seen {
     index: Option<u64>,
     is_alone: bool,
 }
 
 impl QuorumOfOne {
-    /// The node counts as alone until a membership says otherwise.
+    /// The node is assumed to be the only voter until a membership is known.
     pub fn new(node: u64) -> QuorumOfOne {
         QuorumOfOne { node, seen: Mutex::new(Seen { index: None, is_alone: true }) }
     }
 
-    /// Learns a membership; one that is older than the last one is ignored.
+    /// Records a membership, unless a newer one is already known.
     pub fn observe(&self, index: Option<u64>, membership: &Membership) {
         let mut seen = self.seen.lock();
         if index >= seen.index {
@@ -31,7 +31,7 @@ impl QuorumOfOne {
         }
     }
 
-    /// Whether a quorum needs no other node.
+    /// Whether this node is the only voter.
     pub fn is_alone(&self) -> bool {
         self.seen.lock().is_alone
     }

@@ -1,5 +1,5 @@
-//! The latest log entries in memory, from which replication and the state machine read, and the first and
-//! last log id. Entries leave memory only after they are synced.
+//! Caches the latest log entries for replication and the state machine, and tracks the bounds of the log. An
+//! entry is evicted only after it is synced.
 
 use std::{collections::VecDeque, ops::Range};
 
@@ -8,16 +8,16 @@ use crate::types::{LogEntry, LogId, LogState, Payload};
 
 #[derive(Debug)]
 pub struct Tail {
-    /// Consecutive, up to `last`.
+    /// Consecutive entries that end at `last`.
     entries: VecDeque<LogEntry>,
     bytes: usize,
     bytes_max: usize,
     /// Neither memory nor disk has an entry before this index.
     first: u64,
     last: Option<LogId>,
-    /// Entries up to here are hidden from readers.
+    /// Entries up to this id are hidden from readers.
     purged: Option<LogId>,
-    /// Entries up to here are deleted from the disk.
+    /// Entries up to this id have been deleted from the disk.
     deleted: Option<LogId>,
     synced: Option<u64>,
 }
@@ -46,7 +46,7 @@ impl Tail {
         }
     }
 
-    /// The first and last log id for openraft.
+    /// The ids of the last purged entry and of the last entry, as openraft expects them.
     pub fn state(&self) -> LogState {
         let last = self.last.max_by_index(self.purged);
         LogState { last_purged_log_id: self.purged, last_log_id: last }
@@ -57,14 +57,13 @@ impl Tail {
         self.last
     }
 
-    /// Readers see no entry up to here.
+    /// Entries up to this id are hidden from readers.
     pub fn purged(&self) -> Option<LogId> {
         self.purged
     }
 
-    /// Whether an entry at `index` leaves no hole on the disk: it follows the last entry or the deleted ones,
-    /// or is the first of all. Entries that are only hidden do not count, because the disk does not know of
-    /// that.
+    /// Whether an entry can be appended at `index` without leaving a gap on the disk. A purge that has only
+    /// hidden entries is ignored, because it is not recorded on the disk yet.
     pub fn is_next(&self, index: u64) -> bool {
         match self.last.or(self.deleted) {
             Some(id) => id.index + 1 == index,
@@ -83,7 +82,7 @@ impl Tail {
         }
     }
 
-    /// Forgets the entry at `since` and all entries after it; `last` is the one before.
+    /// Removes the entry at `since` and all later entries. `last` is the new last entry.
     pub fn truncate(&mut self, since: u64, last: Option<LogId>) {
         while let Some(entry) = self.entries.pop_back_if(|entry| entry.log_id.index >= since) {
             self.bytes -= size(&entry);
@@ -100,14 +99,14 @@ impl Tail {
         }
     }
 
-    /// The entry `upto` and all entries before it are deleted from the disk.
+    /// Records that the entry `upto` and all earlier entries are deleted from the disk.
     pub fn purge(&mut self, upto: LogId) {
         self.hide(upto);
         self.deleted = self.deleted.max_by_index(Some(upto));
         self.last = self.last.filter(|last| last.index > upto.index);
     }
 
-    /// Entries up to `index` are on the disk, so old ones may leave memory.
+    /// Records that the entries up to `index` are on the disk, and evicts old entries if the cache is full.
     pub fn synced(&mut self, index: u64) {
         self.synced = self.synced.max(Some(index));
         let synced = self.synced;
@@ -118,7 +117,7 @@ impl Tail {
         }
     }
 
-    /// `None` if the entry is not in memory.
+    /// Returns `None` if the entry is not in memory.
     pub fn id_at(&self, index: u64) -> Option<LogId> {
         let first = self.entries.front()?.log_id.index;
         let place = usize::try_from(index.checked_sub(first)?).ok()?;

@@ -1,14 +1,15 @@
-//! Distinguishes a record that a crash cut short from one whose length is damaged. RocksDB drops both, with
-//! everything behind them. Only the first kind may be dropped, and nothing can follow it.
+//! Distinguishes a record that a crash cut short from a record with a damaged length field. In both cases,
+//! RocksDB would drop the record and everything after it. That is safe only after a crash, when no valid
+//! record follows.
 //!
-//! The format is that of RocksDB's write-ahead log: blocks of 32 KiB, in which a checksum, a length and a
-//! kind precede each record.
+//! RocksDB's write-ahead log consists of blocks of 32 KiB. Each record in a block starts with a checksum, a
+//! length and a kind.
 
 use std::{fs, path::Path};
 
 const BLOCK: usize = 32 * 1024;
 const HEADER: usize = 7;
-/// Kinds of records: a whole one, or the first, middle or last part of one.
+/// The valid kinds of records: complete, first fragment, middle fragment and last fragment.
 const KINDS: std::ops::RangeInclusive<u8> = 1..=4;
 
 /// The offset of the first record whose length is damaged, if there is one.
@@ -41,7 +42,7 @@ fn length_of(bytes: &[u8], at: usize) -> usize {
     usize::from(u16::from_le_bytes([bytes[at + 4], bytes[at + 5]]))
 }
 
-/// Whether a whole record begins anywhere from the offset `from` on.
+/// Whether a valid record starts at or after the offset `from`.
 fn follows(bytes: &[u8], from: usize) -> bool {
     (from..bytes.len().saturating_sub(HEADER)).any(|at| {
         let end = at + HEADER + length_of(bytes, at);

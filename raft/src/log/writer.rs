@@ -21,20 +21,20 @@ use crate::{
 
 /// openraft waits for each job, so the queue is short.
 const JOBS_MAX: usize = 64;
-/// Jobs that are written together.
+/// The maximum number of jobs in one write.
 const GROUP_MAX: usize = 32;
 
 pub enum Job {
-    /// Append entries that follow the last one.
+    /// Append entries to the end of the log.
     Append {
         entries: Vec<LogEntry>,
         /// Deletes this entry and all entries before it in the same write.
         purge: Option<LogId>,
-        /// Called after the sync, if openraft waits for that.
+        /// Called after the sync. `None` if openraft does not wait for the sync.
         done: Option<LogFlushed<TypeConfig>>,
     },
     Vote(Vote, oneshot::Sender<()>),
-    /// Delete the entry at an index and all entries after it; the log id is the new last entry.
+    /// Delete the entry at the index and all later entries. The log id identifies the new last entry.
     Truncate(u64, Option<LogId>, oneshot::Sender<()>),
     /// Delete an entry and all entries before it.
     Purge(LogId, oneshot::Sender<()>),
@@ -42,11 +42,11 @@ pub enum Job {
 
 pub struct Writer {
     pub disk: Arc<LogDisk>,
-    /// Is informed about synced entries.
+    /// The cache of entries, which the writer notifies after each sync.
     pub tail: Arc<RwLock<Tail>>,
-    /// Stored with the next write.
+    /// The last committed log id, which is stored with the next write.
     pub committed: Arc<Mutex<Option<LogId>>>,
-    /// The last entry that is on the disk together with all entries before it.
+    /// The index up to which all entries are on the disk.
     pub synced: watch::Sender<Option<u64>>,
     pub fatal: FatalHandler,
     /// The last entry written, or the last one purged.
@@ -142,7 +142,8 @@ impl Writer {
         }
     }
 
-    /// Never beyond the entries on the disk, because the next start would treat the missing ones as lost.
+    /// The committed log id must not point past the entries on the disk. Otherwise, the next start would
+    /// report the missing entries as lost.
     fn committed_to_write(&self) -> Option<LogId> {
         let committed = *self.committed.lock();
         committed.filter(|id| self.last.is_some_and(|last| id.index <= last.index))

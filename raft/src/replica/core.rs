@@ -1,4 +1,4 @@
-//! What all parts of a running node share.
+//! The state that all parts of a running node share.
 
 use std::{
     sync::{
@@ -32,7 +32,7 @@ use crate::{
     types::{Member, Raft},
 };
 
-/// Long enough to avoid a busy loop, and short enough not to be noticed.
+/// The pause before a retry avoids a busy loop, but is too short for callers to notice.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,10 +47,10 @@ pub(super) struct Core {
     pub elections: Elections,
     pub members: Members,
     pub batcher: Batcher,
-    /// Stamps log entries.
+    /// Provides the timestamps of log entries.
     pub clock: Arc<Clock>,
     pub leadership: watch::Receiver<Leadership>,
-    /// The term in which this node leads, and when that was first noticed.
+    /// The term of this node's leadership, and when the leadership was first observed.
     pub leading_since: Mutex<Option<(u64, Instant)>>,
     pub log: LogStore,
     pub reader: StateReader,
@@ -60,9 +60,9 @@ pub(super) struct Core {
     pub stopping: AtomicBool,
     /// Whether this node is handing over its leadership. It then accepts no requests as a leader.
     pub handing_off: AtomicBool,
-    /// Allows one transfer at a time.
+    /// Allows only one leadership transfer at a time.
     pub handing_over: tokio::sync::Mutex<()>,
-    /// Whether everything that was committed when this node started is applied.
+    /// Whether this node has applied all entries that were committed before it started.
     pub caught_up: AtomicBool,
 }
 
@@ -86,7 +86,7 @@ impl Core {
         }
     }
 
-    /// How long this node has been leading, counted from the first call in its term.
+    /// How long this node has been the leader, measured from the first call of this function in the term.
     pub(super) fn leading_for(&self) -> Option<Duration> {
         let Leadership { is_leader, term, .. } = *self.leadership.borrow();
         let mut since = self.leading_since.lock();
@@ -95,7 +95,7 @@ impl Core {
         since.map(|(_, since)| since.elapsed())
     }
 
-    /// Whether this node leads and too few members have answered within this time to commit anything.
+    /// Whether this node is the leader and no majority has responded during the last `within`.
     pub(super) fn lacks_majority(&self, within: Duration) -> bool {
         let others = self.members.others(self.node.0);
         let is_silent = |node: &&u64| self.peers.silent_for(**node).is_some_and(|silent| silent >= within);
@@ -107,7 +107,7 @@ impl Core {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// When a call stops waiting for a leader.
+    /// The deadline for a call that starts waiting for a leader now.
     pub(super) fn give_up(&self) -> Instant {
         Instant::now() + self.timings.leader_timeout
     }

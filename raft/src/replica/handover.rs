@@ -1,5 +1,5 @@
-//! Transfers leadership to another voter: to a given one, to the one with the longest log, or before this
-//! node stops.
+//! Transfers leadership to another voter, on request or before this node stops. The default successor is the
+//! voter with the longest log.
 
 use std::{
     collections::BTreeMap,
@@ -23,12 +23,13 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const ELECTION_REQUEST_TIMEOUT: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// A successor that lacks more log entries than this would keep the cluster waiting.
+/// The maximum number of log entries by which a successor may lag. The cluster has to wait while the
+/// successor catches up.
 const LAG_MAX: u64 = 1_000;
 /// A node that has been silent for this long cannot become the successor.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
-/// With at most this many voters, the successor and the old leader are a majority, even if the other voter
-/// refuses because of its lease.
+/// With at most this many voters, the successor and the old leader form a majority. The transfer then need
+/// not wait for the lease of any other voter to expire.
 const SMALL_CLUSTER_VOTERS_MAX: usize = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -45,7 +46,7 @@ pub enum TransferError {
     NobodyElse,
     #[error("node-{node} does not answer the leader")]
     Silent { node: u64 },
-    /// It lacks log entries that are committed or may be.
+    /// The successor lacks log entries that may be committed.
     #[error("node-{node} has not caught up with the leader")]
     Behind { node: u64 },
     #[error("node-{node} was not elected in time")]
@@ -68,8 +69,7 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
         Err(error) => tracing::warn!(%error, "leadership was not transferred"),
     }
     wait_until_idle(core).await;
-    // Until every node knows the new leader, others may still send proposals and reads to this one. From now
-    // on it does not answer.
+    // Stop serving peers only now, because they send proposals and reads here until they know the new leader.
     drop(inner.alive.lock().take());
     if timeout(STOP_TIMEOUT, core.raft.shutdown()).await.is_err() {
         tracing::warn!("consensus did not end in time");
@@ -80,10 +80,10 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
     }
 }
 
-/// Without a majority that answered within this time, pending proposals cannot be committed.
+/// If no majority has responded for this long, the node stops waiting for pending proposals.
 const QUORUM_SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// Waits until everything in flight is answered, up to a time limit.
+/// Waits until all pending proposals are answered, up to a time limit.
 async fn wait_until_idle(core: &Core) {
     let until = Instant::now() + IDLE_TIMEOUT;
     while Instant::now() < until && !core.batcher.is_idle() && !core.lacks_majority(QUORUM_SILENCE_MAX) {
@@ -91,8 +91,9 @@ async fn wait_until_idle(core: &Core) {
     }
 }
 
-/// Runs on the leader: makes another voter the leader, and waits until it leads. `None` selects the voter
-/// with the longest log. Nothing is proposed or read meanwhile; callers wait for the next leader.
+/// Makes another voter the leader, and waits until it is elected. Must be called on the current leader. If
+/// `to` is `None`, the voter with the longest log is chosen. During the transfer, proposals and reads wait
+/// for the new leader.
 pub(super) async fn transfer(core: &Core, to: Option<u64>) -> Result<NodeId, TransferError> {
     let _guard = core.handing_over.lock().await;
     if !core.raft.server_metrics().borrow().state.is_leader() {
@@ -101,14 +102,14 @@ pub(super) async fn transfer(core: &Core, to: Option<u64>) -> Result<NodeId, Tra
     let successor = select_successor(core, to)?;
     let voters: Vec<u64> = core.members.voters();
     if voters.len() <= SMALL_CLUSTER_VOTERS_MAX {
-        // For some time after its election, the leader itself votes for no other node.
+        // A newly elected leader refuses to vote for another node until its own lease expires.
         sleep(core.elections.lease_left().await).await;
     }
     core.handing_off.store(true, Ordering::Relaxed);
     let handing_off = HandoverGuard(core);
     wait_until_idle(core).await;
     caught_up(core, successor).await?;
-    // An append or a heartbeat would renew the lease, during which a follower votes for no other node.
+    // Stop the heartbeats, because each one renews the lease that keeps a follower from voting.
     core.raft.runtime_config().heartbeat(false);
     if voters.len() > SMALL_CLUSTER_VOTERS_MAX {
         wait_out_leases(core, &voters).await;
@@ -122,8 +123,8 @@ pub(super) async fn transfer(core: &Core, to: Option<u64>) -> Result<NodeId, Tra
     }
 }
 
-/// While this exists, the node accepts nothing new as a leader. Dropping it lets the node lead again, however
-/// the transfer ended.
+/// While this guard exists, the leader accepts no new requests. Dropping the guard restores normal operation,
+/// whether or not the transfer succeeded.
 struct HandoverGuard<'a>(&'a Core);
 
 impl Drop for HandoverGuard<'_> {
@@ -133,7 +134,6 @@ impl Drop for HandoverGuard<'_> {
     }
 }
 
-/// Chooses the voter that will lead.
 fn select_successor(core: &Core, to: Option<u64>) -> Result<u64, TransferError> {
     let metrics = core.raft.metrics().borrow().clone();
     let last_log = metrics.last_log_index.unwrap_or(0);
@@ -148,7 +148,7 @@ fn select_successor(core: &Core, to: Option<u64>) -> Result<u64, TransferError> 
     choose(core.node.0, to, membership, &lags)
 }
 
-/// `lags` has the number of log entries that each voter lacks; `None` if the voter does not answer.
+/// `lags` maps each voter to the number of log entries it lacks, or to `None` if it does not respond.
 fn choose(
     me: u64,
     to: Option<u64>,
@@ -190,32 +190,33 @@ async fn caught_up(core: &Core, successor: u64) -> Result<(), TransferError> {
     }
 }
 
-/// Sends nothing until the leases of the other voters are over. Shortly before that, it asks all of them not
-/// to stand by themselves. This includes the successor, which would otherwise stand twice.
+/// Waits until the leases of the other voters have expired. Shortly before the expiry, asks each voter to
+/// postpone its own election. The successor is asked too, because it would otherwise start two elections.
 async fn wait_out_leases(core: &Core, voters: &[u64]) {
     let ahead = core.timings.heartbeat;
     sleep(core.timings.election_min.saturating_sub(ahead)).await;
     let mut calls = JoinSet::new();
     for node in voters.iter().copied().filter(|node| *node != core.node.0) {
         let peers = core.peers.clone();
-        // A node that is down does not stand anyway.
+        // Errors are ignored, because a node that is down starts no election anyway.
         calls.spawn(async move { drop(peers.call(node, &Request::PostponeElection, ahead).await) });
     }
     calls.join_all().await;
     sleep(ahead).await;
 }
 
-/// Asks the successor to stand until another node leads; returns the new leader.
+/// Repeatedly asks the successor to start an election, until there is a new leader. Returns that leader.
 async fn elect(core: &Core, successor: u64) -> Option<u64> {
     let until = Instant::now() + HANDOVER_TIMEOUT;
     while Instant::now() < until {
         if core.raft.server_metrics().borrow().state.is_leader() {
             tracing::info!(heir = successor, "transferring leadership");
-            // If the request does not arrive, the successor does not stand. Without heartbeats, another node
-            // soon would.
+            // Give up if the request cannot be sent. Heartbeats are off, so another node would soon start an
+            // election.
             match core.peers.call(successor, &Request::Elect, ELECTION_REQUEST_TIMEOUT).await {
                 Err(error) if error.is_certainly_not_sent() => return None,
-                // The successor may be standing: its disk may be slow, or its answer was lost.
+                // The election may have started even after an error, if the successor's disk is slow or its
+                // response was lost.
                 Ok(_) | Err(_) => {}
             }
         }

@@ -1,5 +1,4 @@
-//! How a node without a cluster finds one and is admitted, and how a node tells the other members its
-//! addresses.
+//! Joins a new node to a cluster, and announces the addresses of a node to the other members.
 
 use std::{sync::Arc, time::Duration};
 
@@ -51,8 +50,9 @@ pub(super) async fn discover(
     }
 }
 
-/// Asks the nodes at these addresses to admit this node, until one confirms it, the applied membership shows
-/// it, or `time_limit` is over. An answer may be lost, and this node may even become the leader meanwhile.
+/// Asks the nodes at these addresses to admit this node, and retries until `time_limit` has passed. Each
+/// attempt first checks the local membership, because an earlier confirmation may have been lost. This node
+/// may even have become the leader in the meantime.
 pub(super) async fn join(
     core: &Core,
     addresses: &[String],
@@ -95,9 +95,8 @@ fn reason(error: CallError) -> String {
     }
 }
 
-/// Tells the cluster the identity and the addresses of this node, until the applied membership contains them.
-/// An admission that is only in the log may be lost with the leader that wrote it, and then no other node
-/// would know this one.
+/// Sends the identity and addresses of this node to the cluster until they appear in the applied membership.
+/// An uncommitted admission is not enough, because it can be lost if the leader fails.
 pub(super) async fn announce(core: Arc<Core>, joins: Vec<String>) {
     let node = core.node.0;
     let joiner = Joiner { node, member: core.me.clone() };
@@ -115,7 +114,7 @@ pub(super) async fn announce(core: Arc<Core>, joins: Vec<String>) {
                 Ok(Response::Changed(Err(error @ MembershipError::IdInUse { .. }))) => {
                     return tracing::error!(%error, "this node does not belong to the cluster");
                 }
-                // Another node may know more.
+                // Try the next node.
                 Ok(_) | Err(_) => {}
             }
         }

@@ -1,4 +1,5 @@
-//! The leader as this node may act on it: it is confirmed, and hidden while the quorum gate is closed.
+//! Tracks which node is the leader. This node acts as leader only after it has applied an entry of its own
+//! term. While the quorum gate is closed, no leader is reported.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -18,20 +19,20 @@ use crate::{
     types::{LogId, Raft},
 };
 
-/// How long a node waits for another one to tell it the time. The answer is at most this old.
+/// How long a node waits for a peer to report the time. This also limits how stale the reported time can be.
 pub(super) const TIME_REQUEST_TIMEOUT: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Leadership {
-    /// `None` if no leader is known and heard, or if this node is cut off from the majority.
+    /// `None` if the leader is unknown or silent, or if this node is cut off from the majority.
     pub leader: Option<NodeId>,
     pub term: u64,
     /// Whether this node leads, and has applied everything that was committed before its term.
     pub is_leader: bool,
 }
 
-/// Keeps the leadership, the addresses of the peers and the log's list of voters up to date, until consensus
-/// ends.
+/// Watches Raft's state, and updates the known leader, the peer addresses and the log's list of voters. Runs
+/// until Raft stops.
 pub(super) struct Observer {
     pub raft: Raft,
     pub log: LogStore,
@@ -76,8 +77,8 @@ impl Observer {
         }
     }
 
-    /// The current leadership, and whether it is final. It is not while a new leader still has to apply older
-    /// log entries.
+    /// Returns the current leadership and whether it is confirmed. It is unconfirmed while this node is a new
+    /// leader that still has to apply older log entries.
     fn current(&mut self) -> (Leadership, bool) {
         let (state, vote, leader) = {
             let server = self.raft.server_metrics();
@@ -93,16 +94,16 @@ impl Observer {
             let leader = leader.filter(|leader| *leader != me && !*self.leader_silent.borrow()).map(NodeId);
             return (Leadership { leader, term, is_leader: false }, true);
         }
-        // The first log entry of a leader is blank. Once an entry of its own is applied, so is everything
-        // that was committed before. The node id is compared as well, because another node may have led
-        // earlier in the same term.
+        // Every new leader appends a blank entry. Once that entry is applied, all earlier committed entries
+        // are applied too. The comparison includes the node id, because openraft allows several successive
+        // leaders in one term.
         let is_leader = self.applied.borrow_and_update().is_some_and(|applied| applied.leader_id == vote);
         (Leadership { leader: leader.map(NodeId), term, is_leader }, is_leader)
     }
 
-    /// Asks the other nodes for the time. A leader that has just started does not know it, and one that stood
-    /// still or whose clock leapt no longer does. Its wall clock may be wrong, while another node may have
-    /// counted without a break, or most of the others may have a better wall clock.
+    /// Asks the other nodes for the cluster time. A leader needs this after it has started or was suspended,
+    /// or after its clock has jumped. Its own wall clock may be wrong, so it prefers the time of a node that
+    /// kept running. If there is no such node, it uses the median of all guesses.
     async fn ask_for_time(&self) {
         let (peers, membership) =
             (&self.peers, self.raft.server_metrics().borrow().membership_config.clone());
@@ -114,7 +115,7 @@ impl Observer {
         let (mut adopted, mut guesses) = (false, Vec::new());
         while let Some(answer) = calls.join_next().await {
             match answer {
-                // Adopted at once, because it would get old while a silent node is waited for.
+                // Adopt the time at once, because it would become stale while waiting for the other nodes.
                 Ok(Ok(Response::Time(time))) => {
                     self.clock.adopt(time, asked);
                     adopted = true;
@@ -128,7 +129,8 @@ impl Observer {
         if adopted {
             return;
         }
-        // Most voters elected this leader, so one of them will answer. A learner may be gone for good.
+        // If there are other voters, retry until a node answers. A majority elected this leader, so some
+        // voter is alive. Learners are not waited for, because they may be gone permanently.
         let has_others = membership.voter_ids().any(|voter| voter != me);
         if !has_others || !guesses.is_empty() {
             self.clock.adopt_median(&guesses, asked);

@@ -1,5 +1,4 @@
-//! The public interface of this crate: a node of the cluster that is started, used and stopped through one
-//! handle.
+//! [`Replica`] is the main interface of this crate. It starts, operates and stops one node of the cluster.
 
 mod core;
 mod handover;
@@ -61,7 +60,7 @@ struct Inner {
     barrier: SharedRead,
     service: Arc<NodeService>,
     address: SocketAddr,
-    /// Taken when the node stops.
+    /// Set to `None` when the node stops.
     alive: Mutex<Option<BackgroundTasks>>,
 }
 
@@ -85,7 +84,7 @@ pub enum NotReady {
 }
 
 impl Replica {
-    /// Starts a node. It continues with its data if there is any; otherwise [`Mode`] says what to do.
+    /// Starts a node from its existing data. If the data folder is empty, [`Mode`] decides what happens.
     pub async fn start(options: ReplicaOptions) -> Result<Replica, StartFailure> {
         start::start(options).await
     }
@@ -108,13 +107,13 @@ impl Replica {
         &self.inner.core.me.peer_addr
     }
 
-    /// Proposes in order, and returns one result for each proposal. Proposals of consecutive calls are
-    /// applied in the order of the calls, as long as the leader stays the same.
+    /// Submits the proposals in order, and returns one result for each. Proposals from separate calls are
+    /// applied in call order, as long as the leader stays the same.
     pub fn submit(&self, proposals: Vec<Proposal>) -> BoxFuture<Vec<Result<Outcome, Unavailable>>> {
         submit::submit(self.inner.core.clone(), proposals)
     }
 
-    /// After this call, a local read sees everything that any node acknowledged before it. Returns the log
+    /// Waits until local reads see every write that any node acknowledged before this call. Returns the read
     /// index.
     pub async fn read_barrier(&self) -> ReadIndex {
         self.inner.barrier.get().await
@@ -129,24 +128,24 @@ impl Replica {
         self.inner.core.leadership.clone()
     }
 
-    /// The replicated state; reads are local.
+    /// Gives read access to this node's copy of the replicated state.
     pub fn reader(&self) -> &StateReader {
         &self.inner.core.reader
     }
 
-    /// The cluster time, as this node would stamp it on a log entry.
+    /// The current cluster time, according to this node.
     pub fn now(&self) -> Timestamp {
         self.inner.core.clock.now()
     }
 
-    /// How long this node has run without standing still. It cannot tell that another node was silent for
-    /// longer.
+    /// How long this node has been running since it started or was last suspended. The node can observe the
+    /// silence of a peer only for this period.
     pub fn awake_for(&self) -> Duration {
         self.inner.core.clock.ticks().since_leap
     }
 
-    /// On the leader: members that have not answered for at least `longer_than`, counted from the start of
-    /// its leadership.
+    /// The members that have not responded for at least `longer_than` since this node became the leader. The
+    /// list is empty on other nodes.
     pub fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId> {
         let core = &self.inner.core;
         let Some(leading_for) = core.leading_for() else { return Vec::new() };
@@ -219,7 +218,7 @@ impl Replica {
         self.change(Change::Add(joiner)).await
     }
 
-    /// Gives a learner a vote now.
+    /// Promotes a learner to voter without waiting for the automatic promotion.
     pub async fn promote(&self, node: NodeId) -> Result<(), MembershipError> {
         self.change(Change::Promote(node.0)).await
     }
@@ -262,8 +261,8 @@ impl Replica {
         }
     }
 
-    /// Makes another voter the leader, and waits until this node knows it. `None` selects the voter with the
-    /// longest log. Returns the new leader.
+    /// Makes another voter the leader, and returns its id once this node has seen the change. If `to` is
+    /// `None`, the voter with the longest log is chosen.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let core = &self.inner.core;
         let to = to.map(|node| node.0);
@@ -295,19 +294,19 @@ impl Replica {
         }
     }
 
-    /// Starts a backup of what is applied here now, without delaying the node. To include everything that was
-    /// acknowledged, call [`Replica::read_barrier`] first.
+    /// Starts a backup of the state that this node has applied, without pausing the node. Works on followers
+    /// too. To include every acknowledged write, call [`Replica::read_barrier`] first.
     pub async fn backup(&self) -> Result<Backup, BackupError> {
         Backup::make(self.reader(), self.cluster(), self.node().0, self.now().0).await
     }
 
     /// Starts a snapshot, unless one is being built.
     pub async fn trigger_snapshot(&self) {
-        // If consensus has ended, that is reported elsewhere.
+        // An error means that Raft has stopped, which is reported elsewhere.
         let _ = self.inner.core.raft.trigger().snapshot().await;
     }
 
-    /// Stops the node in order: hands over the leadership, ends consensus, and writes the state to the disk.
+    /// Stops the node gracefully. It transfers the leadership, stops Raft, and writes the state to the disk.
     /// Every step has a time limit.
     pub async fn shutdown(&self) {
         handover::shutdown(&self.inner).await;

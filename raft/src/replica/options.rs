@@ -1,4 +1,4 @@
-//! The options of a node, and the errors of its start. The `node` crate fills them in from flags and files.
+//! The options and startup errors of a node. The `node` crate sets the options from flags and files.
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -14,16 +14,16 @@ use crate::{
 
 #[derive(Clone)]
 pub struct ReplicaOptions {
-    /// Never reused within its cluster.
+    /// A node id is never reused within a cluster.
     pub node: NodeId,
     pub data_dir: PathBuf,
     /// Where this node listens for other nodes. Port 0 selects a free port.
     pub peer_listen: SocketAddr,
-    /// `host:port` for other nodes; `None` for the address on which this node listens.
+    /// The `host:port` at which other nodes reach this node. Defaults to the listening address.
     pub peer_advertise: Option<String>,
-    /// Base URL for clients, which other nodes show.
+    /// The base URL at which clients reach this node. Other nodes show it in the cluster status.
     pub http_addr: String,
-    /// Applies only to an empty data folder. A node with data continues with it.
+    /// What to do if the data folder is empty. Ignored if the folder has data.
     pub mode: Mode,
     pub timings: Timings,
     pub limits: Limits,
@@ -51,22 +51,22 @@ impl ReplicaOptions {
 /// What a node does with an empty data folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mode {
-    /// Found a cluster with this node as its only member.
+    /// Create a cluster with this node as its only member.
     Bootstrap,
     /// Join the cluster of the nodes at these addresses.
     Join(Vec<String>),
-    /// Fail, because there must be data.
+    /// Fail, because the node expects existing data.
     Restart,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timings {
-    /// Interval between two heartbeats of a leader, and the time limit for one.
+    /// The interval between the leader's heartbeats. It is also the timeout of each heartbeat.
     pub heartbeat: Duration,
-    /// The shortest silence of a leader before an election. For this long, its followers vote for no other
-    /// node.
+    /// The minimum election timeout. After a message from the leader, a follower refuses to vote for this
+    /// long.
     pub election_min: Duration,
-    /// The longest silence of a leader before an election.
+    /// The maximum election timeout.
     pub election_max: Duration,
     /// How long a call waits for a leader before it fails.
     pub leader_timeout: Duration,
@@ -88,9 +88,10 @@ impl Default for Timings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
     pub batch: BatchLimits,
-    /// Log entries between two snapshots.
+    /// The number of log entries between two snapshots.
     pub snapshot_every: u64,
-    /// Log entries kept behind a snapshot, so that a node that was away briefly needs no snapshot.
+    /// How many log entries are kept although a snapshot covers them. They let a node catch up after a short
+    /// outage without a snapshot.
     pub records_kept: u64,
     pub events_kept: EventsKept,
 }
@@ -106,7 +107,7 @@ impl Default for Limits {
     }
 }
 
-/// Entries in one append; the log limits their bytes.
+/// The maximum number of entries in one append. The log store limits their total size.
 const APPEND_ENTRIES_MAX: u64 = 256;
 const SNAPSHOT_INSTALL_MS: u64 = 600_000;
 
@@ -115,8 +116,8 @@ pub(super) fn raft_config(timings: &Timings, limits: &Limits) -> Result<Arc<Conf
     let config = Config {
         cluster_name: "orc".into(),
         heartbeat_interval: millis(timings.heartbeat),
-        // openraft never starts an election by itself, see `election.rs`. Of its election timeouts only the
-        // longer one still has an effect, as the lease of a leader.
+        // Elections are started by `election.rs`, not by openraft. openraft then uses only
+        // `election_timeout_max`, as the length of the leader's lease.
         enable_elect: false,
         election_timeout_min: millis(timings.election_min).saturating_sub(1),
         election_timeout_max: millis(timings.election_min),

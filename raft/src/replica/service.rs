@@ -32,7 +32,7 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(12);
 
 pub(super) struct NodeService {
     pub core: Arc<Core>,
-    /// Proofs of leadership for reads on other nodes.
+    /// Confirms this node's leadership for linearizable reads on other nodes.
     pub proofs: SharedRead,
     pub ask: RwLock<Option<AskHandler>>,
     pub receiving: Mutex<Option<Receiving>>,
@@ -147,14 +147,14 @@ impl NodeService {
         drop(receiving);
         let folder = snapshot.snapshot.path.clone();
         let installed = match verified(&folder, &snapshot.meta).await {
-            // openraft fails here only if it has ended, and may still be installing the snapshot. The next
-            // start deletes the folder.
+            // This call fails only if openraft has stopped. The installation may still be running, so the
+            // folder is left for the next start to delete.
             Ok(()) => {
                 Ok(self.core.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?)
             }
             Err(error) => Err(error),
         };
-        // An installed snapshot was moved. One that was rejected or not needed must not remain.
+        // The folder still exists only if the snapshot was rejected or not needed.
         let leftover = folder.clone();
         if let Ok(Ok(())) = orc_runtime::blocking(move || std::fs::remove_dir_all(leftover)).await {
             tracing::info!(folder = %folder.display(), "a received snapshot was not needed");
@@ -206,8 +206,8 @@ impl NodeService {
     }
 }
 
-/// A damaged snapshot is an error of the sender. It is rejected before openraft gets it, because openraft
-/// would stop this node over it.
+/// Verifies a received snapshot before openraft gets it. A damaged snapshot is the sender's fault, but would
+/// make openraft stop this node.
 async fn verified(folder: &std::path::Path, meta: &SnapshotMeta) -> io::Result<()> {
     let (path, meta) = (folder.to_owned(), meta.clone());
     let check = move || match verify_snapshot(&path) {

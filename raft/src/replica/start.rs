@@ -46,9 +46,9 @@ use crate::{
     types::{LogId, Member, Raft},
 };
 
-/// While another node needs the log, snapshots are made this many times less often.
+/// While a peer needs the log to catch up, the snapshot interval is multiplied by this factor.
 const SNAPSHOT_DELAY_FACTOR: u64 = 32;
-/// Above this size of the log, snapshots are made as usual, so that the disk does not fill up.
+/// Once the log reaches this size, snapshots are no longer delayed, so that the disk does not fill up.
 const SNAPSHOT_DELAY_LOG_BYTES_MAX: u64 = 4 << 30;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
@@ -132,7 +132,8 @@ async fn open(options: &ReplicaOptions) -> Result<Opened, StartFailure> {
     Ok(opened.map_err(|error| StartFailure::Raft(error.to_string()))??)
 }
 
-/// Starts the shared reads: proofs of leadership for other nodes, and read barriers for this one.
+/// Starts the two tasks that batch read requests. One confirms leadership for other nodes, and the other
+/// serves this node's read barriers.
 fn spawn_shared_reads(core: &Arc<Core>, tasks: &mut JoinSet<()>) -> (Arc<NodeService>, SharedRead) {
     let (raft, gate) = (core.raft.clone(), core.gate.clone());
     let (proofs, proving) = SharedRead::new(move || {
@@ -161,7 +162,7 @@ fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mu
     tasks.spawn(join::announce(core.clone(), joins));
 }
 
-/// A member continues. A new node founds its cluster, or is admitted to one.
+/// Creates or joins a cluster, unless this node is already a member.
 async fn bootstrap_or_join(core: &Core, options: &ReplicaOptions) -> Result<(), StartFailure> {
     let failed = |error: String| StartFailure::Raft(error);
     if core.raft.is_initialized().await.map_err(|error| failed(error.to_string()))? {
@@ -177,7 +178,7 @@ async fn bootstrap_or_join(core: &Core, options: &ReplicaOptions) -> Result<(), 
     }
 }
 
-/// Stops the node if consensus ends by itself.
+/// Stops the node if Raft stops unexpectedly.
 async fn watch_consensus(core: Arc<Core>, fatal: FatalHandler) {
     let mut server = core.raft.server_metrics();
     while server.changed().await.is_ok() {}
@@ -194,8 +195,8 @@ async fn watch_consensus(core: Arc<Core>, fatal: FatalHandler) {
     }
 }
 
-/// Makes a snapshot of the state every `every` log entries, behind which the log is purged. While another
-/// node receives a snapshot or the entries behind one, the log must keep them, so it may grow much longer.
+/// Makes a snapshot at regular intervals of log entries, so that the log can be purged. Snapshots are delayed
+/// while a peer is catching up, because the peer still needs the old entries.
 async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, records_kept, .. }: Limits) {
     let mut tick = ticker::every(CLOCK_READ_INTERVAL);
     loop {
@@ -220,9 +221,9 @@ async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, records
     }
 }
 
-/// Waits for a proof of leadership, which shows what was committed before the start, and asks the leader for
-/// the time, because log entries that are applied again are old. Later, it asks for the time again after
-/// every leap.
+/// Waits until this node has applied all entries that were committed before it started. Then asks the leader
+/// for the time, because the timestamps of replayed entries are old. Asks for the time again after every
+/// clock leap.
 async fn catch_up(core: Arc<Core>) {
     loop {
         let has_all = core.clone().barrier().await.is_ok();

@@ -14,7 +14,7 @@ use crate::{
 };
 
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
-/// openraft answers between two steps. If it takes longer than this, it hangs.
+/// If openraft takes longer than this to report its progress, it is considered stuck.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn own(core: &Core) -> NodeStatus {
@@ -60,7 +60,7 @@ pub(super) async fn own(core: &Core) -> NodeStatus {
 }
 
 impl Replica {
-    /// The progress of this node. Asks no other node, and writes nothing.
+    /// Returns the progress of this node without contacting other nodes or writing to the disk.
     pub async fn progress(&self) -> Progress {
         let core = &self.inner.core;
         let committed = core.raft.with_raft_state(|state| state.committed.map_or(0, |id| id.index));
@@ -81,7 +81,7 @@ impl Replica {
     }
 }
 
-/// The status of every member. Those that do not answer in time are down.
+/// Collects the status of every member. A member that does not respond in time is reported as down.
 pub(super) async fn cluster(core: &Arc<Core>) -> ClusterStatus {
     let membership = core.raft.server_metrics().borrow().membership_config.clone();
     let mut asked = JoinSet::new();

@@ -14,7 +14,7 @@ use crate::{
     types::{BatchOutcome, LogId, Membership, StoredMembership},
 };
 
-/// Jobs in the queue; further callers wait for room.
+/// The capacity of the job queue. Callers wait when the queue is full.
 pub(super) const JOBS_MAX: usize = 256;
 
 /// A decoded log entry.
@@ -34,12 +34,12 @@ pub enum Content {
 pub struct AppliedPosition {
     pub applied: Option<LogId>,
     pub membership: StoredMembership,
-    /// Nodes of earlier memberships that are no longer members.
+    /// The nodes that were removed from the cluster.
     pub gone: Gone,
 }
 
 impl AppliedPosition {
-    /// Sets the membership, and remembers the nodes that left with it.
+    /// Sets the membership, and records which nodes it removes.
     fn change(&mut self, membership: StoredMembership) {
         let left = std::mem::replace(&mut self.membership, membership);
         let has_left = |node: &u64| self.membership.membership().get_node(node).is_none();
@@ -47,7 +47,7 @@ impl AppliedPosition {
     }
 }
 
-/// Reads the state between two log entries.
+/// A function that reads the state while no log entry is being applied.
 pub type Inspection = Box<dyn FnOnce(&State) + Send>;
 
 pub enum Job {
@@ -55,11 +55,10 @@ pub enum Job {
     /// Publish the results of uncommitted log entries: a planted bug, see [`SpeculativeState`].
     PublishSpeculative(Vec<Record>),
     Inspect(Inspection),
-    /// Report the log position of the state.
     ReportPosition(oneshot::Sender<AppliedPosition>),
-    /// Hand over the changes since the last call.
+    /// Return the changes made since they were last taken.
     TakeChanges(oneshot::Sender<Changes>),
-    /// Continue with the state of an installed snapshot.
+    /// Switch to the state of an installed snapshot.
     Replace(Box<Replacement>, oneshot::Sender<()>),
 }
 

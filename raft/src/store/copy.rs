@@ -1,5 +1,5 @@
-//! Copies of the state's database that are not Raft snapshots: made for backups, and adopted as the state of
-//! a new cluster.
+//! Copies the state database for a backup, and turns such a copy into the state of a new cluster. These
+//! copies are not Raft snapshots.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,8 @@ use crate::{
     types::Member,
 };
 
-/// Copies that a node holds at once. Each one keeps table files on the disk that the state no longer needs.
+/// The maximum number of copies at a time. A copy uses disk space, because it keeps obsolete table files
+/// alive.
 pub const COPIES_MAX: usize = 2;
 
 /// A copy of the state's database in its own folder, which is deleted on drop.
@@ -41,7 +42,7 @@ impl Drop for StateCopy {
 fn remove_later(path: PathBuf) {
     match tokio::runtime::Handle::try_current() {
         Ok(runtime) => {
-            // The result does not matter: the next start deletes what is left.
+            // Errors are ignored, because the next start deletes any leftovers.
             drop(runtime.spawn_blocking(move || {
                 let _ = remove_folder(&path);
             }));
@@ -53,8 +54,8 @@ fn remove_later(path: PathBuf) {
 }
 
 impl StateReader {
-    /// Copies the database with everything that is applied now. The copy shares the table files, so it costs
-    /// little.
+    /// Copies the database, including all changes applied so far. The copy is cheap, because it shares the
+    /// table files with the original.
     pub(crate) async fn copy(&self) -> Result<StateCopy, BackupError> {
         let permit = self.core.copies.clone().try_acquire_owned().map_err(|_| BackupError::Busy)?;
         let path = self.snapshots.backup_folder();
@@ -67,7 +68,8 @@ impl StateReader {
     }
 }
 
-/// Makes a copied database the state of a new cluster with one member, after checking every row; blocks.
+/// Checks every row of a copied database, and makes it the state of a new single-node cluster. This call
+/// blocks.
 pub(crate) fn adopt(
     folders: &Folders,
     folder: &Path,
@@ -95,7 +97,7 @@ pub(crate) fn adopt(
 #[derive(Debug)]
 pub(crate) enum AdoptError {
     Database(rocksdb::Error),
-    /// Rows cannot be read, or differ from those that were copied.
+    /// The rows cannot be read, or do not match the manifest of the backup.
     Rows(ReadError),
     Folder(StartError),
 }

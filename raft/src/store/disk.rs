@@ -1,5 +1,4 @@
-//! The state's database: how a folder is opened, loaded and read. All calls block, so async code makes them
-//! on a blocking thread.
+//! Opens, loads and reads the state database. All calls block, so async code makes them on a blocking thread.
 
 use std::{
     collections::HashMap,
@@ -22,7 +21,7 @@ use crate::{
     error::{ReadError, StartError},
 };
 
-/// Rows of events that one search for old events reads.
+/// The maximum number of rows that one search for expired events reads.
 const EVENT_ROWS_MAX: usize = 256;
 
 pub struct StateDisk {
@@ -44,7 +43,7 @@ impl StateDisk {
         Ok(StateDisk { db, path: path.to_owned() })
     }
 
-    /// Turns a read error during startup into one that names the folder.
+    /// Converts a read error into a startup error that names the folder.
     pub fn start_error(path: &Path) -> impl Fn(ReadError) -> StartError + use<> {
         let path = path.to_owned();
         move |error| {
@@ -120,7 +119,7 @@ impl StateDisk {
         })
     }
 
-    /// Computes the hash of the state again from its rows.
+    /// Recomputes the hash of the state from its rows.
     pub fn hash_rows(&self) -> Result<u64, ReadError> {
         let mut sum = 0u64;
         let mut count = |key: &[u8], value: &[u8]| {
@@ -130,8 +129,7 @@ impl StateDisk {
         self.each(keys::META[0], &mut count)?;
         for rows in keys::TABLES {
             self.each(rows.live, &mut count)?;
-            // Whether an unused definition is archived depends on when a node writes its state, so these rows
-            // do not count.
+            // Archived definitions are not hashed, because they depend on when a node flushes its state.
             if rows.archive != keys::DEFINITIONS.archive {
                 self.each(rows.archive, &mut count)?;
             }
@@ -162,8 +160,8 @@ impl StateDisk {
         Ok(found.next().transpose()?.and_then(|(key, _)| keys::events_seq(&key)))
     }
 
-    /// The number of the first event, from `first` on, whose row has an event of time `oldest` or later. One
-    /// call reads a limited number of rows, so the result may be too low.
+    /// Skips rows in which all events are older than `oldest`, starting at event `first`. Returns the number
+    /// of the first remaining event. One call reads a limited number of rows, so the result may be too low.
     pub fn events_younger(&self, first: u64, oldest: Timestamp) -> Result<u64, ReadError> {
         let start = keys::events_key(first);
         let mut options = ReadOptions::default();
@@ -177,7 +175,7 @@ impl StateDisk {
         Ok(reached)
     }
 
-    /// A row that has ended.
+    /// Reads a row from the archive.
     pub fn archived<K: RowKey, V: Stored>(&self, rows: Rows, key: &K) -> Result<Option<V>, ReadError> {
         self.stored(&keys::row_key(rows.archive, key))
     }
@@ -192,7 +190,7 @@ impl StateDisk {
         self.db.get_pinned(key)
     }
 
-    /// At most `count` archived rows of a span, last key first.
+    /// Returns at most `count` archived rows of a span, in descending key order.
     pub fn archived_last<K: RowKey, V: Stored>(
         &self,
         rows: Rows,

@@ -1,6 +1,6 @@
-//! Encodes the changes of the state as one write to its database, and maintains the sum of row hashes by
-//! which replicas are compared. Events and answers do not count in the sum, because each node splits and
-//! trims them on its own.
+//! Encodes the changes of the state as one database write. Also maintains the state hash, which is used to
+//! compare replicas. Events and answers are not hashed, because each node groups and trims them
+//! independently.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -25,14 +25,15 @@ use crate::{
     error::ReadError,
 };
 
-/// Events or answers in one row.
+/// The maximum number of events or answers in one row.
 const ROW_MAX: usize = 512;
-/// Events, or log indexes of answers, that may pile up beyond their limit, so that deletions are rare.
+/// Old events and answers are deleted in batches of this size, so that deletions are rare. For answers, the
+/// size is measured in log indexes.
 const TRIM_STEP: u64 = 16_384;
-/// Interval between two checks of the age of the oldest events.
+/// How often to check for expired events.
 const AGE_STEP: Duration = Duration::from_secs(60);
 
-/// The changes since the last write. They end between two log entries.
+/// The changes since the last write. They always cover whole log entries.
 pub struct Changes {
     pub runs: Vec<Change<RunId, Run>>,
     pub tasks: Vec<Change<TaskId, Task>>,
@@ -59,7 +60,7 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Takes the changes out of a state at the log position `applied_position`.
+    /// Takes the pending changes out of the state.
     pub fn take(state: &mut State, applied_position: AppliedPosition) -> Changes {
         Changes {
             runs: state.runs.drain(),
@@ -96,16 +97,17 @@ pub struct Encoder {
     /// Number of the first stored event.
     events_first: u64,
     answers_first: u64,
-    /// When the age of the oldest events was last checked, by the cluster time.
+    /// The cluster time of the last check for expired events.
     events_aged: Timestamp,
-    /// Changes of the index's counts in the write that is being encoded.
+    /// How the current write changes the row counts in the index.
     counts: CountChanges,
     key: Vec<u8>,
     value: Vec<u8>,
 }
 
 impl Encoder {
-    /// For a database at `position`, with the removed nodes `gone` and the `hashes` of its live rows.
+    /// Creates an encoder for a database at `position`. `gone` lists the removed nodes, and `hashes` holds
+    /// the hashes of the live rows.
     pub fn new(position: Position, gone: Gone, hashes: HashMap<Vec<u8>, u64>, events_first: u64) -> Encoder {
         Encoder {
             position,
@@ -120,18 +122,18 @@ impl Encoder {
         }
     }
 
-    /// The log position of the database once everything encoded is written.
+    /// The log position that the database has after all encoded batches are written.
     pub fn position(&self) -> &Position {
         &self.position
     }
 
-    /// The same position in the form that the apply thread uses.
+    /// Returns [`Encoder::position`] in the form that the apply thread uses.
     pub fn applied_position(&self) -> AppliedPosition {
         let (applied, membership) = (self.position.applied(), self.position.membership());
         AppliedPosition { applied, membership, gone: self.gone.clone() }
     }
 
-    /// Marks everything that the database has now as installed from a snapshot.
+    /// Records that the current content of the database was installed from a snapshot.
     pub fn mark_installed(&mut self) {
         self.position.installed = self.position.applied().map(|id| id.index);
     }
@@ -141,7 +143,7 @@ impl Encoder {
         self.events_first
     }
 
-    /// One write that brings the database up to date.
+    /// Builds one write batch that brings the database up to date.
     pub fn encode(
         &mut self,
         disk: &StateDisk,
@@ -192,7 +194,8 @@ impl Encoder {
         rows: Rows,
         changes: &[Change<K, V>],
     ) -> Result<(), ReadError> {
-        // A key may end and be used again within one write. Puts come last, so that the live row remains.
+        // A row may be archived and its key reused within one write. Puts come last, so that the new live row
+        // remains.
         let is_put = |change: &&Change<K, V>| matches!(change, Change::Put(..));
         for change in changes.iter().filter(|change| !is_put(change)).chain(changes.iter().filter(is_put)) {
             match change {
@@ -205,9 +208,8 @@ impl Encoder {
                     self.delete_live(batch, rows, key);
                     self.set_key(rows.archive, key);
                     codec::encode_into(&**row, &mut self.value);
-                    // A definition that is used again at once reaches the archive only if a write came
-                    // between, which differs between nodes. The hash therefore leaves out archived
-                    // definitions.
+                    // A definition that is quickly reused is archived only if a flush happens in between.
+                    // Nodes flush at different times, so archived definitions are not hashed.
                     if rows.archive != keys::DEFINITIONS.archive {
                         self.remove_archived::<K, V>(disk, batch, rows, key)?;
                         self.count(row_hash(&self.key, &self.value));

@@ -1,4 +1,4 @@
-//! The latest events in memory, and how readers get older ones from the disk.
+//! Keeps the latest events in memory, and reads older events from the disk.
 
 use std::{collections::VecDeque, sync::Arc, sync::atomic::Ordering};
 
@@ -11,11 +11,11 @@ use crate::{
     error::ReadError,
 };
 
-/// Approximate bytes of events in memory.
+/// The approximate size limit of the events in memory.
 const RING_BYTES_MAX: usize = 16 << 20;
-/// Events copied while the lock is held once.
+/// The maximum number of events that are copied while holding the lock.
 const COPY_MAX: usize = 1_024;
-/// Events examined for one page.
+/// The maximum number of events that are examined for one page.
 const SCAN_MAX: u64 = 100_000;
 
 /// The latest events. Older ones are dropped once they are on the disk.
@@ -31,7 +31,7 @@ pub struct Ring {
 }
 
 impl Ring {
-    /// An empty ring: the next event has the number `next`, and all earlier ones are on the disk.
+    /// Creates an empty ring. All events before number `next` must be on the disk.
     pub fn new(next: u64) -> Ring {
         Ring { events: VecDeque::new(), bytes: 0, next, stored: next }
     }
@@ -55,7 +55,7 @@ impl Ring {
         self.trim();
     }
 
-    /// All events before `next` are on the disk now.
+    /// Records that all events before `next` are on the disk.
     pub(super) fn stored(&mut self, next: u64) {
         self.stored = self.stored.max(next);
         self.trim();
@@ -67,7 +67,7 @@ impl Ring {
         }
     }
 
-    /// Events from `seq` on; `None` if some of them are no longer in memory.
+    /// Copies events starting at `seq`. Returns `None` if that event is no longer in memory.
     fn copy(&self, seq: u64) -> Option<Vec<Arc<Recorded>>> {
         let skip = usize::try_from(seq.checked_sub(self.first())?).ok()?;
         Some(self.events.iter().skip(skip).take(COPY_MAX).cloned().collect())
@@ -77,7 +77,7 @@ impl Ring {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventPage {
     pub events: Vec<Arc<Recorded>>,
-    /// Every event up to this number was examined; the next page begins after it.
+    /// The number of the last examined event. The next page begins after it.
     pub upto: u64,
     /// Whether there may be more events.
     pub more: bool,
@@ -91,8 +91,8 @@ pub enum EventsError {
     Read(#[from] ReadError),
 }
 
-/// Events after number `after`, oldest first: at most `limit` events and `bytes_max` bytes, but at least one
-/// event.
+/// Reads the events after number `after`, oldest first. The page holds at most `limit` events and `bytes_max`
+/// bytes. The first event is included even if it exceeds `bytes_max`.
 pub(super) fn page(
     published: &Published,
     disk: &StateDisk,
@@ -114,7 +114,7 @@ pub(super) fn page(
             Some(found) => found,
             None => stored(disk, page.upto + 1)?,
         };
-        // The events may have been deleted since the check above; an empty result is not the end then.
+        // An empty result can also mean that the events were deleted after the check above.
         if found.is_empty() && page.upto + 1 < first_seq() {
             return if page.upto > after { Ok(page) } else { compacted() };
         }
@@ -136,7 +136,7 @@ pub(super) fn page(
     Ok(page)
 }
 
-/// The events from `seq` on in the row that contains `seq`.
+/// Reads the row that contains event `seq`, and returns its events starting at `seq`.
 fn stored(disk: &StateDisk, seq: u64) -> Result<Vec<Arc<Recorded>>, ReadError> {
     let start = keys::events_key(seq);
     let mut options = ReadOptions::default();
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
     use crate::types::{Batch, LeaderId, LogEntry, LogId, Payload};
 
-    /// A log entry that sets `keys` keys; each of them makes one event.
+    /// Builds a log entry that sets the given number of keys. Each key produces one event.
     fn record(index: u64, keys: u64) -> LogEntry {
         let set = |number: u64| {
             let (key, value) = (format!("k.{number}").parse().unwrap(), Some(Json::from(index.to_string())));

@@ -1,4 +1,5 @@
-//! What the state publishes: effects, events and its log position. Also work that runs on the apply thread.
+//! The methods of [`StateReader`] that subscribe to effects and events, report progress, and send requests to
+//! the store's threads.
 
 use std::{path::PathBuf, sync::atomic::Ordering, time::Duration};
 
@@ -15,15 +16,14 @@ use super::{
 };
 use crate::{clock::TimeEstimate, codec::Position, error::ReadError, ticker::Ticks, types::LogId};
 
-/// Notifications and progress.
 impl StateReader {
-    /// Effects from now on, one message per log entry. A receiver that lags or gets an empty message must
-    /// read the state.
+    /// Subscribes to future effects, with one message per log entry. A receiver that lags or gets an empty
+    /// message has missed effects, and must read the state.
     pub fn effects(&self) -> broadcast::Receiver<Effects> {
         self.core.published.effects.subscribe()
     }
 
-    /// Events from now on, one message per log entry. A receiver that lags continues with
+    /// Subscribes to future events, with one message per log entry. A receiver that lags can catch up with
     /// [`StateReader::events_since`].
     pub fn events(&self) -> broadcast::Receiver<Events> {
         self.core.published.events.subscribe()
@@ -34,18 +34,18 @@ impl StateReader {
         Timestamp(self.core.published.now.load(Ordering::Acquire))
     }
 
-    /// The time that this process has counted.
+    /// Reads the local tick counter.
     pub(crate) fn ticks(&self) -> Ticks {
         self.core.published.ticker.read()
     }
 
-    /// Moves the monotonic clock forward in one step, which is a leap if it is long.
+    /// Simulates a jump of the monotonic clock.
     #[cfg(test)]
     pub(crate) fn leap(&self, by: Duration) {
         self.core.published.ticker.read_at(std::time::Instant::now() + by);
     }
 
-    /// The cluster time since 1970, as this node estimates it, when it had counted `at`.
+    /// The estimated cluster time, measured from 1970, when the local tick counter reads `at`.
     pub(crate) fn estimated_time(&self, at: Duration) -> Duration {
         self.core.published.estimated_time.lock().at(at)
     }
@@ -68,12 +68,12 @@ impl StateReader {
         self.core.published.applied.subscribe()
     }
 
-    /// Nothing read before this call can be from a log entry after this index.
+    /// An upper bound for the log index of any data that was read before this call.
     pub fn newest(&self) -> u64 {
         self.core.published.newest.load(Ordering::Acquire)
     }
 
-    /// The last log entry whose effect on the state survives a power cut without the log.
+    /// The last log entry whose changes are synced to the state database.
     pub fn durable_applied(&self) -> Option<LogId> {
         *self.core.published.durable.borrow()
     }
@@ -88,7 +88,7 @@ impl StateReader {
         self.core.published.waiting.load(Ordering::Relaxed)
     }
 
-    /// Reads the whole state between two log entries. `inspection` must be short, because no entry is applied
+    /// Runs `inspection` on the whole state. It must finish quickly, because no log entry is applied
     /// meanwhile.
     pub async fn inspect<T: Send + 'static>(
         &self,
@@ -110,7 +110,7 @@ impl StateReader {
         answered.await.ok()
     }
 
-    /// Writes all changes, so that the database has everything that was applied before the call.
+    /// Writes all changes that were applied before this call to the database.
     pub async fn flush(&self) -> Result<Position, ReadError> {
         self.flusher().request(Request::Flush).await.ok_or(ReadError::Stopped)
     }
@@ -120,7 +120,7 @@ impl StateReader {
         self.flusher().request(Request::Sync).await.ok_or(ReadError::Stopped)
     }
 
-    /// Log index and hash of all rows that replicas share. At equal index, the hash is equal on all nodes.
+    /// The applied log index and the hash of the state. Nodes at the same index have the same hash.
     pub async fn state_hash(&self) -> Result<(u64, u64), ReadError> {
         let position = self.flush().await?;
         Ok((position.index(), position.hash))

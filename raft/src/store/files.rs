@@ -19,12 +19,12 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     sync_folder(parent(path))
 }
 
-/// Makes the created, renamed and deleted names in a folder durable.
+/// Syncs a folder, which makes the creation, renaming and deletion of its files durable.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Creates a folder and its parents, and makes their names durable.
+/// Creates a folder and its parents durably.
 pub fn create_folder(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());

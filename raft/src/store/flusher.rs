@@ -36,16 +36,15 @@ pub enum Request {
     Flush(oneshot::Sender<Position>),
     /// Write all changes and make them durable.
     Sync(oneshot::Sender<Position>),
-    /// Write all changes and copy the database into a new folder. The caller decides what a failed copy
-    /// means.
+    /// Write all changes and copy the database into a new folder. The caller handles a failed copy.
     Checkpoint(PathBuf, oneshot::Sender<Result<Position, rocksdb::Error>>),
-    /// Continue with the database and state of an installed snapshot.
+    /// Switch to the database and state of an installed snapshot.
     Replace(Box<(Arc<StateDisk>, Loaded)>, oneshot::Sender<()>),
 }
 
-/// Everything that the thread works with.
+/// The state of the flusher thread.
 pub struct Flusher {
-    /// Readers share this slot.
+    /// The current database, shared with the readers.
     pub disk: Arc<RwLock<Arc<StateDisk>>>,
     pub encoder: Encoder,
     /// The queue of the apply thread.
@@ -103,11 +102,12 @@ impl Flusher {
                     .and_then(|()| Checkpoint::new(&disk.db))
                     .and_then(|checkpoint| checkpoint.create_checkpoint(&folder));
                 if made.is_ok() {
-                    // A checkpoint first writes the memory of RocksDB to synced table files.
+                    // A checkpoint first flushes RocksDB's memtables to synced table files.
                     self.durable();
                 }
                 if done.send(made.map(|()| self.encoder.position().clone())).is_err() {
-                    // The caller has gone, and looked for the folder to delete before it existed.
+                    // The caller was cancelled before the folder existed, so it could not delete the folder
+                    // itself.
                     let _ = remove_folder(&folder);
                 }
             }
@@ -136,9 +136,10 @@ impl Flusher {
             }
         };
         let published = self.published.clone();
-        // Published before the write, so that a reader that misses an event can tell that it was deleted.
+        // Publish the number of the first retained event before deleting older ones. A reader can then tell
+        // why an event is missing.
         published.raise_events_first(self.encoder.events_first());
-        // Ended rows move from memory to the disk. Readers that count both wait until that is done.
+        // Ended rows now move from memory to the disk. The lock keeps readers from counting them twice.
         let _moving = published.moving.write();
         fail_point("state.write");
         self.written(disk.db.write(batch))?;
@@ -186,8 +187,8 @@ impl Flusher {
         let applied_position = encoder.applied_position();
         let replacement = Replacement { state, applied_position, events_first: encoder.events_first() };
         self.published.announce(replacement.applied_position.applied, replacement.events_first);
-        // Ended rows of the old view are in the new database as well, but rows of the new view are not in the
-        // old database. A reader that combines both therefore reads again.
+        // Replace the database before the rows in memory. The new database contains all ended rows, but the
+        // old one does not. A reader that started on the old database therefore repeats its read.
         *self.disk.write() = disk;
         self.encoder = encoder;
         let (done, replaced) = oneshot::channel();
@@ -196,7 +197,7 @@ impl Flusher {
     }
 }
 
-/// The queue of the thread. Clones share it.
+/// Sends requests to the flusher thread. Clones share the queue.
 #[derive(Clone)]
 pub struct FlusherHandle {
     pub(super) core: Arc<super::Core>,
@@ -207,15 +208,15 @@ impl FlusherHandle {
         FlusherHandle { core }
     }
 
-    /// Waits until the thread has carried out an order; `None` once the node is stopping.
+    /// Sends a request and waits for its result. Returns `None` if the node is stopping.
     pub(super) async fn request<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
         let (done, answer) = oneshot::channel();
         enqueue(&self.core, super::Core::requests, request(done)).ok()?;
         answer.await.ok()
     }
 
-    /// Waits up to `wait` until the log entry at `index` is applied, and makes the state durable up to there.
-    /// Returns the last durable log id; `None` if the entry is not applied.
+    /// Waits until the log entry at `index` is applied, and then makes the state durable. Returns the last
+    /// durable log id, or `None` if the entry is not applied within `wait`.
     pub async fn durable(&self, index: u64, wait: Duration) -> Option<LogId> {
         let reached = |id: &Option<LogId>| id.is_some_and(|id| id.index >= index);
         let published = &self.core.published;

@@ -38,17 +38,17 @@ impl Folders {
         self.group.join("snapshots")
     }
 
-    /// A new folder in which a snapshot is built.
+    /// Returns a new path for building a snapshot.
     pub fn unfinished(&self) -> PathBuf {
         self.snapshots().join(format!("{UNFINISHED}{}", Uuid::new_v4().simple()))
     }
 
-    /// A new folder in which a snapshot is received.
+    /// Returns a new path for receiving a snapshot.
     pub fn incoming(&self) -> PathBuf {
         self.snapshots().join(format!("{INCOMING}{}", Uuid::new_v4().simple()))
     }
 
-    /// A new folder to which the state is copied for a backup.
+    /// Returns a new path for the copy of the state that a backup reads.
     pub fn backup(&self) -> PathBuf {
         self.group.join(format!("{BACKUP}{}", Uuid::new_v4().simple()))
     }
@@ -59,7 +59,7 @@ impl Folders {
         named && folder.parent() == Some(&self.snapshots())
     }
 
-    /// The folder of the current state; `None` in a new group.
+    /// The folder of the current state, or `None` if the node has no state yet.
     pub fn current(&self) -> Result<Option<PathBuf>, StartError> {
         let path = self.group.join(POINTER);
         let name = match fs::read_to_string(&path) {
@@ -77,7 +77,7 @@ impl Folders {
         Err(StartError::Pointer { path })
     }
 
-    /// A folder for a state that does not exist yet.
+    /// Returns an unused path for the next state database.
     pub fn next(&self) -> io::Result<PathBuf> {
         let numbers = names(&self.group)?.into_iter().filter_map(|name| number_of(&name));
         Ok(self.group.join(format!("{STATE}{}", numbers.max().map_or(0, |number| number + 1))))

@@ -1,8 +1,8 @@
-//! Reports a thread that ends by a panic.
+//! Reports the panic of a thread as a fatal error.
 
 use crate::error::{Fatal, FatalHandler};
 
-/// Calls the fatal handler if it is dropped by a panic of its thread.
+/// Calls the fatal handler if it is dropped while its thread is panicking.
 pub struct PanicGuard {
     name: &'static str,
     fatal: FatalHandler,

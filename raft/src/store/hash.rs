@@ -1,5 +1,5 @@
-//! The hash by which replicas are compared: the sum of one hash per row, so the order of the rows does not
-//! matter.
+//! The state hash, which is used to compare replicas. It is the sum of all row hashes, so the order of the
+//! rows does not matter.
 
 use std::hash::Hasher;
 

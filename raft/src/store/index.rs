@@ -1,5 +1,5 @@
-//! The index over archived rows: its entries, their keys, and how it is rebuilt. Every entry is derived from
-//! one row alone, and is written and deleted together with it.
+//! Maintains and rebuilds the index of archived rows. Each index entry is derived from a single row, and is
+//! written and deleted together with that row.
 
 use std::{collections::BTreeMap, hash::Hasher};
 
@@ -17,13 +17,14 @@ use super::{
 };
 use crate::{codec::Stored, error::ReadError};
 
-/// Raise it when the entries change: an index of another version is rebuilt at startup.
+/// Raise this version when the format of the entries changes. An index with another version is rebuilt at
+/// startup.
 const VERSION: u8 = 2;
-/// Writes per batch while an index is rebuilt.
+/// The number of writes per batch while an index is rebuilt.
 const REBUILD_STEP: usize = 5_000;
 
-/// Rows that share a facet, for example a label. It is 64 bits of the facet's hash, so a search must check
-/// the row itself, too.
+/// Identifies the rows that share a facet, such as a label. The value is a 64-bit hash of the facet. Hashes
+/// can collide, so a search must also check each row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Group(u64);
 
@@ -52,8 +53,8 @@ pub struct Entries {
     ended_at: Timestamp,
     expires_at: Option<Timestamp>,
     status: u8,
-    /// Empty if lists hide the row. Otherwise [`Group::ALL`], then the group for which rows are counted, then
-    /// the others.
+    /// The groups of the row: [`Group::ALL`] first, then its workflow or action, then its labels. Empty if
+    /// the row is hidden from lists.
     groups: Vec<Group>,
 }
 
@@ -103,10 +104,10 @@ fn entries_of<V: Listed>(row: &V) -> Option<Entries> {
     Some(Entries { ended_at, expires_at, status: row.status_number(), groups })
 }
 
-/// Groups of a row for which rows are counted: all rows, and the first facet.
+/// Row counts are stored only for a row's first two groups: [`Group::ALL`] and its workflow or action.
 const COUNTED: usize = 2;
 
-/// How one write changes the stored numbers of archived rows, by the key of the number.
+/// The amount by which one write changes each stored row count, by database key.
 pub type CountChanges = BTreeMap<Vec<u8>, i64>;
 
 impl Entries {
@@ -138,7 +139,8 @@ impl Entries {
         self.count(counts, index, -1);
     }
 
-    /// Every archived row counts in the total. Rows that lists show also count in their groups.
+    /// Updates the total number of archived rows. Also updates the counts per group, unless the row is hidden
+    /// from lists.
     fn count(&self, counts: &mut CountChanges, index: Index, change: i64) {
         *counts.entry(total_key(index)).or_default() += change;
         for group in self.groups.iter().take(COUNTED) {
@@ -150,8 +152,9 @@ impl Entries {
         [end_prefix(index, self.status), end_place(self.ended_at, key)].concat()
     }
 
-    /// What a search by end time must know before it reads the row: the group for which the row is counted,
-    /// if lists show it, and whether the row has a retention time of its own.
+    /// Builds the value of the row's entry in the end-time index, which lets a search skip the row without
+    /// reading it. The value holds the row's workflow or action group, unless the row is hidden from lists.
+    /// An extra byte follows if the row has its own retention time.
     fn end_value(&self) -> Vec<u8> {
         let mut value = self.groups.get(1).map_or_else(Vec::new, |group| group.0.to_be_bytes().to_vec());
         value.extend(self.expires_at.map(|_| OWN_RETENTION));
@@ -159,20 +162,20 @@ impl Entries {
     }
 }
 
-/// The last byte of the value of a row with a retention time of its own.
+/// The byte that marks a row with its own retention time in the end-time index.
 const OWN_RETENTION: u8 = 1;
 
-/// The group in the value of an end entry; `None` if lists hide the row.
+/// Decodes the group from a value of the end-time index. Returns `None` if the row is hidden from lists.
 pub fn counted_of(value: &[u8]) -> Option<Group> {
     value.first_chunk().copied().map(u64::from_be_bytes).map(Group)
 }
 
-/// Whether the value of an end entry belongs to a row with a retention time of its own.
+/// Whether a value of the end-time index marks its row as having its own retention time.
 pub fn has_own_retention(value: &[u8]) -> bool {
     value.len() % 8 == 1
 }
 
-/// Prefix of the keys for a group's rows with a status; the key of the row follows.
+/// The index prefix for rows with this group and status. The key of the row follows the prefix.
 pub fn group_prefix(index: Index, group: Group, status: u8) -> Vec<u8> {
     let mut out = vec![index.groups];
     out.extend_from_slice(&group.0.to_be_bytes());
@@ -186,24 +189,24 @@ fn group_key<K: RowKey>(index: Index, group: Group, status: u8, key: &K) -> Vec<
     out
 }
 
-/// Prefix of the keys for the end times of rows with a status; the place follows.
+/// The prefix of the end-time index for rows with this status. The bytes of [`end_place`] follow the prefix.
 pub fn end_prefix(index: Index, status: u8) -> Vec<u8> {
     vec![index.ends, status]
 }
 
-/// Prefix of the keys for the times until which rows are kept; the place follows.
+/// The prefix of the index by expiry time. The bytes of [`end_place`] follow the prefix.
 pub fn expiry_prefix(index: Index) -> Vec<u8> {
     vec![index.expiries]
 }
 
-/// The end time and key of a row, as bytes that sort in this order.
+/// Encodes the end time and key of a row, so that the bytes sort by time and then by key.
 pub fn end_place<K: RowKey>(ended_at: Timestamp, key: &K) -> Vec<u8> {
     let mut out = ended_at.0.to_be_bytes().to_vec();
     key.write(&mut out);
     out
 }
 
-/// The end time and key of a row from the bytes of [`end_place`].
+/// Decodes the result of [`end_place`].
 pub fn end_of<K: RowKey>(place: &[u8]) -> Option<(Timestamp, K)> {
     let (at, key) = place.split_first_chunk::<8>()?;
     Some((Timestamp(u64::from_be_bytes(*at)), K::read(key)?))
@@ -216,7 +219,7 @@ fn count_key(index: Index, group: Group, status: u8) -> Vec<u8> {
     out
 }
 
-/// The key for the number of all archived rows, including those that lists hide.
+/// The key that stores the total number of archived rows, including rows hidden from lists.
 fn total_key(index: Index) -> Vec<u8> {
     vec![index.counts]
 }
@@ -232,8 +235,8 @@ pub fn write_counts(db: &DB, batch: &mut WriteBatch, changes: CountChanges) -> R
     Ok(())
 }
 
-/// The number of archived rows of a group with a status. It is stored for [`Group::ALL`] and for counted
-/// groups only.
+/// The number of archived rows with this group and status. Counts exist only for [`Group::ALL`], workflows
+/// and actions.
 pub fn count(db: &DB, index: Index, group: Group, status: u8) -> Result<u64, rocksdb::Error> {
     stored_count(db, &count_key(index, group, status))
 }
@@ -248,7 +251,7 @@ fn stored_count(db: &DB, key: &[u8]) -> Result<u64, rocksdb::Error> {
     Ok(db.get_pinned(key)?.map_or(0, |value| count(&value)))
 }
 
-/// Rebuilds the index unless the database has one of this version. A new database gets an empty one.
+/// Rebuilds the index if it is missing or has another version. A new database gets an empty index.
 pub fn ensure(disk: &StateDisk) -> Result<(), ReadError> {
     if disk.db.get_pinned(keys::INDEXED)?.is_some_and(|version| *version == [VERSION]) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The key layout of the `state/` database. Keys sort like the values they stand for, and ids sort by time.
+//! The key layout of the state database. Encoding preserves the order of keys, and ids sort by creation time.
 
 use orc_domain::{
     CacheKey, ComponentId, DefinitionId, ForEachItemsKey, MessageId, RunId, SavedPlace, ScheduleId, StateKey,
@@ -8,22 +8,23 @@ use uuid::Uuid;
 
 /// The log position of `state/`.
 pub const POSITION: [u8; 1] = [0x00];
-/// The facts of the state that are in no table.
+/// The parts of the state that belong to no table.
 pub const META: [u8; 1] = [0x01];
 /// The version of the index.
 pub const INDEXED: [u8; 1] = [0x02];
 /// The nodes that were removed from the cluster.
 pub const GONE: [u8; 1] = [0x03];
-/// Rows of events, by the number of their first event.
+/// The prefix of event rows, which are keyed by the number of their first event.
 pub const EVENTS: u8 = b'e';
-/// Rows of answers to idempotent requests, by the log index of their last answer.
+/// The prefix of rows with answers to idempotent requests. Each row is keyed by the log index of its last
+/// answer.
 pub const ANSWERS: u8 = b'a';
 
 /// The key prefixes of one table.
 #[derive(Debug, Clone, Copy)]
 pub struct Rows {
     pub live: u8,
-    /// Rows that have ended.
+    /// The prefix of archived rows.
     pub archive: u8,
     pub index: Option<Index>,
 }
@@ -31,13 +32,13 @@ pub struct Rows {
 /// The key prefixes of an index over archived rows.
 #[derive(Debug, Clone, Copy)]
 pub struct Index {
-    /// Keys by group and status.
+    /// Indexes rows by group and status.
     pub groups: u8,
-    /// Keys by status and end time.
+    /// Indexes rows by status and end time.
     pub ends: u8,
-    /// Numbers of rows by group and status.
+    /// Holds the row counts by group and status.
     pub counts: u8,
-    /// Keys by the time until which the row is kept, for rows with a retention time of their own.
+    /// Indexes rows by expiry time, if they have their own retention time.
     pub expiries: u8,
 }
 
@@ -74,7 +75,7 @@ pub const SNAPSHOTS: Rows = Rows { live: b'p', archive: b'P', index: None };
 /// State keys as they were when a named snapshot was made.
 pub const SAVED: Rows = Rows { live: b'q', archive: b'Q', index: None };
 pub const MESSAGES: Rows = Rows { live: b'm', archive: b'M', index: None };
-/// Durable messages that were given up.
+/// Durable messages on the dead-letter list.
 pub const DEAD_MESSAGES: Rows = Rows { live: b'y', archive: b'Y', index: None };
 pub const RUN_LABELS: Rows = Rows { live: b'l', archive: b'L', index: None };
 
@@ -99,11 +100,11 @@ pub const TABLES: [Rows; 17] = [
 ];
 
 pub trait RowKey: Ord + Clone + Send + Sync + 'static {
-    /// Appends the stored form. It must sort like the key itself.
+    /// Appends the encoded key. The encoding must preserve the order of keys.
     fn write(&self, out: &mut Vec<u8>);
-    /// `None` if the bytes are not the stored form of a key.
+    /// Decodes a key, or returns `None` if the bytes are invalid.
     fn read(bytes: &[u8]) -> Option<Self>;
-    /// A number that differs between keys in use, to spread them over shards.
+    /// A cheap hash that spreads keys over shards.
     fn spread(&self) -> usize;
 }
 
@@ -216,8 +217,8 @@ macro_rules! text_keys {
 
 text_keys!(ComponentId, StateKey, WorkflowName, ScheduleId);
 
-/// A zero byte, which no state key or name contains, separates the key from its version. The versions of one
-/// key are therefore adjacent.
+/// A zero byte separates the key from its version. Keys never contain that byte, so all versions of a key are
+/// adjacent.
 macro_rules! version_keys {
     ($($type:ty),+) => {
         $(impl RowKey for ($type, u64) {

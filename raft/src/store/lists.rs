@@ -1,4 +1,4 @@
-//! Pages of rows, newest first: rows in memory and archived rows are merged into one list.
+//! Merges rows in memory and archived rows into pages, newest first.
 
 use std::{cmp::Ordering, ops::Bound, sync::Arc};
 
@@ -11,20 +11,20 @@ use super::{
 };
 use crate::{codec::Stored, error::ReadError};
 
-/// Rows read at once from each source.
+/// The number of rows that are read from each source at a time.
 const CHUNK: usize = 128;
-/// Rows examined for one page.
+/// The maximum number of rows that are examined for one page.
 const SCAN_MAX: usize = 20_000;
 
 /// A page of rows, newest first.
 #[derive(Debug, Clone)]
 pub struct Page<K, V> {
     pub rows: Vec<Arc<V>>,
-    /// Pass this key to get the next page; `None` if there is none.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<K>,
 }
 
-/// At most `limit` rows of a span that pass the filter, last key first.
+/// Returns at most `limit` rows of a span that pass the filter, in descending key order.
 pub(super) fn page<K: RowKey, V: Stored + Clone>(
     view: &Shards<K, V>,
     disk: &StateDisk,
@@ -37,7 +37,7 @@ pub(super) fn page<K: RowKey, V: Stored + Clone>(
     let mut rest = span;
     let mut seen = 0;
     loop {
-        // Memory is read first: a row that moves to the disk meanwhile is then found at least once.
+        // Read memory first, so that a row is not missed if it moves to the disk in between.
         let live = view.last(&rest, CHUNK);
         let archived = disk.archived_last::<K, V>(rows, &rest, CHUNK)?;
         let chunk = merge(live, archived);
@@ -59,7 +59,8 @@ pub(super) fn page<K: RowKey, V: Stored + Clone>(
     }
 }
 
-/// At most `limit` state keys after `after` that begin with `prefix` and pass the filter, in order.
+/// Returns at most `limit` state keys that begin with `prefix` and pass the filter. The list is sorted and
+/// starts after the key `after`.
 pub(super) fn keys(
     view: &Shards<StateKey, KeyRecord>,
     prefix: &str,
@@ -68,7 +69,7 @@ pub(super) fn keys(
     filter: &dyn Fn(&KeyRecord) -> bool,
 ) -> Vec<Arc<KeyRecord>> {
     let mut found = Vec::new();
-    // The prefix `a.` is not a valid key, but `a` is, and no key that begins with `a.` sorts before it.
+    // A prefix such as `a.` is not a valid key. Start at `a` instead, which sorts before all matching keys.
     let start: Option<StateKey> = prefix.trim_end_matches('.').parse().ok();
     if start.is_none() && !prefix.is_empty() {
         return found;
@@ -94,7 +95,8 @@ pub(super) fn keys(
     found
 }
 
-/// At most `limit` tasks on the dead-letter list before `before` that pass the filter, newest first.
+/// Returns at most `limit` dead-letter tasks that pass the filter, newest first. Only ids lower than `before`
+/// are included.
 pub(super) fn dead(
     view: &Shards<TaskId, DeadTask>,
     before: Option<TaskId>,
@@ -117,11 +119,12 @@ pub(super) fn dead(
 
 struct Chunk<K, V> {
     rows: Vec<(K, Arc<V>)>,
-    /// Whether no rows follow this chunk.
+    /// Whether this is the last chunk.
     is_whole: bool,
 }
 
-/// Merges two lists, last key first. A full list may continue behind its last key, so the result ends there.
+/// Merges two lists in descending key order. If a list is full, its source may have more rows, so the result
+/// stops at the last key of that list.
 fn merge<K: RowKey, V>(live: Vec<(K, Arc<V>)>, archived: Vec<(K, V)>) -> Chunk<K, V> {
     let end_of_live = (live.len() == CHUNK).then(|| live.last().map(|(key, _)| key.clone())).flatten();
     let end_of_archived =
@@ -140,7 +143,8 @@ fn merge<K: RowKey, V>(live: Vec<(K, Arc<V>)>, archived: Vec<(K, V)>) -> Chunk<K
         let row = match order {
             Ordering::Greater => live.next(),
             Ordering::Less => archived.next(),
-            // The row is in both while it moves, or when its key was used again. Memory has the newer one.
+            // A key is in both lists if its row is being archived or the key was reused. The row in memory is
+            // the newer one.
             Ordering::Equal => {
                 archived.next();
                 live.next()

@@ -22,7 +22,8 @@ use crate::{
     },
 };
 
-/// If more rows, events and answers than this wait for the disk, log entries wait, too.
+/// The maximum number of unflushed rows, events and answers. Above this limit, the state is flushed before
+/// more log entries are applied.
 const WAITING_MAX: usize = 500_000;
 
 pub struct StateMachine {
@@ -31,7 +32,7 @@ pub struct StateMachine {
     pub(super) fatal: FatalHandler,
 }
 
-/// Builds a snapshot of everything that is applied when the build begins.
+/// Builds a snapshot of the state as it is when the build begins.
 pub struct SnapshotBuilder {
     core: Arc<Core>,
     snapshots: Arc<Snapshots>,
@@ -132,8 +133,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     }
 }
 
-/// Decodes a log entry. A command that this program does not know stops the node, because other nodes may
-/// know it.
+/// Decodes a log entry. An unknown command stops the node. Skipping the command would be unsafe, because
+/// other nodes may apply it.
 pub(super) fn record(entry: LogEntry) -> Result<Record, (LogId, Corrupt)> {
     let LogEntry { log_id: id, payload } = entry;
     let content = match payload {

@@ -62,8 +62,8 @@ pub use self::{
 /// The folder of the only Raft group.
 pub const GROUP: &str = "group-0";
 
-/// Shared by all handles. Dropping the last one ends the threads. Changes that are not on the disk by then
-/// are applied again from the log.
+/// The part of the store that all handles share. Dropping the last handle stops the threads. Unflushed
+/// changes are replayed from the log at the next start.
 struct Core {
     published: Arc<published::Published>,
     disk: Arc<RwLock<Arc<disk::StateDisk>>>,
@@ -86,9 +86,9 @@ impl Core {
     }
 }
 
-/// Queues work for a thread. If the queue is full, a separate task waits for room: a caller whose client
-/// reads no answers could otherwise be given a slot and not use it. Each such task belongs to a pending call,
-/// and the number of those is limited.
+/// Queues work for a thread. If the queue is full, a spawned task waits for a free slot. The caller must not
+/// wait itself, because a caller with a stalled client could reserve a slot and never use it. The limit on
+/// pending calls also limits the number of these tasks.
 fn enqueue<T: Send + 'static>(
     core: &Arc<Core>,
     queue: fn(&Core) -> &mpsc::Sender<T>,
@@ -100,7 +100,7 @@ fn enqueue<T: Send + 'static>(
         Err(TrySendError::Full(item)) => {
             let core = core.clone();
             tokio::spawn(async move {
-                // If the thread has ended, the caller sees that its answer never comes.
+                // If the thread has stopped, the caller notices that its reply channel is closed.
                 let _ = queue(&core).send(item).await;
             });
             Ok(())
@@ -112,7 +112,7 @@ impl Drop for Core {
     fn drop(&mut self) {
         drop(self.requests.take());
         drop(self.jobs.take());
-        // The last handle may be dropped on one of these threads, which then does not wait for itself.
+        // This code may run on one of these threads. `join` skips the current thread, so it cannot deadlock.
         self.threads.drain(..).for_each(BackgroundThread::join);
     }
 }

@@ -1,5 +1,5 @@
-//! Opens a node's data folder: identity, state and log, and checks that they fit together. If they do not,
-//! the [`StartError`] says what to do.
+//! Opens the identity, state and log in a node's data folder, and checks that they are consistent. If they
+//! are not, the [`StartError`] says what to do.
 
 use std::{
     path::{Path, PathBuf},
@@ -31,19 +31,19 @@ use crate::{
 #[derive(Clone)]
 pub struct OpenOptions {
     pub node_id: u64,
-    /// `None` if the cluster is not known; a new folder then founds one.
+    /// The expected cluster. If this is `None` and the folder is new, a new cluster id is generated.
     pub cluster_id: Option<Uuid>,
-    /// Called when this node cannot go on.
+    /// Called with the error that stops this node.
     pub fatal: FatalHandler,
     /// The longest time that a change of the state waits to be written.
     pub drain_interval: Duration,
     pub events_kept: EventsKept,
-    /// Bytes of the latest log entries that are kept in memory.
+    /// The size of the cache for the latest log entries.
     pub log_cache_bytes: usize,
 }
 
 impl OpenOptions {
-    /// The settings of a real node.
+    /// Returns the production defaults.
     pub fn new(node_id: u64) -> OpenOptions {
         OpenOptions {
             node_id,
@@ -56,12 +56,12 @@ impl OpenOptions {
     }
 }
 
-/// Which events are kept on the disk. The others are deleted, oldest first.
+/// The retention limits for events on the disk. The oldest events are deleted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EventsKept {
-    /// The number of newest events to keep. Some more remain until it pays off to delete them.
+    /// The number of newest events to keep. Events are deleted in batches, so more may remain for a while.
     pub count: u64,
-    /// Events older than this, by the cluster time, are deleted.
+    /// The maximum age of an event, measured in cluster time.
     pub age: Duration,
 }
 
@@ -78,7 +78,7 @@ pub struct Opened {
     pub reader: StateReader,
 }
 
-/// Opens or creates a data folder; blocks. After an error, no thread is left running.
+/// Opens or creates a data folder. This call blocks. After an error, no thread is left running.
 pub fn open(data: &Path, options: OpenOptions) -> Result<Opened, StartError> {
     let identity = Identity::open(data, options.node_id, options.cluster_id)?;
     let folders = Folders::new(data.join(GROUP))?;

@@ -1,5 +1,5 @@
-//! What the apply thread publishes to the rest of the node: rows, events, effects and its progress. It never
-//! waits for a reader.
+//! The rows, events, effects and progress that the apply thread publishes to the rest of the node. The apply
+//! thread never waits for a reader.
 
 use std::{
     sync::{
@@ -23,7 +23,7 @@ pub type Effects = Arc<[Effect]>;
 /// before it were missed.
 pub type Events = Arc<[Arc<Recorded>]>;
 
-/// Log entries by which a receiver of effects or events may lag behind.
+/// The number of log entries by which a receiver may lag before it misses effects or events.
 const LAG_MAX: usize = 4_096;
 
 pub struct Published {
@@ -33,12 +33,12 @@ pub struct Published {
     pub events_first: AtomicU64,
     pub events: broadcast::Sender<Events>,
     pub effects: broadcast::Sender<Effects>,
-    /// No visible row or event is from a log entry after this one. The rows of this entry may not be visible
-    /// yet.
+    /// An upper bound for the log index of all visible rows and events. It is raised before the rows of an
+    /// entry become visible.
     pub newest: AtomicU64,
     /// The last applied log entry; all its results are visible.
     pub applied: watch::Sender<Option<LogId>>,
-    /// The last log entry whose effect on the state survives a power cut.
+    /// The last log entry whose changes are synced to the state database.
     pub durable: watch::Sender<Option<LogId>>,
     /// When the next timer of the state is due.
     pub next_due: watch::Sender<Option<Timestamp>>,
@@ -46,14 +46,14 @@ pub struct Published {
     pub now: AtomicU64,
     /// The cluster time as this node estimates it.
     pub estimated_time: Mutex<TimeEstimate>,
-    /// Counts the time by which `estimated_time` advances.
+    /// Measures the local time that advances `estimated_time`.
     pub ticker: Ticker,
     pub config: RwLock<Arc<ClusterConfig>>,
     /// The version of the rules in use.
     pub rules: RwLock<Rules>,
     /// The number of rows, events and answers that are not on the disk yet.
     pub waiting: AtomicUsize,
-    /// Held while ended rows leave memory because the disk has them.
+    /// Locked for writing while ended rows move from memory to the disk.
     pub moving: RwLock<()>,
 }
 
@@ -81,7 +81,8 @@ impl Published {
         published
     }
 
-    /// Publishes the results of one log entry. Rows come first, so that a receiver of an effect finds them.
+    /// Publishes the results of one log entry. Rows are published first, so that the receiver of an effect
+    /// can read them.
     pub(super) fn publish(
         &self,
         state: &mut State,
@@ -104,19 +105,20 @@ impl Published {
         }
     }
 
-    /// The disk keeps no event before `seq`. Called before they are deleted.
+    /// Announces that the events before `seq` are about to be deleted.
     pub(super) fn raise_events_first(&self, seq: u64) {
         self.events_first.fetch_max(seq, Ordering::AcqRel);
     }
 
-    /// Called before readers can see the database of an installed snapshot: publishes its log index and its
-    /// first event.
+    /// Publishes the log index and the first event number of an installed snapshot. Must be called before
+    /// readers can see the snapshot's database.
     pub(super) fn announce(&self, applied: Option<LogId>, events_first: u64) {
         self.newest.fetch_max(applied.map_or(0, |id| id.index), Ordering::AcqRel);
         self.raise_events_first(events_first);
     }
 
-    /// Publishes a new state. Receivers of events and effects get an empty message, because they missed some.
+    /// Publishes a new state. Subscribers get an empty message, which tells them that they missed events and
+    /// effects.
     pub(super) fn replace(&self, state: &State, applied: LogId, events_first: u64) {
         self.newest.store(applied.index, Ordering::Release);
         self.view.replace(state);

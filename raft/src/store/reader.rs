@@ -1,5 +1,5 @@
-//! The state as the rest of the node reads it: rows, lists, events and progress. Reads are local; for the
-//! latest state, wait for a read barrier first.
+//! Gives the rest of the node read access to rows, lists and events. Reads are local and may be stale. To
+//! read the latest state, wait for a read barrier first.
 
 use std::{ops::Bound, sync::Arc};
 
@@ -33,10 +33,10 @@ pub struct StateReader {
     pub(super) snapshots: Arc<Snapshots>,
 }
 
-/// Selects what a search reads in memory.
+/// Selects the in-memory table that a search reads.
 type SelectTable<K, V> = fn(&View) -> (&Shards<K, V>, &Ledger<K>);
 
-/// Rows in memory. These reads never wait.
+/// These methods read only from memory, and never wait for the disk.
 impl StateReader {
     /// A live run, or an ended one that is still in memory.
     pub fn run(&self, id: &RunId) -> Option<Arc<Run>> {
@@ -68,8 +68,8 @@ impl StateReader {
         self.view().keys.get(key)
     }
 
-    /// At most `limit` state keys after `after` that begin with `prefix` and pass the filter, in order.
-    /// Deleted keys are included, without a value.
+    /// Returns at most `limit` state keys that begin with `prefix` and pass the filter. The list is sorted
+    /// and starts after the key `after`. Deleted keys are included, without a value.
     pub fn keys(
         &self,
         prefix: &str,
@@ -85,8 +85,8 @@ impl StateReader {
         self.view().dead.get(id)
     }
 
-    /// At most `limit` entries of the dead-letter list before `before` that pass the filter, newest task
-    /// first.
+    /// Returns at most `limit` dead-letter tasks that pass the filter, newest first. Only ids lower than
+    /// `before` are included.
     pub fn list_dead(
         &self,
         before: Option<TaskId>,
@@ -100,7 +100,7 @@ impl StateReader {
         self.view().workflows.get(name)
     }
 
-    /// At most `limit` workflows after `after`, ordered by name.
+    /// Returns at most `limit` workflows in name order, starting after the given name.
     pub fn workflows(&self, after: Option<&WorkflowName>, limit: usize) -> Vec<Arc<Workflow>> {
         rows_after(&self.view().workflows, after, limit)
     }
@@ -109,7 +109,7 @@ impl StateReader {
         self.view().schedules.get(id)
     }
 
-    /// At most `limit` schedules after `after`, ordered by id.
+    /// Returns at most `limit` schedules in id order, starting after the given id.
     pub fn schedules(&self, after: Option<&ScheduleId>, limit: usize) -> Vec<Arc<Schedule>> {
         rows_after(&self.view().schedules, after, limit)
     }
@@ -125,7 +125,7 @@ impl StateReader {
         all.into_iter().map(|(_, row)| row).collect()
     }
 
-    /// At most `limit` durable messages in the queue of a component, in order, from the number `from` on.
+    /// Returns at most `limit` durable messages from the queue of a component, starting at number `from`.
     pub fn messages(&self, component: &ComponentId, from: u64, limit: usize) -> Vec<Arc<QueuedMessage>> {
         let lower = Bound::Included((component.clone(), from));
         let upper = Bound::Included((component.clone(), u64::MAX));
@@ -140,12 +140,13 @@ impl StateReader {
         found.into_iter().next().map(|(_, row)| row)
     }
 
-    /// A durable message that was given up.
+    /// A durable message on the dead-letter list.
     pub fn dead_message(&self, id: MessageId) -> Option<Arc<DeadMessage>> {
         self.view().dead_messages.get(&id)
     }
 
-    /// At most `limit` durable messages before `before` that were given up and pass the filter, newest first.
+    /// Returns at most `limit` dead-letter messages that pass the filter, newest first. Only ids lower than
+    /// `before` are included.
     pub fn dead_messages(
         &self,
         before: Option<MessageId>,
@@ -170,7 +171,7 @@ impl StateReader {
     }
 }
 
-/// Rows that may be on the disk only. These reads run on a blocking thread.
+/// These methods may have to read the disk, which they do on a separate thread.
 impl StateReader {
     /// A live or ended run.
     pub async fn find_run(&self, id: RunId) -> Result<Option<Arc<Run>>, ReadError> {
@@ -206,7 +207,7 @@ impl StateReader {
         }
     }
 
-    /// Versions of a workflow before `before`, newest first.
+    /// Lists the versions of a workflow that are lower than `before`, newest first.
     pub async fn list_workflow_versions(
         &self,
         name: WorkflowName,
@@ -218,12 +219,12 @@ impl StateReader {
         self.list(|view| &view.workflow_versions, keys::WORKFLOW_VERSIONS, span, limit, all).await
     }
 
-    /// A row of items of a `foreach`, live or ended.
+    /// Finds a chunk of the items of a `foreach` step, whether the step is live or has ended.
     pub async fn find_fan(&self, key: ForEachItemsKey) -> Result<Option<Arc<ForEachItems>>, ReadError> {
         self.find(|view| &view.fans, keys::FANS, key).await
     }
 
-    /// `None` if the version is not kept any more.
+    /// Finds a version of a state key. Returns `None` if the version is no longer stored.
     pub async fn find_version(
         &self,
         key: StateKey,
@@ -253,8 +254,8 @@ impl StateReader {
         self.search(|view| (&view.tasks, &view.task_ledger), keys::TASKS, query).await
     }
 
-    /// Archived runs that have been kept long enough, ordered by end time, from where the last search has
-    /// stopped. After deleting them, call [`StateReader::flush`] before the next search.
+    /// Returns expired archived runs, ordered by end time and starting at the cursor. After deleting them,
+    /// call [`StateReader::flush`] before the next search.
     pub async fn overdue_runs(
         &self,
         kept: Kept,
@@ -288,7 +289,7 @@ impl StateReader {
         self.blocking(overdue).await
     }
 
-    /// The kept versions of a state key before `before`, newest first.
+    /// Lists the stored versions of a state key that are lower than `before`, newest first.
     pub async fn list_versions(
         &self,
         key: StateKey,
@@ -303,7 +304,8 @@ impl StateReader {
         self.list(|view| &view.versions, keys::VERSIONS, span, limit, |_: &VersionRecord| true).await
     }
 
-    /// At most `limit` events after number `after` that pass the filter, oldest first.
+    /// Returns at most `limit` events that pass the filter, oldest first. The page starts after event number
+    /// `after`.
     pub async fn events_since(
         &self,
         after: u64,
@@ -314,7 +316,7 @@ impl StateReader {
     }
 
     /// Like [`StateReader::events_since`], but `most` limits both the number of events and their approximate
-    /// bytes. There is at least one event, whatever its size.
+    /// size in bytes. The first event is included even if it exceeds the size limit.
     pub async fn events_within(
         &self,
         after: u64,
@@ -391,7 +393,7 @@ impl StateReader {
         self.checked(found.map_err(|_| ReadError::Stopped)?)
     }
 
-    /// Reads on a thread of its own, so `read` may wait for the consumer of the rows.
+    /// Reads on a dedicated thread, so `read` may wait for the consumer of the rows.
     pub(super) async fn read_on_own_thread<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Core, &StateDisk) -> Result<T, ReadError> + Send + 'static,
@@ -411,7 +413,7 @@ impl StateReader {
         }
     }
 
-    /// A disk that cannot be read or shows damage stops the node, and no caller gets an answer from it.
+    /// Stops the node if the read failed or found damage. The caller then gets [`ReadError::Stopped`].
     fn checked<T>(&self, read: Result<T, ReadError>) -> Result<T, ReadError> {
         read.map_err(|error| {
             if let Some(fatal) = Fatal::of(error) {
@@ -421,8 +423,9 @@ impl StateReader {
         })
     }
 
-    /// Reads memory and disk as one. If a snapshot replaces the disk meanwhile, the read is repeated, because
-    /// rows may have moved from memory to the new disk.
+    /// Runs a read that combines rows from memory and from the disk. If a snapshot replaces the database
+    /// during the read, the read is repeated. It could otherwise miss rows that moved from memory to the new
+    /// database.
     async fn read_memory_and_disk<T: Send + 'static>(
         &self,
         read: impl Fn(&Core, &StateDisk) -> Result<T, ReadError> + Send + 'static,
@@ -431,7 +434,7 @@ impl StateReader {
             loop {
                 let disk = core.disk.read().clone();
                 let found = read(core, &disk);
-                // Every further round needs another installed snapshot, so this ends.
+                // The loop ends, because it repeats only if yet another snapshot was installed.
                 if Arc::ptr_eq(&disk, &core.disk.read()) {
                     return found;
                 }

@@ -1,4 +1,4 @@
-//! Retention: finds archived rows that have been kept long enough.
+//! Finds archived rows whose retention has expired.
 
 use std::{marker::PhantomData, ops::Bound};
 
@@ -13,20 +13,19 @@ use super::{
 };
 use crate::{codec::Stored, error::ReadError};
 
-/// The limits of retention.
+/// The retention limits for archived rows.
 #[derive(Debug, Clone, Copy)]
 pub struct Kept {
-    /// Rows that ended at this time or later are kept. Earlier ones are kept only by a retention time of
-    /// their own.
+    /// Rows that ended before this time have expired, unless they have their own retention time.
     pub ended_since: Timestamp,
-    /// The number of rows to keep; of more rows, those that ended first are due.
+    /// The maximum number of rows to keep. Above this limit, the rows that ended first expire.
     pub max: u64,
-    /// The time now, for rows with a retention time of their own.
+    /// The current time, used for rows that have their own retention time.
     pub now: Timestamp,
 }
 
-/// Where a search has stopped. The next one continues there, because RocksDB is slow to skip rows that were
-/// just deleted.
+/// The position at which the last search stopped. The next search continues there, because RocksDB is slow to
+/// skip recently deleted rows.
 #[derive(Debug)]
 pub struct RetentionCursor<K> {
     ends: Option<Vec<u8>>,
@@ -40,7 +39,7 @@ impl<K> Default for RetentionCursor<K> {
     }
 }
 
-/// Keys of rows that have been kept long enough, ordered by end time.
+/// Returns the keys of expired rows, ordered by end time.
 pub(super) fn overdue<K: RowKey, V: Stored + Listed>(
     disk: &StateDisk,
     rows: Rows,

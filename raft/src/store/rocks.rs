@@ -1,4 +1,4 @@
-//! The options for RocksDB: nothing is recycled or reordered, and everything is verified.
+//! The options for RocksDB, which favour safety over speed.
 
 use std::path::{Path, PathBuf};
 
@@ -10,8 +10,8 @@ use rocksdb::{
 
 use crate::error::StartError;
 
-/// The options of both databases. Options that trade safety for speed keep their safe defaults: no recycled,
-/// pipelined, unordered or manually flushed write-ahead log.
+/// The options that both databases share. The write-ahead log keeps its safe defaults, so it is not recycled,
+/// pipelined, reordered or flushed manually.
 fn base(recovery: DBRecoveryMode, cache_bytes: usize) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_bloom_filter(10.0, false);
@@ -32,16 +32,17 @@ fn base(recovery: DBRecoveryMode, cache_bytes: usize) -> Options {
     options
 }
 
-/// For the log, which must contain everything that was synced. After one flipped bit, RocksDB's default
-/// recovery opens the log without an error and without half of its content. This recovery refuses such a log,
-/// and still accepts the torn tail of a write that was never acknowledged.
+/// The options for the log database, which must never lose a synced write. With RocksDB's default recovery
+/// mode, one flipped bit can silently drop half of the log. The mode used here rejects such a log, but
+/// accepts an incomplete last write that was never acknowledged.
 pub fn log_options() -> Options {
     let mut options = base(DBRecoveryMode::TolerateCorruptedTailRecords, 8 << 20);
     options.set_track_and_verify_wals_in_manifest(true);
     options
 }
 
-/// For the state, which stores its own log position: after a power cut, a consistent prefix is enough.
+/// The options for the state database. It may lose its latest writes in a power cut, because it stores its
+/// log position and the log is replayed from there.
 pub fn state_options() -> Options {
     base(DBRecoveryMode::PointInTime, 64 << 20)
 }
@@ -57,7 +58,7 @@ pub fn settle(db: &DB) -> Result<(), rocksdb::Error> {
     db.wait_for_compact(&options)
 }
 
-/// Why a database does not open. `damaged` makes the error for data that cannot be trusted.
+/// Classifies a failure to open a database. `damaged` builds the error if the data cannot be trusted.
 pub fn open_error(
     source: rocksdb::Error,
     path: &Path,

@@ -1,5 +1,5 @@
-//! Searches for runs and tasks: rows in memory and archived rows are merged into one list, in the requested
-//! order. An index finds the archived rows, so a search reads little more than it returns.
+//! Searches runs and tasks, and merges rows in memory and archived rows into one sorted list. Archived rows
+//! are found through an index, so a search reads few rows that it does not return.
 
 use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
@@ -17,7 +17,8 @@ use crate::{
     error::ReadError,
 };
 
-/// Rows read for one page. A search that reaches this limit stops, and its page says where to continue.
+/// The maximum number of rows that are read for one page. At this limit, the search stops and returns a
+/// cursor.
 const ROWS_MAX: usize = 5_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +47,7 @@ impl Order {
 /// The position of a row in a list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place<K> {
-    /// The end time in lists by end time; zero in other lists.
+    /// The end time of the row if the list is sorted by end time, and zero otherwise.
     pub ended_at: Timestamp,
     pub key: K,
 }
@@ -54,9 +55,9 @@ pub struct Place<K> {
 #[derive(Clone)]
 pub struct Query<K, V> {
     pub order: Order,
-    /// Numbers of the wanted statuses; empty for any.
+    /// The numeric codes of the statuses to match. An empty set matches any status.
     pub statuses: BTreeSet<u8>,
-    /// The wanted workflows or actions; empty for any.
+    /// The workflows or actions to match. An empty list matches all of them.
     pub counted: Vec<Group>,
     /// A row must have a label from each of these lists.
     pub labels: Vec<Vec<Group>>,
@@ -64,14 +65,13 @@ pub struct Query<K, V> {
     pub from: Option<K>,
     /// Only keys before this one are searched.
     pub before: Option<K>,
-    /// Only rows behind this place are wanted.
+    /// The search starts after this position.
     pub after: Option<Place<K>>,
     pub limit: usize,
-    /// Must repeat all of the above except status and keys, because the index knows groups only by their
+    /// The filter must check the workflows, actions and labels again, because the index stores only their
     /// hashes.
     pub filter: Arc<dyn Fn(&V) -> bool + Send + Sync>,
-    /// Whether the filter asks for nothing beyond status and groups. Rows can then be counted without reading
-    /// them.
+    /// Whether the filter checks only status and groups. If so, rows can be counted without reading them.
     pub is_plain: bool,
 }
 
@@ -100,11 +100,11 @@ impl<K, V> Query<K, V> {
 #[derive(Debug)]
 pub struct Found<K, V> {
     pub rows: Vec<Arc<V>>,
-    /// There may be more rows behind this place.
+    /// The cursor for the next page, if there may be more rows.
     pub next: Option<Place<K>>,
 }
 
-/// Where the rows of a table are.
+/// The places in which a search looks for the rows of a table.
 pub(super) struct Sources<'a, K, V> {
     /// Rows in memory.
     pub shards: &'a Shards<K, V>,
@@ -121,7 +121,7 @@ impl<K, V> Sources<'_, K, V> {
     }
 }
 
-/// Rows of one source in order. Nothing is known about rows behind `stopped_at`.
+/// The sorted rows from one source. If `stopped_at` is set, the rows after it were not examined.
 struct Part<K, V> {
     rows: Vec<(Place<K>, Arc<V>)>,
     stopped_at: Option<Place<K>>,
@@ -131,12 +131,12 @@ pub(super) fn search<K: RowKey, V: Stored + Listed + Clone>(
     sources: &Sources<'_, K, V>,
     query: &Query<K, V>,
 ) -> Result<Found<K, V>, ReadError> {
-    // Memory is read first: a row that moves to the disk meanwhile is then found at least once.
+    // Read memory first, so that a row is not missed if it moves to the disk in between.
     let mut rows =
         if query.order.is_by_end() { ended_in_memory(sources, query) } else { in_memory(sources, query) };
     let archived = if query.order.is_by_end() { by_end(sources, query)? } else { by_group(sources, query)? };
     rows.extend(archived.rows);
-    // The sort is stable: if a row is in both sources, the one from memory remains.
+    // The sort is stable, so deduplication keeps the in-memory copy of a row that is in both sources.
     match query.order.is_forward() {
         true => rows.sort_by(|one, other| one.0.cmp(&other.0)),
         false => rows.sort_by(|one, other| other.0.cmp(&one.0)),
@@ -158,7 +158,7 @@ fn is_wanted<K, V: Listed>(query: &Query<K, V>, row: &V) -> bool {
     query.has_status(row.status_number()) && row.is_listed() && (query.filter)(row)
 }
 
-/// The keys that a query by creation may find.
+/// The range of keys that the query has to search.
 fn range<K: RowKey, V>(query: &Query<K, V>) -> Range<K> {
     let key_after = query.after.as_ref().filter(|_| !query.order.is_by_end()).map(|place| place.key.clone());
     let lower = query.from.clone().map_or(Bound::Unbounded, Bound::Included);
@@ -188,7 +188,7 @@ fn in_memory<K: RowKey, V: Listed + Clone>(
     found.into_iter().map(|(key, row)| (Place { ended_at: Timestamp(0), key }, row)).collect()
 }
 
-/// Ended rows that are not on the disk yet; there are only few.
+/// Finds the few ended rows that are not on the disk yet.
 fn ended_in_memory<K: RowKey, V: Listed + Clone>(
     sources: &Sources<'_, K, V>,
     query: &Query<K, V>,
@@ -211,7 +211,7 @@ fn is_behind<K: RowKey, V>(query: &Query<K, V>, place: &Place<K>) -> bool {
     }
 }
 
-/// Archived rows by creation: the keys that are in all requested groups.
+/// Finds the archived rows that belong to all requested groups, sorted by creation.
 fn by_group<K: RowKey, V: Stored + Listed + Clone>(
     sources: &Sources<'_, K, V>,
     query: &Query<K, V>,
@@ -253,7 +253,7 @@ fn by_group<K: RowKey, V: Stored + Listed + Clone>(
     Ok(part)
 }
 
-/// Archived rows by end time.
+/// Finds archived rows, sorted by end time.
 fn by_end<K: RowKey, V: Stored + Listed + Clone>(
     sources: &Sources<'_, K, V>,
     query: &Query<K, V>,
@@ -296,7 +296,8 @@ pub(super) fn ended_statuses<V: Listed>() -> impl Iterator<Item = u8> {
     (0..=u8::MAX).take(V::STATUSES.len()).filter(|status| V::is_ended(*status))
 }
 
-/// The row of an index entry; `None` if it is deleted, does not match, or is still in memory.
+/// Reads the row of an index entry. Returns `None` if the row is deleted, does not match, or is still in
+/// memory.
 fn wanted_row<K: RowKey, V: Stored + Listed + Clone>(
     sources: &Sources<'_, K, V>,
     query: &Query<K, V>,
@@ -309,7 +310,7 @@ fn wanted_row<K: RowKey, V: Stored + Listed + Clone>(
     Ok(row.filter(|row| is_wanted(query, row)).map(Arc::new))
 }
 
-/// The number of rows that a query would find; `None` if only a search could tell.
+/// Counts the rows that match a query. Returns `None` if counting would require a scan.
 pub(super) fn count<K: RowKey, V: Listed>(
     sources: &Sources<'_, K, V>,
     query: &Query<K, V>,

@@ -1,5 +1,5 @@
-//! Raft snapshots: checkpoints of the state's database with a manifest. They are built, verified, kept and
-//! installed here. After a crash at any point, either the old or the new state is current.
+//! Builds, verifies, stores and installs Raft snapshots. A snapshot is a checkpoint of the state database
+//! plus a manifest. After a crash at any point, either the old or the new state is current.
 
 use std::{
     fs::{self, File},
@@ -27,7 +27,7 @@ use crate::{
 
 /// The file name of the manifest in a snapshot folder.
 pub const MANIFEST: &str = "ORC-MANIFEST";
-/// Snapshots to keep: one may be on its way to another node while the next is built.
+/// Two snapshots are kept, because one may still be sent to a peer while the next is built.
 const KEPT_MAX: usize = 2;
 const NAME: &str = "snap-";
 
@@ -37,9 +37,8 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
-    /// Finds the snapshots on the disk. Damaged ones are deleted, and so are received ones that were not
-    /// installed before the node ended, because openraft assumes that every snapshot is part of the applied
-    /// state.
+    /// Finds the snapshots on the disk, and deletes damaged ones. Also deletes snapshots that were received
+    /// but never installed, because openraft assumes that no snapshot is ahead of the applied state.
     pub fn load(folders: Folders, applied: Option<LogId>) -> std::io::Result<Snapshots> {
         let mut found = Vec::new();
         for path in folders.finished()? {
@@ -68,12 +67,12 @@ impl Snapshots {
         current.map(|(meta, path)| Snapshot { meta, snapshot: Box::new(SnapshotFolder { path }) })
     }
 
-    /// A new folder in which the next snapshot is built.
+    /// Returns a new path for building a snapshot.
     pub fn unfinished(&self) -> PathBuf {
         self.folders.unfinished()
     }
 
-    /// A new folder to which the state is copied for a backup.
+    /// Returns a new path for the copy of the state that a backup reads.
     pub fn backup_folder(&self) -> PathBuf {
         self.folders.backup()
     }
@@ -114,7 +113,8 @@ impl Snapshots {
         fail_point("snapshot.named");
         let meta = manifest.meta();
         let mut current = self.current.lock();
-        // A build that began before an installation may end after it; the newer snapshot stays current.
+        // A newer snapshot may have been installed while this one was built. The newer one then stays
+        // current.
         if current.as_ref().is_none_or(|(newest, _)| newest.last_log_id <= meta.last_log_id) {
             *current = Some((meta.clone(), path.clone()));
         }
@@ -132,8 +132,8 @@ impl Snapshots {
         old.into_iter().try_for_each(|path| remove_folder(&path))
     }
 
-    /// Verifies and keeps a received snapshot, and makes a copy of it the current state on the disk. The
-    /// caller must then continue with the returned state.
+    /// Verifies and stores a received snapshot. A copy of the snapshot becomes the current state database.
+    /// The caller must then switch to the returned state.
     pub fn install(
         &self,
         meta: &SnapshotMeta,
@@ -186,7 +186,7 @@ fn open_installed(folder: &Path) -> Result<(StateDisk, Loaded), SnapshotError> {
     Ok((disk, loaded))
 }
 
-/// A leader's snapshot must continue what was applied here. openraft 0.9 does not check this (#1892).
+/// A snapshot from the leader must be newer than the applied state. openraft 0.9 does not check this (#1892).
 fn must_follow(applied: Option<LogId>, snapshot: Option<LogId>) -> Result<(), SnapshotError> {
     let follows = match (applied, snapshot) {
         (None, _) => true,
@@ -202,8 +202,8 @@ fn must_follow(applied: Option<LogId>, snapshot: Option<LogId>) -> Result<(), Sn
     Err(SnapshotError::Stale { snapshot: shown(snapshot), applied: shown(applied) })
 }
 
-/// Why this node's own snapshot is damaged; `None` if it is intact, or if a newer one has just replaced it.
-/// Blocks.
+/// Checks one of this node's own snapshots for damage. Returns `None` if the snapshot is intact or is being
+/// deleted. This call blocks.
 pub fn snapshot_damage(folder: &Path) -> Option<SnapshotError> {
     match verify_snapshot(folder).err()? {
         // A missing file means that the whole snapshot is being deleted, because files of a snapshot never
@@ -220,8 +220,8 @@ fn read_manifest(folder: &Path) -> Result<Manifest, SnapshotError> {
     codec::decode(&bytes).map_err(SnapshotError::Corrupt)
 }
 
-/// Checks that a folder has exactly the files that its manifest lists; blocks. A receiver must call this
-/// before it passes the snapshot to openraft, which would stop the node over a damaged one.
+/// Checks that a folder has exactly the files that its manifest lists. This call blocks. Call it before
+/// passing a received snapshot to openraft, because a damaged snapshot would stop the node.
 pub fn verify_snapshot(folder: &Path) -> Result<Manifest, SnapshotError> {
     let manifest = read_manifest(folder)?;
     let legal = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';

@@ -1,5 +1,5 @@
-//! All state keys at one log index, as they are now or as they were when a named snapshot was made. Each read
-//! uses one consistent view of the database, so it does not hold up writers.
+//! Lists and compares state keys, either in the current state or in a named snapshot. Each read uses one
+//! consistent view of the database, and does not block writers.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -27,7 +27,7 @@ pub struct KeyDifference {
 #[derive(Debug, Clone, Default)]
 pub struct Keys {
     pub prefix: String,
-    /// Selects only keys behind this one.
+    /// Selects only keys that sort after this key.
     pub after: Option<StateKey>,
 }
 
@@ -43,7 +43,7 @@ struct View<'d> {
     rows: Snapshot<'d>,
 }
 
-/// The old records of keys that were written since; `None` for a key that did not exist.
+/// The old records of the keys that changed after a snapshot. `None` means that the key did not exist.
 type Saved = BTreeMap<StateKey, Option<KeyRecord>>;
 
 impl View<'_> {
@@ -51,8 +51,8 @@ impl View<'_> {
         View { disk, rows: disk.db.snapshot() }
     }
 
-    /// The keys that changed since snapshot `number`. If several snapshots saved the same key, the first of
-    /// them has the value from that time.
+    /// Returns the old records of the keys that changed after snapshot `number`. If several snapshots saved
+    /// the same key, the earliest record is used.
     fn saved(&self, number: u64) -> Result<Saved, ReadError> {
         let mut saved = Saved::new();
         let mut options = ReadOptions::default();
@@ -91,7 +91,7 @@ impl View<'_> {
             if !key.as_str().starts_with(&wanted.prefix) {
                 break;
             }
-            // A deleted key may have no row any more; then only its saved record is left.
+            // A deleted key may no longer have a row, but its saved record must still be listed.
             while let Some(forgotten) = saved.first_entry().filter(|first| *first.key() < key) {
                 if !goes_on(forgotten.remove()) {
                     return Ok(());
@@ -105,7 +105,7 @@ impl View<'_> {
         Ok(())
     }
 
-    /// The selected keys that differ, in order.
+    /// Returns the selected keys that differ between `from` and `to`, in key order.
     fn differences(
         &self,
         from: u64,
@@ -138,9 +138,10 @@ impl View<'_> {
     }
 }
 
-/// Each call sees everything that was applied before it.
+/// Each of these reads sees all changes that were applied before the call.
 impl StateReader {
-    /// At most `limit` keys that have a value, now or when snapshot `number` was made.
+    /// Returns at most `limit` keys that have a value. Reads snapshot `number` if given, and the current
+    /// state otherwise.
     pub async fn keys_at(
         &self,
         number: Option<u64>,
@@ -159,7 +160,8 @@ impl StateReader {
         self.blocking(move |_, disk| read(disk)).await
     }
 
-    /// At most `limit` keys that differ between a snapshot and a later one, or between a snapshot and now.
+    /// Returns at most `limit` keys that differ between two snapshots. If the second number is `None`, the
+    /// first snapshot is compared with the current state.
     pub async fn key_differences(
         &self,
         numbers: (u64, Option<u64>),
@@ -171,8 +173,9 @@ impl StateReader {
         self.blocking(move |_, disk| View::of(disk).differences(from, to, &wanted, limit)).await
     }
 
-    /// Passes every key that has a value, now or when a snapshot was made, to `with`, in order, until `with`
-    /// returns `false`. `None` marks the end. `with` may block, because it runs on a thread of its own.
+    /// Calls `with` for each selected key that has a value, in key order, and finally with `None`. Stops
+    /// early if `with` returns `false`. Reads snapshot `number` if given, and the current state otherwise.
+    /// The callback may block, because it runs on a dedicated thread.
     pub async fn each_key(
         &self,
         number: Option<u64>,

@@ -1,4 +1,4 @@
-//! The numbers of rows in memory by status: in total, and by workflow or action.
+//! Counts the rows in memory by status, both in total and per workflow or action.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use super::index::Group;
 #[derive(Debug, Default)]
 pub struct Tally(Mutex<HashMap<(Group, u8), u64>>);
 
-/// The group and status for which a row is counted; `None` if lists hide the row.
+/// The group and status under which a row is counted, or `None` if the row is hidden from lists.
 pub type Counted = Option<(Group, u8)>;
 
 pub fn counted<V: Listed>(row: &V) -> Counted {
@@ -21,7 +21,7 @@ pub fn counted<V: Listed>(row: &V) -> Counted {
 }
 
 impl Tally {
-    /// Updates the numbers after a row was added, changed or removed.
+    /// Updates the counts after a row was added, changed or removed.
     pub fn moved(&self, before: Counted, after: Counted) {
         if before == after {
             return;

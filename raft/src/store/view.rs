@@ -1,5 +1,6 @@
-//! The rows in memory as readers see them: live rows, and ended ones until they are on the disk. Every lock
-//! is held for a few rows only, so the apply thread never waits long for a reader.
+//! The readers' view of the rows in memory. It holds the live rows, and the ended rows that are not on the
+//! disk yet. Readers hold a lock for only a few rows at a time, so they never block the apply thread for
+//! long.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,10 +22,10 @@ use super::{
 };
 
 const SHARDS: usize = 16;
-/// Rows examined while a lock is held once.
+/// The maximum number of rows that are examined while holding a lock.
 const PIECE: usize = 512;
 
-/// One table, in shards with a lock each.
+/// A table that is split into shards, each with its own lock.
 #[derive(Debug)]
 pub struct Shards<K, V> {
     shards: [RwLock<BTreeMap<K, Arc<V>>>; SHARDS],
@@ -73,7 +74,7 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
         self.shard(key).read().get(key).cloned()
     }
 
-    /// The first `count` rows from a bound on, ordered by key.
+    /// Returns the first `count` rows starting at `from`, in key order.
     pub fn first(&self, from: Bound<&K>, count: usize) -> Vec<(K, Arc<V>)> {
         let mut rows = Vec::new();
         for shard in &self.shards {
@@ -84,7 +85,7 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
         rows
     }
 
-    /// The last `count` rows of a span, last key first.
+    /// Returns the last `count` rows of a span, in descending key order.
     pub fn last(&self, span: &Span<K>, count: usize) -> Vec<(K, Arc<V>)> {
         let mut rows = Vec::new();
         if span.is_empty() {
@@ -98,8 +99,8 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
         rows
     }
 
-    /// At most `count` wanted rows of a range: the first ones in order if `forward`, otherwise the last ones,
-    /// last key first.
+    /// Returns at most `count` matching rows of a range. The search runs in ascending key order if `forward`
+    /// is set, and in descending order otherwise.
     pub fn search(
         &self,
         range: &Range<K>,
@@ -152,8 +153,8 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
         }
     }
 
-    /// Called when these changes are on the disk: removes ended rows from memory, unless the key has a newer
-    /// row, and calls `left` for each.
+    /// Removes ended rows from memory once `changes` are on the disk, and calls `left` for each removed row.
+    /// A newer row with the same key stays.
     pub(super) fn settle(&self, changes: &[Change<K, V>], left: impl Fn(&V)) {
         for change in changes {
             if let Change::Archive { key, row, was_stored: _ } = change {
@@ -186,12 +187,12 @@ fn shared<K: Clone, V>((key, row): (&K, &Arc<V>)) -> (K, Arc<V>) {
     (key.clone(), row.clone())
 }
 
-/// What lists must know about a table beside its rows in memory.
+/// The row counts and pending deletions of a table, which list queries need.
 #[derive(Debug)]
 pub struct Ledger<K> {
-    /// The numbers of rows in memory.
+    /// The counts of the rows in memory.
     pub tally: Tally,
-    /// Ended rows that are deleted but still on the disk.
+    /// The keys of deleted rows whose deletion has not been flushed yet.
     gone: RwLock<BTreeSet<K>>,
 }
 
@@ -246,9 +247,9 @@ pub struct View {
     pub components: Shards<ComponentId, Component>,
     /// Includes deleted keys.
     pub keys: Shards<StateKey, KeyRecord>,
-    /// Only versions that are not on the disk yet.
+    /// Holds only the versions that are not on the disk yet.
     pub versions: Shards<(StateKey, u64), VersionRecord>,
-    /// Only definitions that are in use.
+    /// Holds only the definitions that are in use.
     pub definitions: Shards<DefinitionId, Definition>,
     pub run_ledger: Ledger<RunId>,
     pub task_ledger: Ledger<TaskId>,
@@ -257,7 +258,7 @@ pub struct View {
     /// The dead-letter list.
     pub dead: Shards<TaskId, DeadTask>,
     pub workflows: Shards<WorkflowName, Workflow>,
-    /// Only versions that are not on the disk yet.
+    /// Holds only the versions that are not on the disk yet.
     pub workflow_versions: Shards<(WorkflowName, u64), WorkflowVersion>,
     pub schedules: Shards<ScheduleId, Schedule>,
     /// Outputs of steps, cached for later runs.
@@ -265,7 +266,7 @@ pub struct View {
     /// Named snapshots of the state keys.
     pub snapshots: Shards<u64, Snapshot>,
     pub messages: Shards<MessagePlace, QueuedMessage>,
-    /// Durable messages that were given up.
+    /// Durable messages on the dead-letter list.
     pub dead_messages: Shards<MessageId, DeadMessage>,
 }
 

@@ -1,5 +1,4 @@
-//! Iterates over sorted keys of the database: over one range, the union of several, or the intersection of
-//! such unions.
+//! Iterates over sorted database keys. Key ranges can be combined by union and intersection.
 
 use std::ops::Bound;
 
@@ -7,10 +6,11 @@ use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions, Snapshot};
 
 use super::view::Range;
 
-/// Keys examined in one walk.
+/// The maximum number of keys that one walk examines.
 pub const STEPS_MAX: usize = 50_000;
 
-/// The keys with a prefix and between two bounds, without the prefix, in ascending or descending order.
+/// An ascending or descending iterator over a range of keys with a common prefix. It returns the keys without
+/// the prefix.
 pub struct Branch<'a> {
     keys: DBRawIteratorWithThreadMode<'a, DB>,
     prefix: Vec<u8>,
@@ -18,7 +18,7 @@ pub struct Branch<'a> {
 }
 
 impl<'a> Branch<'a> {
-    /// Begins at the first key.
+    /// Creates an iterator that is positioned at its first key.
     pub fn new(
         snapshot: &'a Snapshot<'_>,
         prefix: Vec<u8>,
@@ -26,10 +26,10 @@ impl<'a> Branch<'a> {
         forward: bool,
     ) -> Branch<'a> {
         let with = |key: &[u8]| [&prefix, key].concat();
-        // The smallest key after another one is that key with a zero byte appended.
+        // Appending a zero byte to a key gives the next possible key.
         let after = |key: &[u8]| [&prefix, key, &[0]].concat();
         let mut end = prefix.clone();
-        *end.last_mut().expect("a prefix is never empty") += 1; // a status or the letter of a table, so never 255
+        *end.last_mut().expect("a prefix is never empty") += 1; // this status or letter is never 255
         let lower = match &bounds.0 {
             Bound::Included(key) => with(key),
             Bound::Excluded(key) => after(key),
@@ -112,7 +112,7 @@ impl Merged<'_> {
 /// A key without its prefix, and its value.
 pub type Entry = (Vec<u8>, Vec<u8>);
 
-/// The keys that are in every one of several unions of branches.
+/// Iterates over the intersection of several parts. Each part is a union of key ranges.
 pub struct Walk<'a> {
     parts: Vec<Merged<'a>>,
     forward: bool,
@@ -121,13 +121,13 @@ pub struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Each part is a list of branches that are united.
+    /// A key belongs to a part if any branch of that part contains it.
     pub fn new(parts: Vec<Vec<Branch<'a>>>, forward: bool) -> Walk<'a> {
         Walk { parts: parts.into_iter().map(Merged).collect(), forward, steps: 0, stopped_at: None }
     }
 
-    /// The next key that is in every part, with its value from the first part; `None` at the end, or at the
-    /// limit of steps.
+    /// Returns the next key that all parts contain, with its value from the first part. Returns `None` at the
+    /// end, or when the step limit is reached.
     pub fn next(&mut self) -> Result<Option<Entry>, rocksdb::Error> {
         let forward = self.forward;
         let Some(mut wanted) = self.parts.first().and_then(|part| part.current(forward)).map(<[u8]>::to_vec)
@@ -164,12 +164,12 @@ impl<'a> Walk<'a> {
         self.steps >= STEPS_MAX
     }
 
-    /// Where the walk stopped at its limit. Every key up to this one was examined.
+    /// The last key that was examined, if the walk stopped at its step limit.
     pub fn stopped_at(&self) -> Option<&[u8]> {
         self.stopped_at.as_deref()
     }
 
-    /// The end of the keys, or the error that looks like one.
+    /// Checks why an iterator stopped, because a RocksDB error looks like the end of the keys.
     fn end(&self) -> Result<Option<Entry>, rocksdb::Error> {
         let branches = self.parts.iter().flat_map(|part| &part.0);
         branches.filter(|branch| !branch.keys.valid()).try_for_each(|branch| branch.keys.status())?;

@@ -1,4 +1,5 @@
-//! A frame, the unit of traffic: length of the body, kind, number of the request, and body.
+//! Nodes exchange data in frames. A frame consists of the body length, the kind, the request number and the
+//! body.
 
 use std::{io, time::Duration};
 
@@ -12,7 +13,7 @@ use tokio::{
 use super::FRAME_MAX;
 
 const HEADER: usize = 4 + 1 + 8;
-/// A peer that takes no bytes for this long counts as gone.
+/// A write fails if the peer accepts no bytes for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +21,7 @@ pub enum Kind {
     Request,
     /// Answers the request with the same number.
     Response,
-    /// Asks for a sign of life.
+    /// Checks that the peer is alive.
     Ping,
     Pong,
 }
@@ -67,9 +68,9 @@ impl Frame {
     }
 }
 
-/// Waits for an item and takes all that are there, up to `most`; returns 0 at the end of the channel. If the
-/// last batch had more than one item (`busy`), other tasks may first add theirs. Dropping the future loses no
-/// item: those already taken are in `batch`.
+/// Waits for an item, and then moves up to `most` queued items into `batch`. Returns 0 if the channel is
+/// closed. If the previous batch had several items (`busy`), yields once so that other tasks can queue more.
+/// The future is cancel-safe, because received items stay in `batch`.
 pub async fn gather<T>(
     waiting: &mut mpsc::Receiver<T>,
     batch: &mut Vec<T>,

@@ -1,4 +1,5 @@
-//! The handshake of a connection: who calls which node for what, and whether the other side accepts.
+//! The handshake of a connection. The caller sends its identity, the target node and the class of traffic.
+//! The listener then accepts or refuses the connection.
 
 use std::{io, time::Duration};
 
@@ -27,7 +28,7 @@ pub enum Class {
     /// Requests that a node sends on behalf of its callers.
     Forward,
     Snapshot,
-    /// Questions of a node that has no cluster yet; nothing else.
+    /// Only the discovery requests of a node that has not joined a cluster yet.
     Join,
 }
 
@@ -51,7 +52,7 @@ pub struct Hello {
     pub node: u64,
     /// Identifies the data folder of the caller.
     pub incarnation: Uuid,
-    /// The node that the caller wants to reach; `None` for any.
+    /// The node that the caller wants to reach, or `None` if any node will do.
     pub to: Option<u64>,
 }
 
@@ -61,7 +62,7 @@ impl Hello {
         Hello { group: GROUP, class, cluster, node, incarnation, to }
     }
 
-    /// Whether `local` accepts the caller. The service checks what the membership knows about it.
+    /// Checks the caller against this node's identity. The service checks the membership separately.
     pub fn check(&self, local: Local) -> Result<(), Refusal> {
         if self.group != GROUP {
             return Err(Refusal::UnknownGroup);
@@ -95,14 +96,14 @@ where
     timeout(HANDSHAKE_TIMEOUT, dialogue).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
-/// The first half of the listening side: receives the hello. [`reply`] must follow.
+/// Receives the caller's hello. The listener must then call [`reply`].
 pub async fn listen(reader: &mut (impl AsyncRead + Unpin)) -> Greeting<Hello> {
     let (protocol, hello) =
         timeout(HANDSHAKE_TIMEOUT, receive::<Hello>(reader)).await.map_err(|_| io::ErrorKind::TimedOut)??;
     Ok(hello.ok_or(Refusal::Protocol(protocol)))
 }
 
-/// The second half of the listening side.
+/// Completes the handshake by accepting or refusing the caller.
 pub async fn reply(writer: &mut (impl AsyncWrite + Unpin), answer: Result<(), Refusal>) -> io::Result<()> {
     // A caller with another protocol version reads only the version, which comes first.
     timeout(HANDSHAKE_TIMEOUT, send(writer, &answer)).await.map_err(|_| io::ErrorKind::TimedOut)?
@@ -119,7 +120,7 @@ async fn send(writer: &mut (impl AsyncWrite + Unpin), content: &impl Serialize) 
     writer.write_all(&message).await
 }
 
-/// The sender's protocol version, and its message if this node has the same version.
+/// Returns the sender's protocol version. Also returns the message if both nodes use the same version.
 async fn receive<T: DeserializeOwned>(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<(u16, Option<T>)> {
     let garbled = || io::Error::new(io::ErrorKind::InvalidData, "this is not the peer protocol");
     if reader.read_u32_le().await? != MAGIC {

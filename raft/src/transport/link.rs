@@ -30,17 +30,17 @@ use crate::ticker;
 const QUEUE: usize = 1024;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// Shorter than an election timeout, so that the leader reaches a node that comes back before that node
-/// stands.
+/// The longest pause between connection attempts. It is shorter than the election timeout, so the leader
+/// reaches a restarted node before that node starts an election.
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 const TICK: Duration = Duration::from_millis(500);
-/// If an answer is due and nothing arrives for this long, a ping is sent.
+/// A ping is sent if a response is pending and nothing arrives for this long.
 const PING_AFTER: Duration = Duration::from_secs(1);
 /// If nothing arrives for this long, not even an answer to a ping, the connection is dead. TCP itself would
 /// wait for minutes.
 const DEAD_AFTER: Duration = Duration::from_millis(2500);
-/// The slowest pace, in bytes per millisecond, at which a long request may travel while other connections
-/// show that the node is alive.
+/// The slowest tolerated transfer rate of a large request. The request gets this extra time only while other
+/// connections show that the peer is alive.
 const TRANSFER_BYTES_PER_MS_MIN: usize = 100;
 const COALESCE: usize = 64;
 
@@ -53,11 +53,11 @@ pub struct Outgoing {
     pub reply: Reply,
 }
 
-/// What the connections to one node share.
+/// The state that all connections to one node share.
 pub struct Target {
     pub node: u64,
     pub address: RwLock<String>,
-    /// When the node last sent anything on any connection, in milliseconds since `epoch`; zero if never.
+    /// When the last data from this node arrived, in milliseconds since `epoch`. Zero means never.
     pub last_received: AtomicU64,
     pub epoch: Instant,
 }
@@ -81,7 +81,7 @@ impl Target {
     }
 }
 
-/// The queue of a connection. The connection ends with the last clone.
+/// The request queue of a connection. Dropping the last clone closes the connection.
 #[derive(Clone)]
 pub struct Link {
     queue: mpsc::Sender<Outgoing>,
@@ -96,7 +96,7 @@ impl Link {
         Link { queue }
     }
 
-    /// Queues a request without waiting; `false` if the queue is full.
+    /// Queues a request without waiting. Returns `false` if the queue is full.
     pub fn send(&self, request: Outgoing) -> bool {
         self.queue.try_send(request).is_ok()
     }
@@ -106,7 +106,7 @@ struct Driver {
     target: Arc<Target>,
     hello: Hello,
     requests: mpsc::Receiver<Outgoing>,
-    /// The refusal that was already logged.
+    /// Keeps the same refusal from being logged repeatedly.
     logged_refusal: Option<Refusal>,
 }
 
@@ -150,7 +150,7 @@ impl Driver {
         }
     }
 
-    /// Fails requests at once until the pause is over; `None` if no caller is left.
+    /// Rejects all requests until the pause is over. Returns `None` if the queue is closed.
     async fn reject_during_pause(&mut self, pause: Duration, error: &CallError) -> Option<()> {
         let pause = sleep(pause);
         tokio::pin!(pause);
@@ -172,15 +172,16 @@ struct Session {
     answers: JoinHandle<()>,
     next_id: u64,
     buffer: BytesMut,
-    /// How long the longest request without an answer may travel.
+    /// The time allowed for transferring the largest pending request.
     transfer_time: Duration,
 }
 
-/// Requests without an answer. If a caller gives up, its answer is still due from the other side.
+/// The requests that await a response. The peer is expected to respond even if the caller has given up.
 #[derive(Default)]
 struct Pending {
     replies: Mutex<HashMap<u64, Reply>>,
-    /// Since when a sign of life is due, in milliseconds since the target's epoch; zero if none is due.
+    /// When this connection started waiting for the peer, in milliseconds since [`Target::epoch`]. Zero means
+    /// that it is not waiting.
     due_since: AtomicU64,
 }
 
@@ -222,7 +223,7 @@ impl Session {
         }
     }
 
-    /// Numbers the requests and puts them into the buffer. Those whose caller has given up are dropped.
+    /// Numbers the requests and puts them into the buffer. A request is dropped if its caller has given up.
     fn take(&mut self, batch: &mut Vec<Outgoing>) {
         let mut replies = self.pending.replies.lock();
         if replies.is_empty() {
@@ -241,7 +242,7 @@ impl Session {
         }
     }
 
-    /// Whether the other side has been silent for too long. Sends pings before that.
+    /// Whether the peer has been silent for too long. After a shorter silence, this call sends a ping.
     fn is_dead(&mut self) -> bool {
         self.pending.replies.lock().retain(|_, reply| !reply.is_closed());
         let since = self.pending.due_since.load(Ordering::Relaxed);

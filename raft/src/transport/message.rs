@@ -25,18 +25,18 @@ pub enum Request {
     /// Without log entries, this is a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<u64>),
-    /// A pre-vote: whether the receiver would vote for the sender.
+    /// Asks whether the receiver would vote for the sender.
     PreVote(PreVote),
-    /// Stand for election now, because the leader resigns.
+    /// Asks the receiver to start an election now, because the leader is stepping down.
     Elect,
-    /// Proposals in the form of [`join_proposals`].
+    /// Forwards proposals, encoded by [`join_proposals`].
     Propose(Bytes),
     /// Asks for the log index that a linearizable read must wait for.
     ReadIndex,
     /// A request for the [`AskHandler`](crate::replica::AskHandler).
     Ask(Bytes),
     Status,
-    /// Asks for the id of the cluster, and whether it knows the sender `node`.
+    /// Asks for the cluster id, and whether the id `node` has ever been used in the cluster.
     Cluster {
         node: u64,
     },
@@ -52,10 +52,10 @@ pub enum Request {
     },
     /// Hand over the leadership.
     Transfer {
-        /// `None` for the voter with the longest log.
+        /// The successor. If `None`, the voter with the longest log is chosen.
         to: Option<u64>,
     },
-    /// Do not stand for election for a moment, because another node is about to be asked to.
+    /// Asks the receiver to delay its own election briefly, because a leadership transfer is in progress.
     PostponeElection,
     /// Asks for the cluster time.
     Time,
@@ -108,17 +108,17 @@ pub enum Response {
         /// Whether the id of the sender was ever used.
         known: bool,
     },
-    /// To [`Request::Join`] and [`Request::Change`].
+    /// Answers [`Request::Join`] and [`Request::Change`].
     Changed(Result<(), MembershipError>),
-    /// To the snapshot requests: the receiver's vote, which is higher than the sender's if that no longer
-    /// leads.
+    /// Answers a snapshot request with the receiver's vote. A higher vote tells the sender that it is no
+    /// longer the leader.
     Snapshot(Vote),
-    /// The node cannot do this now. The text is for the log.
+    /// The node cannot serve the request now. The text gives the reason, for logging.
     Unable(String),
-    /// To [`Request::Transfer`]: the new leader.
+    /// Answers [`Request::Transfer`] with the new leader.
     Transferred(Result<NodeId, TransferError>),
     Time(Timestamp),
-    /// To [`Request::Time`], from a node that does not know the time: its guess.
+    /// Answers [`Request::Time`] with an estimate, if the node does not know the cluster time.
     Guess(Timestamp),
 }
 

@@ -1,6 +1,6 @@
-//! The transport between nodes: requests and answers in frames over TCP, on one port. Each class of traffic
-//! has a connection of its own, and so have long log entries, so that neither they nor a snapshot or a burst
-//! of forwarded requests delay a heartbeat. The messages are in [`message`].
+//! The transport between nodes, which sends the messages of [`message`] in frames over one TCP port. Each
+//! class of traffic has its own connection, and large appends use an additional one. Heartbeats are therefore
+//! not delayed by snapshots, large appends or bursts of forwarded requests.
 
 mod error;
 #[doc(hidden)]

@@ -1,5 +1,5 @@
-//! The connections to the other nodes: their addresses, one connection per class, and when each node last
-//! answered. The address of a node must be set before its first request.
+//! Manages the connections to the other nodes, and tracks when each node last responded. The address of a
+//! node must be set before a request is sent to it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,8 +26,7 @@ use super::{
     socket::connect,
 };
 
-/// Longer requests of the Raft class have a connection of their own, so that heartbeats and votes can
-/// overtake them.
+/// Raft requests above this size use a separate connection, so that heartbeats and votes can overtake them.
 const SHORT_MAX: usize = 32 << 10;
 
 /// The connections to all other nodes. Clones share them.
@@ -45,7 +44,7 @@ struct Inner {
 
 struct Peer {
     target: Arc<Target>,
-    /// By class, and by whether the connection is for long requests.
+    /// The connections, keyed by class and by whether they carry large requests.
     links: Mutex<BTreeMap<(Class, bool), Link>>,
 }
 
@@ -64,13 +63,13 @@ impl Answer {
 }
 
 impl Peers {
-    /// Knows no other node yet.
+    /// Creates an empty set of peers.
     pub fn new(local: Local) -> Peers {
         let (peers, transfers) = Default::default();
         Peers { inner: Arc::new(Inner { local, epoch: Instant::now(), peers, transfers }) }
     }
 
-    /// Locked for reading while a snapshot is sent, until it is installed.
+    /// Each outgoing snapshot transfer holds this lock for reading until the snapshot is installed.
     pub fn transfers(&self) -> &tokio::sync::RwLock<()> {
         &self.inner.transfers
     }
@@ -79,7 +78,7 @@ impl Peers {
         self.inner.local
     }
 
-    /// Sets the address of a node. A connection to an old address ends by itself.
+    /// Sets the address of a node. Connections to its previous address are dropped.
     pub fn set_address(&self, node: u64, address: &str) {
         let known = self.inner.peers.read().get(&node).cloned();
         let Some(peer) = known else {
@@ -104,7 +103,8 @@ impl Peers {
         self.inner.peers.write().retain(|node, _| nodes.contains(node));
     }
 
-    /// Sends a request at once, in the order of the calls; [`Answer::within`] waits for the answer.
+    /// Queues a request immediately, preserving the order of the calls. Use [`Answer::within`] to wait for
+    /// the response.
     pub fn send(&self, node: u64, request: &Request) -> Result<Answer, CallError> {
         let body = encode(request);
         if body.len() > FRAME_MAX {
@@ -122,7 +122,7 @@ impl Peers {
         self.send(node, request)?.within(time_limit).await
     }
 
-    /// Whether the transport of a node answers. Its consensus may still hang.
+    /// Whether a node answers a ping. It may do so even if its Raft core is stuck.
     pub async fn ping(&self, node: u64, time_limit: Duration) -> bool {
         let Ok(answer) = self.queue(node, Class::Raft, Kind::Ping, Bytes::new()) else { return false };
         matches!(timeout(time_limit, answer.body).await, Ok(Ok(Ok(_))))
@@ -153,7 +153,7 @@ impl Peers {
     }
 }
 
-/// Asks the node that listens at an address, on a separate connection.
+/// Sends one request to an address over a temporary connection.
 pub async fn ask_once(
     address: &str,
     local: Local,

@@ -1,5 +1,5 @@
-//! The listening side: accepts a limited number of connections, checks the handshake, passes requests to the
-//! service in the order of their arrival, and writes the answers as they come.
+//! Accepts a limited number of peer connections and checks their handshakes. Requests are passed to the
+//! service in order of arrival, and each response is sent as soon as it is ready.
 
 use std::{collections::BTreeSet, future::Future, io, net::SocketAddr, pin::Pin, sync::Arc};
 
@@ -19,12 +19,13 @@ use super::{
     socket::{Reader, Writer, split},
 };
 
-/// Connections at once: four for each peer, and a few that are being opened or have just broken.
+/// The maximum number of open connections. Each peer needs four, plus a few while it reconnects.
 const CONNECTIONS_MAX: usize = 256;
-/// Requests of one connection in progress. More are read only after an answer was written.
+/// The maximum number of concurrent requests per connection. At the limit, reading pauses until a response is
+/// written.
 const IN_FLIGHT_MAX: usize = 1024;
 const COALESCE: usize = 64;
-/// Distinct refusals that are logged, once each.
+/// The maximum number of distinct refusals that are logged. Each is logged only once.
 const LOGGED_REFUSALS_MAX: usize = 64;
 
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -33,17 +34,17 @@ pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 pub trait Service: Send + Sync + 'static {
     /// Whether the membership allows this caller.
     fn admit(&self, hello: &Hello) -> Result<(), Refusal>;
-    /// Called in the order of arrival. Long work belongs into the future.
+    /// Called for each request in order of arrival. Slow work must be done in the returned future.
     fn serve(&self, from: &Hello, request: Request) -> BoxFuture<Response>;
 }
 
-/// A port with a service behind it. Dropping it closes every connection.
+/// Serves a [`Service`] on a port. Dropping the server closes every connection.
 pub struct Server {
     task: JoinHandle<()>,
 }
 
 impl Server {
-    /// The socket is already bound.
+    /// Starts accepting connections on a bound socket.
     pub fn start(listener: TcpListener, local: Local, service: Arc<dyn Service>) -> Server {
         let server = Arc::new(PeerServer { local, service, logged_refusals: Mutex::default() });
         Server { task: tokio::spawn(accept(listener, server)) }
@@ -141,7 +142,8 @@ async fn read_requests(
                 tokio::spawn(async move {
                     let mut body = encode(&work.await);
                     if body.len() > FRAME_MAX {
-                        // The other side would close the connection, and lose every other request on it.
+                        // An oversized frame would make the peer close the connection, which would fail all
+                        // other requests on it.
                         let why = format!("an answer of {} bytes is too long", body.len());
                         tracing::warn!(peer, why);
                         body = encode(&Response::Unable(why));

@@ -1,5 +1,5 @@
-//! The transfer of a snapshot: the files of a folder in chunks, each acknowledged before the next is sent.
-//! The store checks the files against their manifest before it installs them.
+//! Transfers the files of a snapshot in chunks. Each chunk is acknowledged before the next is sent. The store
+//! checks the files against their manifest before it installs them.
 
 use std::{
     collections::BTreeMap,
@@ -23,14 +23,15 @@ use crate::types::{Snapshot, SnapshotFolder, SnapshotMeta, Vote};
 
 const CHUNK: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(15);
-/// The receiver reads everything again and opens a database. If it dies, the connection notices.
+/// Installing is slow, because the receiver verifies all files and opens a database. A dead receiver is
+/// detected earlier, by the pings of the connection.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Announces a snapshot.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Offer {
     pub transfer: Uuid,
-    /// The vote with which the sender leads.
+    /// The vote that made the sender the leader.
     pub vote: Vote,
     pub meta: SnapshotMeta,
     /// File names with their lengths in bytes.
@@ -58,7 +59,7 @@ pub enum SendError {
 /// Returns the receiver's vote, which is higher than `vote` if the receiver follows another leader.
 pub async fn send(peers: &Peers, node: u64, vote: Vote, snapshot: &Snapshot) -> Result<Vote, SendError> {
     let _sending = peers.transfers().read().await;
-    // All files are opened first, because a newer snapshot may delete their names at any time.
+    // Open all files first, because they may be deleted as soon as a newer snapshot exists.
     let folder = snapshot.snapshot.path.clone();
     let files = blocking(move || open_all(&folder)).await.map_err(io::Error::other)??;
     let sizes = files.iter().map(|(name, (_, size))| (name.clone(), *size)).collect();
@@ -104,7 +105,7 @@ fn open_all(folder: &Path) -> io::Result<BTreeMap<String, (File, u64)>> {
     Ok(files)
 }
 
-/// The next chunk of a file. An empty one is an error.
+/// Reads the next chunk of a file. Fails if the file has no more data.
 fn part(file: &File) -> io::Result<Bytes> {
     let mut bytes = Vec::with_capacity(CHUNK);
     match file.take(CHUNK as u64).read_to_end(&mut bytes)? {
@@ -140,7 +141,7 @@ impl Receiving {
         self.offer.transfer
     }
 
-    /// Deletes what was received. If that fails, the next start deletes it.
+    /// Deletes the received files. If that fails, the next start deletes them.
     pub async fn discard(self) {
         let _ = blocking(move || std::fs::remove_dir_all(self.folder.path)).await;
     }
@@ -165,7 +166,7 @@ impl Receiving {
         Ok(())
     }
 
-    /// The complete snapshot. The store checks and syncs it when it installs it.
+    /// Returns the complete snapshot. The store verifies and syncs the files during installation.
     pub fn finish(self) -> (Vote, Snapshot) {
         let Offer { vote, meta, .. } = self.offer;
         (vote, Snapshot { meta, snapshot: Box::new(self.folder) })

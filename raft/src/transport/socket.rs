@@ -1,5 +1,5 @@
-//! Opens TCP connections and splits them into their two directions. TLS belongs here: both functions would
-//! wrap the stream.
+//! Opens TCP connections and splits them into a reader and a writer. To add TLS, wrap the stream in these two
+//! functions.
 
 use std::{io, time::Duration};
 
@@ -18,7 +18,7 @@ pub async fn connect(address: &str, time_limit: Duration) -> io::Result<(Reader,
     split(stream)
 }
 
-/// Prepares an open connection.
+/// Sets the socket options and splits the stream.
 pub fn split(stream: TcpStream) -> io::Result<(Reader, Writer)> {
     stream.set_nodelay(true)?;
     watch(&stream)?;

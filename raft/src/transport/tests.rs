@@ -30,7 +30,8 @@ fn local(node: u64) -> Local {
     Local { node, incarnation: Uuid::from_u128(u128::from(node)), cluster: Some(Uuid::from_u128(99)) }
 }
 
-/// Echoes requests. `slow` waits for a permit of the gate, and the answer to `long` is longer than a frame.
+/// Echoes requests. The request `slow` first waits for a permit from `gate`. The request `long` gets a
+/// response that exceeds the frame limit.
 #[derive(Default)]
 struct Echo {
     served: AtomicUsize,
@@ -87,7 +88,7 @@ async fn answers_find_their_requests_in_any_order() {
     let slow = peers.send(THEM, &ask("slow")).unwrap();
     assert_eq!(echo(&peers, "quick").await, Ok("quick".into()));
     assert!(peers.silent_for(THEM).is_some_and(|silent| silent < TIMEOUT));
-    // Longer than a silent peer is tolerated: pings show that the node is alive.
+    // Wait longer than the timeout for a silent peer. Pings must keep the connection open.
     sleep(Duration::from_secs(4)).await;
     gate.add_permits(1);
     assert!(matches!(slow.within(TIMEOUT).await, Ok(Response::Ask(text)) if text == "slow"));

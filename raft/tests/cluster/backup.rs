@@ -1,4 +1,4 @@
-//! A backup of a follower during writes, and the new cluster that is restored from it.
+//! Backs up a follower during writes, and restores a new cluster from the backup.
 
 use std::sync::{
     Arc,

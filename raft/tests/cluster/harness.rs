@@ -1,4 +1,4 @@
-//! Nodes in one process on loopback. Each has a folder and a port that survive its restarts.
+//! Runs several nodes in one process, on loopback. Each node keeps its folder and port across restarts.
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 

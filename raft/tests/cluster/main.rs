@@ -172,7 +172,8 @@ async fn a_leader_with_a_damaged_snapshot_stops() {
                 let mut bytes = std::fs::read(&path).unwrap();
                 let middle = bytes.len() / 2;
                 bytes[middle] ^= 1;
-                // A new file, because the state may share the old one by a hard link.
+                // Replace the file instead of overwriting it, because the state database may have a hard link
+                // to it.
                 std::fs::remove_file(&path).unwrap();
                 std::fs::write(&path, bytes).unwrap();
             }
@@ -289,14 +290,14 @@ async fn a_node_that_was_removed_cannot_come_back_under_its_id() {
         );
     };
     refused(&mut cluster, "an-empty-disk").await;
-    // The other nodes know it, too, and so does a restarted one.
+    // The removal is still remembered after the leader is killed and restarted.
     let leader = cluster.leader().await;
     cluster.places[leader].kill();
     cluster.restart(leader).await;
     refused(&mut cluster, "another-empty-disk").await;
 }
 
-/// The new node accepted a leader that was then lost, together with the admission.
+/// Simulates a leader that contacted the new node, but failed before the admission was committed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_admission_was_lost_asks_again_when_it_starts() {
     let mut cluster = Cluster::of(1).await;
@@ -377,8 +378,8 @@ async fn a_leader_without_a_majority_refuses_and_recovers_with_the_longest_log()
     .await;
     assert_eq!(one(&alone, set("refused", "1")).await, Err(Unavailable::NoLeader));
     assert_eq!(alone.read_barrier().await, Err(Unavailable::NoLeader));
-    // Only the old leader has the log entry `only.here`. It therefore denies this follower every pre-vote,
-    // and the follower never stands.
+    // Only the old leader has the log entry that sets `only.here`. It therefore rejects the follower's
+    // pre-votes, and the follower never starts an election.
     let term = alone.leadership().borrow().term;
     cluster.restart(followers[0]).await;
     done(cluster.places[followers[0]].node(), set("again", "1")).await;

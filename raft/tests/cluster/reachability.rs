@@ -1,4 +1,4 @@
-//! Nodes that others cannot reach, or reach only slowly.
+//! Tests with nodes that are unreachable or behind a slow link.
 
 use std::{net::SocketAddr, time::Duration};
 

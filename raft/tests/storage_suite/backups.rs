@@ -1,5 +1,5 @@
-//! Backups: files at one log index, restored into the data folder of a new cluster. Incomplete and damaged
-//! files are rejected.
+//! Makes backups and restores them into the data folder of a new cluster. Incomplete and damaged files must
+//! be rejected.
 
 use std::{
     fs,
@@ -32,7 +32,7 @@ async fn begin(node: &Node) -> Backup {
     Backup::make(&node.reader, CLUSTER, 1, 5_000).await.unwrap()
 }
 
-/// A backup of a node with some history, in a folder.
+/// Creates a node with some history, and writes its backup below `folder`.
 async fn file_in(folder: &Path) -> PathBuf {
     let data = folder.join("data");
     let node = node_with_history(&data).await;
@@ -68,7 +68,7 @@ async fn a_restored_backup_is_the_same_state_in_a_new_cluster() {
     let backup = begin(&node).await;
     let (index, hash) = node.reader.state_hash().await.unwrap();
     let expected = node.reader.inspect(rows).await.unwrap();
-    // Log entries that are applied while the backup is written are not in it.
+    // The backup must not contain log entries that are applied while it is being written.
     node.add_history(20, 4).await;
     node.reader.sync().await.unwrap();
     let size = backup.size();
@@ -107,7 +107,7 @@ async fn a_restored_backup_is_the_same_state_in_a_new_cluster() {
     );
     let vote = again.log.read_vote().await.unwrap().unwrap();
     assert!(vote.leader_id.term > manifest.applied().leader_id.term && !vote.committed);
-    // The start of openraft has made a snapshot for nodes that join.
+    // At startup, openraft has made a snapshot for nodes that join later.
     assert_eq!(again.machine.get_current_snapshot().await.unwrap().unwrap().meta.last_log_id, applied);
     again.commit(&[set("a.key", 9)]).await;
     drop(again);
@@ -178,7 +178,7 @@ async fn damaged_truncated_foreign_and_newer_files_are_refused() {
         check(&path, &wrong, "TooNew");
     }
     check(&path, &with_manifest(&whole, |manifest| manifest.files[0].name = "../escaped".into()), "Damaged");
-    // All checksums are right, so only the rows themselves show the mistake.
+    // All checksums are correct, so only rehashing the rows reveals the mismatch.
     check(&path, &with_manifest(&whole, |manifest| manifest.state_hash ^= 1), "Damaged");
     fs::write(&path, &whole).unwrap();
     restore(&path, &folder.path().join("restored"), 1).unwrap();
@@ -220,7 +220,7 @@ async fn a_data_folder_with_anything_in_it_is_left_alone() {
     let missing = restore(&folder.path().join("nothing"), &folder.path().join("new"), 1).unwrap_err();
     assert_eq!(missing.exit_code(), 2, "{missing}");
     assert!(!folder.path().join("new").exists());
-    // A mount point exists already, and cannot be replaced by renaming another folder.
+    // The data folder may be an existing mount point, which a rename cannot replace.
     fs::create_dir(folder.path().join("new")).unwrap();
     restore(&path, &folder.path().join("new"), 1).unwrap();
 }

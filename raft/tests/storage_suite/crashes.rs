@@ -1,4 +1,4 @@
-//! What a crash, a torn write or a damaged disk leaves behind, and how the next start handles it.
+//! Tests how a node starts after a crash, a torn write or damage to its disk.
 
 use std::{
     fs,
@@ -49,8 +49,8 @@ async fn a_leader_gives_up_its_term_on_a_restart() {
     }
 }
 
-/// The sync of a leader's log entries waits for nothing but its disk, because the answers of its followers
-/// count only after it.
+/// A leader must sync its entries promptly, because the acknowledgements of followers count only after that
+/// sync.
 #[tokio::test]
 async fn a_leader_syncs_its_entries_without_waiting() {
     let folder = tempfile::tempdir().unwrap();
@@ -74,8 +74,7 @@ async fn unflushed_changes_are_applied_again_from_the_log() {
     let flushed = node.reader.applied().borrow().unwrap().index;
     node.add_history(4, 4).await;
     let applied = *node.reader.applied().borrow();
-    // The expected hash is from a second node, because reading it on this one would write its state to the
-    // disk.
+    // A second node provides the expected hash, because reading the hash would flush the first node's state.
     let other_folder = tempfile::tempdir().unwrap();
     let mut other = Node::open(other_folder.path()).await;
     let all = node.log.try_get_log_entries(1..).await.unwrap();

@@ -67,7 +67,7 @@ impl Node {
         Ok(node)
     }
 
-    /// Like [`Node::open_with`], but without a first log entry, which a joining node does not have.
+    /// Like [`Node::open_with`], but leaves a new log empty, as on a node that is joining.
     pub async fn open_as_is(data: &Path, options: OpenOptions) -> Result<Node, StartError> {
         let opened = orc_raft::store::open(data, options)?;
         let mut node = Node {
@@ -114,7 +114,7 @@ impl Node {
         self.machine.apply([entry]).await.unwrap().remove(0).0
     }
 
-    /// Creates a mixed history: keys with versions, a component, and tasks of which most end.
+    /// Creates a mixed history of versioned keys, a component and tasks. Most of the tasks complete.
     pub async fn add_history(&mut self, from: u32, rounds: u32) {
         for round in from..from + rounds {
             let number = u128::from(round);
@@ -128,7 +128,7 @@ impl Node {
         }
     }
 
-    /// Creates tasks that fail for good, one after the other.
+    /// Creates tasks one at a time, and fails each of them permanently.
     pub async fn fail_tasks(&mut self, numbers: std::ops::Range<u128>) {
         self.commit(&[register(), connect(u128::MAX)]).await;
         for number in numbers {

@@ -1,4 +1,4 @@
-//! Reads: rows in memory and on the disk as one, events from both, and notifications.
+//! Tests notifications, and reads that combine rows or events from memory and from the disk.
 
 use std::sync::{
     Arc,

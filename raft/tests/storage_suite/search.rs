@@ -1,5 +1,5 @@
-//! Searches over live and ended rows, compared with a scan of all rows. Also deletions, and the rebuild of
-//! the index.
+//! Compares searches over live and ended rows with a full scan. Also tests deleting rows and rebuilding the
+//! index.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -18,7 +18,7 @@ fn id(number: u128) -> RunId {
     RunId(Uuid::from_u128(number))
 }
 
-/// A run of one of five workflows, with labels that some other runs have, too.
+/// Creates a run of one of five workflows. Several runs share each label.
 fn run(number: u128) -> Command {
     let Command::CreateRun(create) = create_run(number) else {
         unreachable!("`create_run` returns this command")
@@ -39,12 +39,12 @@ fn run(number: u128) -> Command {
     }))
 }
 
-/// Live and ended runs. Some of the ended ones are on the disk, others only in memory.
+/// Creates a node with live and ended runs. Only some of the ended runs are flushed to the disk.
 async fn filled(data: &Path) -> Node {
     let mut node = Node::open(data).await;
     for number in 1..=RUNS {
         node.commit(&[run(number)]).await;
-        // Runs end in another order than they begin.
+        // The runs end in a different order than they were created.
         let ends = if number % 2 == 0 { number / 2 } else { number };
         if number % 7 != 3 {
             node.commit(&[cancel_run(ends)]).await;
@@ -198,7 +198,7 @@ async fn a_search_matches_a_scan_of_all_rows() {
                 assert_eq!(total.is_some(), is_known);
             }
         }
-        // The second round has all rows on the disk, and the third one is after a restart.
+        // The second round runs with all rows on the disk, and the third round runs after a restart.
         node.reader.sync().await.unwrap();
         if round == 1 {
             drop(node);
@@ -302,7 +302,7 @@ fn open_state(data: &Path) -> DB {
     DB::open(&Options::default(), folders.find(is_state).unwrap()).unwrap()
 }
 
-/// The entries of the indexes, except those by expiry.
+/// Returns all index entries except those of the expiry index.
 fn index_of(data: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let db = open_state(data);
     let all = db.iterator(IteratorMode::Start).map(Result::unwrap);

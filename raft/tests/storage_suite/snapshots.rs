@@ -1,4 +1,4 @@
-//! Snapshots: built on one node, installed on another, and rejected where they do not fit.
+//! Builds snapshots on one node and installs them on another. Old and damaged snapshots must be rejected.
 
 use std::{
     fs,
@@ -85,7 +85,7 @@ async fn an_installed_snapshot_is_the_same_state() {
     assert_eq!(follower.reader.key(&key), leader.reader.key(&key));
     assert_eq!(follower.reader.key(&"a.other".parse().unwrap()), None);
 
-    // openraft purges the log and continues, and a restart finds the same state.
+    // openraft now purges the log. The state must be the same after a restart.
     let last = snapshot.meta.last_log_id.unwrap();
     follower.log.purge(last).await.unwrap();
     drop(follower);
@@ -118,7 +118,8 @@ async fn reads_during_a_snapshot_installation_are_not_newer_than_reported() {
     let folder = receive(&mut follower, &snapshot).await;
     let reader = follower.reader.clone();
     let (go_on, held) = mpsc::sync_channel(1);
-    // The apply thread is busy: the database of the snapshot is in place, but its rows are not in memory yet.
+    // Block the apply thread. The snapshot's database is then installed, but its rows cannot reach memory
+    // yet.
     let busy = tokio::spawn({
         let reader = reader.clone();
         async move { reader.inspect(move |_| held.recv().is_ok()).await }
@@ -150,7 +151,7 @@ async fn a_crash_between_installing_and_purging_is_survived() {
     let snapshot = build(&mut leader).await;
     let last = snapshot.meta.last_log_id.unwrap();
     let mut follower = Node::open(folders[1].path()).await;
-    // openraft hides the log entries that a snapshot replaces before it is installed.
+    // openraft purges the log before the snapshot is installed.
     follower.log.purge(last).await.unwrap();
     let folder = receive(&mut follower, &snapshot).await;
     follower.machine.install_snapshot(&snapshot.meta, folder).await.unwrap();
@@ -168,7 +169,8 @@ async fn a_snapshot_not_installed_before_a_crash_is_deleted() {
     let snapshot = build(&mut leader).await;
     let follower = Node::open(folders[1].path()).await;
     drop(follower);
-    // A received snapshot gets its final name before the state made from it becomes current.
+    // Simulate a crash after the received snapshot got its final name, but before it became the current
+    // state.
     let kept = folders[1].path().join("group-0/snapshots").join(&snapshot.meta.snapshot_id);
     fs::create_dir(&kept).unwrap();
     copy(&snapshot.snapshot.path, &kept);
@@ -191,7 +193,7 @@ async fn a_node_that_joined_by_snapshot_can_restart() {
     check_entry_after_snapshot(joined, folder.path()).await;
 }
 
-/// Installs a snapshot while the first log entry after it is appended, then opens the node again.
+/// Installs a snapshot and concurrently appends the next log entry. Then reopens the node.
 async fn check_entry_after_snapshot(mut follower: Node, data: &std::path::Path) {
     let folder = tempfile::tempdir().unwrap();
     let mut leader = Node::open(folder.path()).await;
