@@ -32,14 +32,15 @@ use crate::{
     state::{AnswerRecord, State},
 };
 
-/// Deadlines that one `AdvanceTime` handles; the next one handles the rest.
+/// The maximum number of deadlines that one `AdvanceTime` command handles. The rest wait for the next
+/// command.
 const DUE_MAX: usize = 256;
 
-/// Tokens to skip after a restore from a backup, in case `token_min` is too low because of a wrong clock. The
-/// old cluster cannot have issued as many since the backup.
+/// How many fencing tokens to skip after a restore from a backup, in case a wrong clock made `token_min` too
+/// low. The old cluster cannot have issued this many tokens since the backup.
 const TOKENS_SKIPPED: u64 = 1 << 32;
 
-/// The result of one entry. Its events are the latest in [`State::journal`].
+/// The result of applying one entry. The entry's events are appended to [`State::journal`].
 #[derive(Debug)]
 pub struct Applied {
     pub outcome: Outcome,
@@ -177,8 +178,8 @@ fn affected(event: &Event) -> usize {
     }
 }
 
-/// The answer to an accepted command. `twin` is the live run that a `CreateRun` found instead of starting a
-/// new one. The command's events begin at index `first` of the journal, and their numbers are above
+/// Builds the answer to an accepted command. `duplicate` is the live run that made a `CreateRun` unnecessary.
+/// The command's events begin at index `first` of the journal, and their sequence numbers are above
 /// `seq_before`.
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each command")]
 fn answer(
@@ -282,7 +283,7 @@ fn answer(
     }
 }
 
-/// Writes events that no rule decided, as a broken rule would, and processes their follow-ups.
+/// Simulates a bug in the rules by recording arbitrary events and processing their follow-ups.
 #[cfg(test)]
 pub(crate) fn record_events_of_broken_rule(state: &mut State, events: Vec<Event>) {
     let mut transition = Transition { state, effects: Vec::new(), follow_ups: VecDeque::new() };

@@ -1,5 +1,5 @@
-//! Effects: work for the actors that follows from events. An effect is a hint and may occur twice: the state
-//! is the source of truth, and [`outstanding`] derives the effects from it again.
+//! Effects are the work that actors must do after an event. An effect is only a hint and may be emitted
+//! twice. The state is the source of truth, and [`outstanding`] derives all pending effects from it.
 
 use alloc::boxed::Box;
 
@@ -16,25 +16,26 @@ use crate::{
 /// Work that an actor must do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
-    /// The node that holds the component's session sends it the task.
+    /// Sends a task to a component. The node that holds the component's session does this.
     DeliverTask { component: ComponentId, task: TaskId, token: Token },
-    /// The node that holds the component's session tells it to stop an attempt.
+    /// Asks a component to stop an attempt. The node that holds the component's session does this.
     CancelAttempt { component: ComponentId, task: TaskId, token: Token, reason: Text },
     /// The leader evaluates expressions and proposes the result.
     Evaluate { run: RunId, point: EvalPoint },
-    /// The node that holds this session closes it, because a newer one replaced it or the component was
-    /// removed.
+    /// Closes a session that was replaced, or whose component was removed. The node that holds the session
+    /// does this.
     CloseSession { component: ComponentId, session: SessionId },
     /// The leader sends a step's message and proposes the reply.
     SendMessage { run: RunId, step: StepIx },
-    /// The node that holds the component's session sends it the assigned durable messages, in order.
+    /// Sends a component its assigned durable messages, in order. The node that holds the component's session
+    /// does this.
     DeliverMessages { component: ComponentId },
-    /// The leader computes the next instant of a schedule and proposes it.
+    /// The leader computes the next occurrence of a schedule and proposes it.
     PlanSchedule { schedule: ScheduleId },
 }
 
-/// All effects that are still to be done, derived from the state alone. Closing old sessions is left out,
-/// because nothing waits for that.
+/// Derives all pending effects from the state. [`Effect::CloseSession`] is omitted, because no work depends
+/// on it.
 pub fn outstanding(state: &State) -> Box<dyn Iterator<Item = Effect> + '_> {
     let attempts = state.tasks.iter().filter_map(|(id, task)| {
         let assignment = task.assignment.as_ref()?;
@@ -63,7 +64,7 @@ pub fn outstanding(state: &State) -> Box<dyn Iterator<Item = Effect> + '_> {
 fn of_step(run: RunId, place: StepIx, step: &Step) -> Option<Effect> {
     match step.status {
         StepStatus::Evaluating => {
-            // The step's work is done; only its outputs are still to be evaluated.
+            // The step's work is done. Only its outputs are still to be evaluated.
             let returned = step.output.is_some();
             let point = if returned { EvalPoint::StepOutputs(place) } else { EvalPoint::Step(place) };
             Some(Effect::Evaluate { run, point })

@@ -10,17 +10,17 @@ use crate::{
     SnapshotEvent, StepIx, StepOutcome, Task, TaskId, Text, Timestamp, Token, TroubleEvent, WorkflowEvent,
 };
 
-/// A recorded fact. Stored: variants are only ever added at the end.
+/// A recorded fact. Events are stored, so add new variants only at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// A definition entered the state, for the first time or again after it had left memory.
+    /// A definition was loaded into the state. It is either new or had been evicted from memory.
     DefinitionAdded(Arc<Definition>),
     RunCreated(Box<CreateRun>),
     /// The run left the queue.
     RunStarted {
         run: RunId,
     },
-    /// No new attempts of the run start.
+    /// The run was paused, so it starts no new attempts.
     RunPaused {
         run: RunId,
     },
@@ -32,7 +32,7 @@ pub enum Event {
         run: RunId,
         reason: Text,
     },
-    /// The run reached its time limit; its steps are being cancelled.
+    /// The run reached its time limit. Its steps are being cancelled.
     RunTimedOut {
         run: RunId,
     },
@@ -47,7 +47,7 @@ pub enum Event {
         status: RunStatus,
         conclusion: Conclusion,
         outputs: Json,
-        /// The first failure that counts.
+        /// The failure that the run reports, normally its first.
         failure: Option<Failure>,
         parent: Option<Box<Parent>>,
     },
@@ -56,11 +56,11 @@ pub enum Event {
         step: StepIx,
         decision: Decision,
     },
-    /// A step started: its task exists, its children may start, or its delay runs.
+    /// A step started. For a task step, this event also creates the task.
     StepStarted {
         run: RunId,
         step: StepIx,
-        /// The step's config with expressions filled in, if it had any.
+        /// The evaluated config, if the step's config contains expressions.
         config: Option<Json>,
     },
     /// A step ended. If it had a task, the task was removed.
@@ -93,22 +93,22 @@ pub enum Event {
         task: TaskId,
         token: Token,
         failure: Failure,
-        /// The component disconnected or did not finish the attempt before it was drained.
+        /// True if the component disconnected, or if its drain deadline expired during the attempt.
         lost: bool,
-        /// When the next attempt may start; none if the task ends.
+        /// When the next attempt may start, or `None` if there is no retry.
         retry_at: Option<Timestamp>,
     },
     /// A running attempt was asked to stop.
     TaskCancelRequested {
         task: TaskId,
         reason: Text,
-        /// End of the grace time.
+        /// End of the grace period.
         deadline: Timestamp,
     },
     /// A standalone task ended.
     TaskEnded {
         task: TaskId,
-        /// Never skipped.
+        /// The outcome of a task is never `Skipped`.
         outcome: StepOutcome,
     },
     /// A component was registered, or its registration changed.
@@ -116,7 +116,7 @@ pub enum Event {
     ComponentConnected {
         component: ComponentId,
         session: Session,
-        /// Attempts that it still works on.
+        /// The attempts that the component is still executing.
         held: Vec<HeldAttempt>,
     },
     /// A connection was lost or closed.
@@ -124,14 +124,14 @@ pub enum Event {
         component: ComponentId,
         session: SessionId,
         end: SessionEnd,
-        /// End of the grace time to reconnect; none if the session was closed.
+        /// The deadline for reconnecting, or `None` if the session was closed deliberately.
         until: Option<Timestamp>,
     },
     /// A component has no session any more, and its attempts are lost.
     ComponentDisconnected(ComponentId),
     /// A component gets no new tasks. Attempts that have not ended by the given time are lost.
     ComponentDraining(ComponentId, Option<Timestamp>),
-    /// The time limit to drain a component has passed.
+    /// The drain deadline of a component has expired.
     DrainTimedOut(ComponentId),
     ComponentDeregistered(ComponentId),
     /// A state key was written or deleted.
@@ -165,11 +165,11 @@ pub enum Event {
         step: StepIx,
         outcome: StepOutcome,
     },
-    /// A step's work is done; its outputs are evaluated next.
+    /// A step's work is done. Its outputs are evaluated next.
     StepReturned {
         run: RunId,
         step: StepIx,
-        /// Result of the work, JSON.
+        /// Result of the work, as JSON.
         output: Json,
     },
     /// A step waits for a time.
@@ -195,10 +195,10 @@ pub enum Event {
     MessageAwaited {
         run: RunId,
         step: StepIx,
-        /// Recipient and content, JSON.
+        /// Recipient and content, as JSON.
         request: Json,
     },
-    /// A person approved or rejected.
+    /// A person approved or rejected the request of an approval step.
     ApprovalDecided {
         run: RunId,
         step: StepIx,
@@ -212,9 +212,9 @@ pub enum Event {
         name: Text,
         data: Json,
     },
-    /// A step took the oldest signal of this name.
+    /// A step consumed the oldest buffered signal with this name.
     SignalTaken {
-        /// The run that kept the signal; the step may belong to a child run.
+        /// The run that buffered the signal. The step may belong to one of its child runs.
         run: RunId,
         name: Text,
     },
@@ -223,7 +223,7 @@ pub enum Event {
         run: RunId,
         /// How the run ends unless a handler fails.
         conclusion: Conclusion,
-        /// In the order in which they run.
+        /// The handlers, in execution order.
         jobs: Vec<Job>,
     },
     HandlerEnded {
@@ -231,7 +231,7 @@ pub enum Event {
         job: Job,
         outcome: StepOutcome,
     },
-    /// Handlers that have not started are skipped, except `finally`, because the run was cancelled.
+    /// The run was cancelled, so its pending handlers are skipped, except for `finally`.
     HandlersDropped {
         run: RunId,
     },
@@ -242,7 +242,7 @@ pub enum Event {
         kind: Text,
         data: Json,
     },
-    /// A standalone task failed for good and is on the dead-letter list.
+    /// A standalone task failed permanently and is on the dead-letter list.
     TaskDeadLettered {
         task: TaskId,
         action: ActionName,
@@ -252,10 +252,10 @@ pub enum Event {
         task: TaskId,
         requeued_as: TaskId,
     },
-    /// Tasks were removed from the dead-letter list for good.
+    /// Tasks were removed from the dead-letter list permanently.
     DeadTasksDropped {
         tasks: Vec<TaskId>,
-        /// True if the list was full, false if a caller removed them.
+        /// True if the tasks were evicted from a full list, false if a user removed them.
         overflow: bool,
     },
     TaskPriorityChanged {
@@ -265,17 +265,17 @@ pub enum Event {
     /// Tasks of the action are no longer assigned.
     ActionPaused(ActionName),
     ActionResumed(ActionName),
-    /// Work was found that nothing can wake.
+    /// A run or task was found to be stuck.
     DeadlockDetected(Text),
-    /// Work that nothing could wake has ended or continues.
+    /// A run or task that was reported as stuck has ended or is making progress again.
     DeadlockResolved(Text),
-    /// Ended runs were deleted for good.
+    /// Ended runs were deleted permanently.
     RunsDeleted {
         runs: Vec<RunId>,
-        /// Rows with the items of their `foreach` steps.
+        /// The rows that hold the `foreach` items of these runs.
         fans: Vec<ForEachItemsKey>,
     },
-    /// Ended tasks were deleted for good.
+    /// Ended tasks were deleted permanently.
     TasksDeleted(Vec<TaskId>),
     Workflow(WorkflowEvent),
     Schedule(ScheduleEvent),
@@ -289,10 +289,10 @@ pub enum Event {
     },
     /// A snapshot of the state keys was created, restored or deleted.
     Snapshot(SnapshotEvent),
-    /// A client recorded a custom event: its type and its data, JSON.
+    /// A client posted a custom event with this type and data.
     Posted(Text, Json),
     Message(MessageEvent),
-    /// An error, its recovery, or a health check.
+    /// An error, a recovery from an error, or a health check.
     Trouble(TroubleEvent),
     /// A newer version of the rules applies from here on.
     RulesRaised(Rules),
@@ -302,11 +302,12 @@ pub enum Event {
         step: StepIx,
         output: Json,
     },
-    /// A run only waits now, and gives up its place under `maxConcurrentWorkflows`.
+    /// A run was suspended because all of its active steps are waiting. It no longer counts towards
+    /// `maxConcurrentWorkflows`.
     RunWaits {
         run: RunId,
     },
-    /// A run that had waited or was paused has a place again and continues.
+    /// A run that was suspended or paused has regained a run slot and continues.
     RunContinued {
         run: RunId,
     },
@@ -315,16 +316,16 @@ pub enum Event {
         run: RunId,
         step: StepIx,
     },
-    /// All steps of a run have ended and its outputs were evaluated; its handlers run next.
+    /// All steps of a run have ended and its outputs were evaluated. Its handlers run next.
     RunReturned {
         run: RunId,
-        /// JSON, or why the outputs cannot be evaluated.
+        /// The outputs, or the error from evaluating them.
         outputs: Result<Json, Failure>,
     },
 }
 
 impl Event {
-    /// None for events that concern no run, or several.
+    /// Returns the run that the event belongs to, or `None` if the event does not belong to exactly one run.
     #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
     pub fn run(&self) -> Option<RunId> {
         match self {
@@ -420,7 +421,7 @@ impl Event {
         }
     }
 
-    /// The run that can no longer wait, because something in it has ended or started.
+    /// Returns the run that this event wakes from suspension, if any.
     pub(crate) fn wakes_run(&self) -> Option<RunId> {
         match self {
             Event::StepEnded { run, .. }
@@ -438,7 +439,7 @@ impl Event {
 /// An event with its sequence number, log index and time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recorded {
-    /// Starts at 1 and has no gaps.
+    /// The sequence number, which starts at 1 and has no gaps.
     pub seq: u64,
     /// Log index.
     pub rev: u64,
@@ -447,7 +448,7 @@ pub struct Recorded {
 }
 
 impl Recorded {
-    /// Approximate bytes of memory: the data that users sent, and a constant for the rest.
+    /// Estimates the event's memory use in bytes, as the size of its user data plus a fixed overhead.
     #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
     pub fn weight(&self) -> usize {
         let json = |value: &Option<Json>| value.as_ref().map_or(0, |json| json.as_str().len());

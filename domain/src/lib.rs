@@ -1,5 +1,9 @@
-//! The rules of the orchestrator: what runs, tasks, components and state keys are, and how each changes. They
-//! are deterministic: no clock, randomness, IO, JSON parser or floats, and no difference between nodes.
+//! The replicated state machine of the orchestrator. Its rules define how runs, tasks, components and state
+//! keys change. All nodes must compute the same state, so it uses no clock, randomness, IO, JSON parser or
+//! floats.
+//!
+//! A run or task is *live* until it ends. A top-level run needs a *run slot* to execute, and the cluster has
+//! `maxConcurrentWorkflows` of them. A run that only waits is *suspended* and releases its slot.
 
 #![no_std]
 extern crate alloc;

@@ -1,5 +1,5 @@
-//! Reactions to events: follow-ups inside the state, and effects for the actors. Follow-ups are decided on
-//! the state at the time when they are processed, and are never rejected.
+//! Reactions to events: follow-ups within the state machine, and effects for the actors. A follow-up sees the
+//! state at the time it is processed, and is never rejected.
 
 use alloc::{boxed::Box, vec, vec::Vec};
 
@@ -23,7 +23,7 @@ use crate::{
 pub(crate) enum FollowUp {
     /// Start every step of a run that can start.
     StartSteps(RunId),
-    /// A step ended: start or skip the steps after it, or end the run if it was the last.
+    /// Start or skip the dependants of an ended step. After the last step, end the run.
     AfterStep(RunId, StepIx),
     /// End or cancel every open step of a run.
     WindDown(RunId),
@@ -48,17 +48,17 @@ pub(crate) enum FollowUp {
     /// Return the messages of a lost session to their queue. If the component was removed, they become dead
     /// letters.
     ReturnMessages(ComponentId),
-    /// A run without a parent failed: report it.
+    /// Report the failure of a top-level run.
     ReportRun(RunId, Failure),
     /// Start runs of schedules that were waiting for another run to end.
     ReleaseSchedules,
-    /// Something in a waiting run ended or started, so the run must continue.
+    /// Continue a suspended run that an event has woken.
     ContinueRun(RunId),
     /// Continue the waiting children of a run.
     ContinueChildren(RunId),
 }
 
-/// `state` already contains the event.
+/// Returns the follow-ups of an event that has already been applied to `state`.
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
 pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
     match event {
@@ -118,8 +118,8 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             FollowUp::LoseAttempts { component: component.clone(), held: Vec::new() },
             FollowUp::ReturnMessages(component.clone()),
         ],
-        // Steps that were held back may start now. One run follows another, because each must see the state
-        // keys that the previous ones wrote.
+        // The new settings may unblock steps. Runs are processed one at a time, because each must see the
+        // state keys that the previous runs wrote.
         Event::Configured(_) => {
             let woken = state.runs.iter().filter(|(_, run)| run.status == RunStatus::Woken);
             let go_on = woken.map(|(run, _)| FollowUp::ContinueRun(*run));
@@ -193,7 +193,7 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
     }
 }
 
-/// The end of a child run as an outcome for its parent.
+/// Converts the result of a child run into a step outcome for its parent.
 fn outcome_of(status: RunStatus, outputs: &Json, failure: Option<&Failure>) -> StepOutcome {
     let failure = || failure.cloned().unwrap_or_else(|| Failure::new("WORKFLOW_FAILED", "the run failed"));
     match status {
@@ -210,7 +210,7 @@ fn outcome_of(status: RunStatus, outputs: &Json, failure: Option<&Failure>) -> S
     }
 }
 
-/// The effect of an event; `state` does not contain the event yet.
+/// Returns the effect of an event that has not yet been applied to `state`.
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
 pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
     match event {

@@ -1,16 +1,16 @@
-//! Versions of the rules. Nodes of one cluster may run different programs for a while, and a node may apply
-//! the end of its log again after an upgrade. A rule therefore changes only from the log entry on that raises
+//! Versions of the state machine's rules. During an upgrade, nodes run different releases, and an upgraded
+//! node may replay the end of its log. A changed rule therefore applies only after the log entry that raises
 //! the version.
 
 use serde::{Deserialize, Serialize};
 
 use crate::state::{Meta, State};
 
-/// A version of the rules. A program can decide by every version that it knows. Variants are only ever added
-/// at the end: a program that does not know a version must fail to read the command that raises it.
+/// A version of the rules. Each release also implements all older versions. Add new variants only at the end,
+/// so that an older release fails to decode the command that activates them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Rules {
-    /// The rules of the first release. Commands and events that came later are not written.
+    /// The rules of the first release. Newer commands and events are never written under this version.
     V0,
     /// Conditions, cleanup, groups and limits as `docs/reference/workflow-file.md` describes them.
     V1,
@@ -29,7 +29,7 @@ impl Rules {
         self as u32
     }
 
-    /// The version with this number; none if this program is too old to know it.
+    /// Returns the version with this number, or `None` if this release does not support it.
     pub fn numbered(number: u32) -> Option<Rules> {
         Rules::ALL.into_iter().find(|rules| rules.number() == number)
     }

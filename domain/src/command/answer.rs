@@ -15,8 +15,8 @@ use crate::{
     },
 };
 
-/// The result of an accepted command. Stored with its idempotency key: variants are only ever added at the
-/// end.
+/// The result of an accepted command. Answers are stored with their idempotency keys, so add new variants
+/// only at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     Done,
@@ -52,9 +52,9 @@ pub enum Answer {
 /// The result of a proposal that was committed and applied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Log index of the entry. For a replayed answer, that of the first entry.
+    /// The log index of the entry. A replayed answer has the index of the original entry.
     pub rev: u64,
-    /// The idempotency key was answered before, so the command was not executed again.
+    /// True if an answer was already stored for the idempotency key, so the command was not executed again.
     pub replayed: bool,
     pub result: Result<Answer, Rejection>,
 }
@@ -68,7 +68,7 @@ pub enum Unavailable {
     /// The command was certainly not executed.
     #[error("too much work is waiting")]
     Overloaded { retry_after: Duration },
-    /// The command may have been executed, or may still be.
+    /// The command may have been executed already, or may be executed later.
     #[error("the outcome is unknown: the answer did not arrive in time")]
     Unknown,
     /// The command was certainly not executed.

@@ -1,4 +1,4 @@
-//! Commands, and the log entry that carries one.
+//! Commands, and the log entries that carry them.
 
 pub mod answer;
 pub mod rejection;
@@ -33,12 +33,12 @@ use crate::{
     rules::Rules,
 };
 
-/// A committed command. Every node decides it with the same result.
+/// A committed command. Applying it gives the same result on every node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Log index; the commands of one log record share it.
+    /// The log index. Commands that were batched into one log entry have the same index.
     pub rev: u64,
-    /// The leader's clock when it packed the record.
+    /// The time on the leader's clock when the leader created the log entry.
     pub proposed_at: Timestamp,
     pub proposal: Proposal,
 }
@@ -61,17 +61,17 @@ impl From<Command> for Proposal {
 pub struct Idempotency {
     /// Hash of the key and its scope.
     pub key: IdempotencyKey,
-    /// Hash of the request. The same key with another request is rejected.
+    /// Hash of the request. Reusing the key for a different request is rejected.
     pub request: u64,
 }
 
-/// A request to change the state, which the rules may reject. Stored in the log: variants are only ever added
-/// at the end.
+/// A request to change the state, which may be rejected. Commands are stored in the log, so add new variants
+/// only at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Starts a run.
     CreateRun(Box<CreateRun>),
-    /// Cancels a run; its running attempts get the grace time to finish.
+    /// Cancels a run. Its running attempts get a grace period to finish.
     CancelRun {
         run: RunId,
         reason: Text,
@@ -83,7 +83,7 @@ pub enum Command {
     ResumeRun {
         run: RunId,
     },
-    /// Creates all tasks or none. A task may depend on earlier ones of the list.
+    /// Creates several tasks atomically. A task may depend on tasks that precede it in the list.
     CreateTasks {
         tasks: Vec<NewTask>,
     },
@@ -105,23 +105,22 @@ pub enum Command {
         failure: Failure,
         /// Whether the worker considers another attempt useful.
         retryable: bool,
-        /// Delay before the next attempt that the worker asks for.
+        /// How long the worker asks to wait before the next attempt.
         retry_after: Option<Duration>,
     },
     /// Registers a component, or changes its registration.
     RegisterComponent(Box<RegisterComponent>),
-    /// Opens a session of a component; a newer session replaces the old one.
+    /// Opens a session of a component. A newer session replaces the old one.
     ConnectComponent {
         component: ComponentId,
         session: SessionId,
         node: NodeId,
-        /// Attempts that the component still works on; its other attempts are lost.
+        /// The attempts that the component is still executing. Its other attempts count as lost.
         held: Vec<HeldAttempt>,
     },
-    /// Ends a session.
     EndSession {
         component: ComponentId,
-        /// Ignored if the component has a newer session.
+        /// The command is ignored if the component has a newer session than this one.
         session: SessionId,
         end: SessionEnd,
     },
@@ -131,17 +130,17 @@ pub enum Command {
         /// Sessions that the node still has.
         except: Vec<SessionId>,
     },
-    /// Assigns no new tasks to a component.
+    /// Stops assigning new tasks to a component.
     DrainComponent {
         component: ComponentId,
         /// Attempts that have not ended after this time are lost.
         within: Option<Duration>,
     },
-    /// Removes a component; its attempts are lost.
+    /// Removes a component. Its attempts are lost.
     DeregisterComponent {
         component: ComponentId,
     },
-    /// The leader reports the result of expressions.
+    /// Records the result of expressions that the leader has evaluated.
     RecordEvaluation {
         run: RunId,
         point: EvalPoint,
@@ -157,12 +156,12 @@ pub enum Command {
     },
     /// Replaces the cluster's limits and defaults.
     Configure(Box<ClusterConfig>),
-    /// Ends a run and its children immediately, without grace time or handlers.
+    /// Ends a run and its children immediately, without grace period or handlers.
     TerminateRun {
         run: RunId,
         reason: Text,
     },
-    /// Sends a signal to a run, which keeps it until a step takes it.
+    /// Sends a signal to a run. The run buffers the signal until a step consumes it.
     SignalRun {
         run: RunId,
         name: Text,
@@ -179,13 +178,14 @@ pub enum Command {
         /// JSON that becomes the output of the step.
         output: Json,
     },
-    /// The leader reports the reply to a message that a step sent, or why there is none.
+    /// Records the reply to a message that a step sent, or the reason why no reply arrived.
     FinishMessage {
         run: RunId,
         step: StepIx,
         reply: Result<Json, Failure>,
     },
-    /// An attempt sent no heartbeat in time. The node that holds the component's session reports this.
+    /// Fails an attempt that missed its heartbeat deadline. The node that holds the component's session
+    /// proposes this command.
     ExpireHeartbeat {
         task: TaskId,
         token: Token,
@@ -195,31 +195,31 @@ pub enum Command {
         task: TaskId,
         priority: Priority,
     },
-    /// Assigns no more tasks of an action; running attempts continue.
+    /// Stops assigning the tasks of an action. Running attempts continue.
     PauseAction {
         action: ActionName,
     },
     ResumeAction {
         action: ActionName,
     },
-    /// Removes tasks from the dead-letter list for good.
+    /// Removes tasks from the dead-letter list permanently.
     DropDeadTasks {
         which: DeadSelection,
     },
-    /// The leader reports work that nothing can wake.
+    /// Records the stuck runs and tasks that the leader has found.
     ReportStuck {
-        /// One sentence for each finding; empty if there is none any more.
+        /// A description of each stuck run or task. The set is empty if nothing is stuck any more.
         found: BTreeSet<Text>,
     },
     /// Stores a workflow under its name, or a new version of it.
     ApplyWorkflow(Box<ApplyWorkflow>),
-    /// Deletes a workflow with its versions and schedules; its runs continue.
+    /// Deletes a workflow with its versions and schedules. Its runs continue.
     DeleteWorkflow {
         name: WorkflowName,
-        /// Condition on its version.
+        /// A precondition on the workflow's version.
         expect: Expect,
     },
-    /// Pauses a workflow: calls by name, schedules and hooks start no new runs.
+    /// Pauses a workflow, so that API calls, schedules and hooks cannot start it by name.
     PauseWorkflow {
         name: WorkflowName,
     },
@@ -231,7 +231,7 @@ pub enum Command {
         spec: Box<ScheduleSpec>,
         expect: Expect,
     },
-    /// Deletes a schedule; its runs continue.
+    /// Deletes a schedule. Its runs continue.
     DeleteSchedule {
         schedule: ScheduleId,
     },
@@ -239,50 +239,51 @@ pub enum Command {
     PauseSchedule {
         schedule: ScheduleId,
     },
-    /// Resumes a schedule; instants during the pause start no runs.
+    /// Resumes a schedule. Occurrences that fell into the pause are not made up for.
     ResumeSchedule {
         schedule: ScheduleId,
     },
-    /// Starts a run of a schedule now, whatever its overlap policy.
+    /// Starts a run of a schedule immediately, ignoring the overlap policy.
     TriggerSchedule {
         schedule: ScheduleId,
         /// Generated by the gateway.
         run: RunId,
     },
-    /// The leader reports the next instant of a schedule.
+    /// Records the next occurrence of a schedule, which the leader has computed.
     PlanSchedule {
         schedule: ScheduleId,
         /// Version of the schedule that the plan was computed for.
         version: u64,
-        /// The instant that the plan was computed from.
+        /// The time after which the leader searched for the next occurrence.
         after: Timestamp,
-        /// The next instant that can still start a run.
+        /// The next occurrence that is not too late to start a run.
         instant: Timestamp,
-        /// Instants between `after` and `instant` that are too late to start a run.
+        /// The occurrences between `after` and `instant`, which are too late to start a run.
         missed: Option<Missed>,
     },
-    /// Deletes ended runs and tasks; rejected if any of them has not ended.
+    /// Deletes ended runs and tasks. The command is rejected if any of them is still live.
     DeleteEnded(DeleteEnded),
-    /// Delivers an event to a step that waits for one.
+    /// Delivers an event to a step that is waiting for it.
     GiveEvent {
         run: RunId,
         step: StepIx,
-        /// Number of the event.
+        /// The sequence number of the event.
         seq: u64,
-        /// The event as JSON, or why the step's filter cannot be evaluated.
+        /// The event as JSON, or the error from evaluating the step's filter.
         event: Result<Json, Failure>,
     },
-    /// The leader reports that it has processed all events up to this one for triggers and waiting steps.
+    /// Advances the leader's event cursor. All events up to `upto` have been matched against triggers and
+    /// waiting steps.
     FollowEvents {
         upto: Followed,
         /// Events that started no run, although a trigger matched.
         skipped: Vec<SkippedStarts>,
     },
-    /// Writes several state keys, all or none.
+    /// Writes several state keys atomically.
     Transact(Box<Transaction>),
     /// Creates a named snapshot of the state keys.
     CreateSnapshot(Box<NewSnapshot>),
-    /// Restores state keys from a snapshot, in this log entry.
+    /// Restores state keys from a snapshot atomically.
     RestoreSnapshot(Box<RestoreSnapshot>),
     DeleteSnapshot {
         snapshot: SnapshotId,
@@ -293,7 +294,7 @@ pub enum Command {
         kind: Text,
         data: Json,
     },
-    /// A node reports an error outside the log, or a health check.
+    /// Records a health check, or an error that a node observed outside the state machine.
     Report(Box<TroubleEvent>),
     /// The first command of a cluster that was restored from a backup. It closes all sessions of the old
     /// cluster.
@@ -301,33 +302,34 @@ pub enum Command {
         /// The new cluster issues no token below this one.
         token_min: Token,
     },
-    /// A node still has a session that the cluster had given up, and connects it again. Ignored if the
-    /// component has opened a newer session.
+    /// Restores a session that the cluster considers lost but that is still open on its node. The command is
+    /// ignored if the component has opened a newer session.
     ReconnectComponent {
         component: ComponentId,
         session: SessionId,
         node: NodeId,
-        /// Attempts that the component still works on; its other attempts are lost.
+        /// The attempts that the component is still executing. Its other attempts count as lost.
         held: Vec<HeldAttempt>,
     },
-    /// Switches to a newer version of the rules, after every member has confirmed that it knows them.
+    /// Switches to a newer version of the rules. It is proposed only after every node has confirmed that it
+    /// supports the version.
     RaiseRules {
         to: Rules,
     },
-    /// Like [`Command::FailTask`], with the output that the failed attempt still produced. Written from
-    /// [`Rules::V1`] on.
+    /// Like [`Command::FailTask`], but includes the output of the failed attempt. Requires [`Rules::V1`] or
+    /// later.
     FailTaskWithOutput {
         task: TaskId,
         token: Token,
         failure: Failure,
         /// Whether the worker considers another attempt useful.
         retryable: bool,
-        /// Delay before the next attempt that the worker asks for.
+        /// How long the worker asks to wait before the next attempt.
         retry_after: Option<Duration>,
-        /// JSON. The output of the last attempt becomes the output of its step.
+        /// If this attempt is the last one, its output becomes the output of the step.
         output: Json,
     },
-    /// Like [`Command::ApplyWorkflow`], with the labels that the workflow gives its runs.
+    /// Like [`Command::ApplyWorkflow`], but also stores the labels for the workflow's runs.
     KeepWorkflow {
         apply: Box<ApplyWorkflow>,
         labels: Labels,

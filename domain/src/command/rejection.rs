@@ -1,5 +1,5 @@
-//! Rejections: why the rules refuse a command. Every variant names the obstacle. A rejection is the same on
-//! every node and changes nothing but the time.
+//! The reasons why a command can be rejected. Every node rejects a command for the same reason. A rejected
+//! command only advances the clock of the state.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,10 +28,10 @@ pub enum Rejection {
     /// The caller must send the definition with the command.
     #[error("the definition is not in the state")]
     DefinitionUnknown { definition: DefinitionId },
-    /// The run's status does not allow this.
+    /// The run's status does not allow the requested transition.
     #[error("run {run} is {}, it cannot be {wish}", status.name())]
     RunTransition { run: RunId, status: RunStatus, wish: RequestedTransition },
-    /// The task's status does not allow this.
+    /// The task's status does not allow a cancellation.
     #[error("task {task} is {}, it cannot be cancelled", status.name())]
     TaskTransition { task: TaskId, status: TaskStatus },
     /// The task of a step can only be cancelled through its run.
@@ -48,7 +48,7 @@ pub enum Rejection {
     #[error("{key} is at version {version}")]
     StateVersionConflict {
         key: StateKey,
-        /// Current version; 0 if the key is unknown.
+        /// Current version, or 0 if the key is unknown.
         version: u64,
         /// Whether the key has a value now.
         present: bool,
@@ -56,14 +56,14 @@ pub enum Rejection {
     /// The key has no value to delete.
     #[error("{key} has no value")]
     StateKeyAbsent { key: StateKey },
-    /// The cluster has reached its limit of live runs, live tasks, paused actions, or others.
+    /// The cluster has reached one of its limits, such as the maximum number of live runs.
     #[error("the cluster holds {limit} {what}, which is its limit")]
     LimitExceeded { what: Limited, limit: u32 },
     #[error("this idempotency key was used for another request")]
     IdempotencyKeyReused,
     #[error("{0}")]
     BadConfig(ConfigError),
-    /// The run does not wait for this evaluation, for example because another leader has already reported it.
+    /// The run is not waiting for this evaluation, for example because a previous leader already recorded it.
     #[error("run {run} does not await this evaluation")]
     EvaluationNotAwaited { run: RunId },
     #[error("step {step} of run {run} awaits no approval")]
@@ -81,7 +81,7 @@ pub enum Rejection {
         /// One of the active runs.
         run: RunId,
     },
-    /// The command is invalid; the text says why.
+    /// The command is invalid. The text says why.
     #[error("{0}")]
     Invalid(alloc::string::String),
     #[error("run {run} is {}: only a run that has ended can be deleted", status.name())]
@@ -101,24 +101,23 @@ pub enum Rejection {
     #[error("workflow {name} is at version {version}")]
     WorkflowConflict {
         name: WorkflowName,
-        /// Current version; 0 if there is none.
+        /// The current version, or 0 if the schedule does not exist.
         version: u64,
     },
-    /// The name is unknown.
     #[error("there is no schedule {schedule}")]
     ScheduleUnknown { schedule: ScheduleId },
     /// The schedule is not at the version that the caller expects.
     #[error("schedule {schedule} is at version {version}")]
     ScheduleConflict {
         schedule: ScheduleId,
-        /// Current version; 0 if there is none.
+        /// The current version, or 0 if the schedule does not exist.
         version: u64,
     },
-    /// The schedule comes from a workflow file and changes only with it.
+    /// The schedule is defined in a workflow file and can only be changed there.
     #[error("schedule {schedule} comes with the file of workflow {workflow}")]
     ScheduleOfFile { schedule: ScheduleId, workflow: WorkflowName },
-    /// The schedule does not wait for this plan: another leader has already reported one, or the schedule has
-    /// changed.
+    /// The computed occurrence is outdated: the schedule has changed, or a previous leader already recorded
+    /// its next occurrence.
     #[error("schedule {schedule} does not await this plan")]
     PlanNotAwaited { schedule: ScheduleId },
     #[error("there is no snapshot {snapshot}")]
@@ -126,7 +125,7 @@ pub enum Rejection {
     #[error("snapshot {snapshot} has the name `{name}` already")]
     SnapshotNameTaken {
         name: Text,
-        /// The snapshot that has the name.
+        /// The existing snapshot with this name.
         snapshot: SnapshotId,
     },
     /// The message was acknowledged or never sent.
@@ -142,7 +141,7 @@ pub enum Rejection {
     #[error("{limit} messages wait for component {component}, which is the limit")]
     QueueFull {
         component: ComponentId,
-        /// `components.maxQueueSize`.
+        /// The value of `components.maxQueueSize`.
         limit: u32,
     },
     /// The cluster's configuration disables this feature.
@@ -151,10 +150,10 @@ pub enum Rejection {
         /// Name of the setting in the API.
         setting: Text,
     },
-    /// The step does not wait for an event, or its wait began after this one.
+    /// The step is not waiting for an event, or the event happened before the step began to wait.
     #[error("step {step} of run {run} does not await this event")]
     EventNotAwaited { run: RunId, step: StepIx },
-    /// A step reads more data from state keys than its output may have.
+    /// The state keys that a step reads exceed the size limit of the step's output.
     #[error("the state keys that the step reads have more than {limit} bytes together")]
     ReadsTooLong {
         /// In bytes.
@@ -162,7 +161,7 @@ pub enum Rejection {
     },
 }
 
-/// What the caller asked of a run.
+/// The change of a run's status that the caller requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestedTransition {
     Paused,
@@ -180,12 +179,12 @@ impl core::fmt::Display for RequestedTransition {
     }
 }
 
-/// What a limit counts.
+/// The resource that a limit applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Limited {
     Runs,
     Tasks,
-    /// Signals of one run that no step has taken.
+    /// The signals of one run that no step has consumed.
     Signals,
     PausedActions,
     Workflows,

@@ -22,7 +22,7 @@ use crate::model::{
 /// Selects tasks of the dead-letter list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeadSelection {
-    /// Each must be on the list, or the command is rejected.
+    /// The command is rejected unless all of these tasks are on the list.
     Tasks(Vec<TaskId>),
     /// All tasks of an action.
     Action(ActionName),
@@ -38,8 +38,8 @@ pub struct ApplyWorkflow {
     pub expect: Expect,
     /// Schedules that the workflow file defines.
     pub schedules: Vec<ScheduleSpec>,
-    /// For schedules that are not from the file: their inputs with the defaults of the new version, and the
-    /// concurrency group of their runs.
+    /// Updates for the schedules that were created outside the workflow file. Each entry has the schedule's
+    /// inputs, with the defaults of the new version, and its concurrency group.
     pub others: Vec<(ScheduleId, Json, Option<Group>)>,
 }
 
@@ -54,20 +54,22 @@ pub struct CreateRun {
     /// A JSON object.
     pub inputs: Json,
     pub labels: Labels,
-    /// Priority of its steps.
+    /// The default priority of the run's steps.
     pub priority: Priority,
     pub origin: Origin,
-    /// The list of steps to execute; 0 for a whole workflow.
+    /// The list of steps to execute, or 0 for a whole workflow.
     pub block: BlockIx,
-    /// Set by the rules alone; a command with a parent is rejected.
+    /// Only set for child runs, which the state machine creates itself. A command that sets a parent is
+    /// rejected.
     pub parent: Option<Box<Parent>>,
     pub earlier: Option<Earlier>,
-    /// Steps of the earlier run that are taken over with their results.
+    /// The steps whose results are reused from the earlier run.
     pub carried: Vec<(StepIx, Step)>,
     /// Results of the earlier run's `foreach` items, reused for items that are still the same.
     pub kept: Vec<KeptItems>,
     pub group: Option<Group>,
-    /// If a live run of the workflow has the same value, that run is the answer and no new one starts.
+    /// The deduplication key. If a live run of the workflow has the same key, that run is returned and no new
+    /// run starts.
     pub dedupe: Option<Text>,
 }
 
@@ -101,7 +103,7 @@ pub struct NewTask {
     /// Name as the user wrote it.
     pub name: Text,
     pub action: ActionName,
-    /// JSON for the component.
+    /// The input for the worker.
     pub payload: Json,
     pub priority: Priority,
     /// Labels that a component must have.
@@ -109,11 +111,11 @@ pub struct NewTask {
     pub dependencies: Vec<Dependency>,
     /// Defaults to the cluster's setting.
     pub timeout: Option<Duration>,
-    /// Time limit of the wait for a component.
+    /// How long the task may wait for a worker.
     pub queue_timeout: Option<Duration>,
     /// Defaults to the cluster's setting.
     pub retry: Option<Retry>,
-    /// Earliest start.
+    /// The earliest time at which the task may start.
     pub run_at: Option<Timestamp>,
     /// Time limit from creation to end, over all attempts.
     pub total_timeout: Option<Duration>,
@@ -127,7 +129,8 @@ pub struct NewTask {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dependency {
     pub task: TaskId,
-    /// Final status, if the gateway found the task in the archive. An ended task never changes.
+    /// The final status, if the gateway found the task in the archive. It cannot be stale, because ended
+    /// tasks never change.
     pub ended: Option<TaskStatus>,
 }
 
@@ -141,13 +144,13 @@ pub struct RegisterComponent {
     pub kind: Text,
     /// Free text.
     pub version: Text,
-    /// Actions that it offers.
+    /// The actions that the component offers.
     pub capabilities: Vec<ActionName>,
     /// Labels that tasks can require.
     pub labels: Labels,
-    /// Tasks that it can run at once.
+    /// How many tasks the component can run at once.
     pub slots: u32,
-    /// Without a session for this long, the component is removed.
+    /// The component is removed after it has had no session for this long.
     pub ttl: Option<Duration>,
 }
 
@@ -155,15 +158,15 @@ pub struct RegisterComponent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expect {
     Any,
-    /// There is no value; a deleted key counts as absent.
+    /// The value must not exist. A deleted key counts as absent.
     Absent,
-    /// There is a value, whatever its version.
+    /// The value must exist, at any version.
     Present,
     Version(u64),
 }
 
-/// Ended runs and tasks to delete, at most [`DeleteEnded::MAX`] rows. Unknown ids are ignored, because the
-/// state does not know what is in the archive.
+/// The ended runs and tasks to delete, at most [`DeleteEnded::MAX`] rows. Unknown ids are ignored, because
+/// the state machine cannot read the archive.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteEnded {
     pub runs: Vec<RunId>,

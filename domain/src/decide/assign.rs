@@ -1,5 +1,5 @@
-//! Fills free capacity: queued runs up to the limit, ready tasks into free slots. This happens in the same
-//! log entry that made the run, the task or the slot available.
+//! Admits queued runs up to the concurrency limit, and assigns ready tasks to free worker slots. Both happen
+//! within the log entry that made the run, task or slot available.
 
 use crate::{
     event::Event,
@@ -10,20 +10,20 @@ use crate::{
     state::{State, indexes::Place},
 };
 
-/// The next run that only waits and can give up its place to others.
+/// Suspends the next idle run, which frees its run slot.
 pub(crate) fn suspend_idle(state: &State) -> Option<Event> {
     state.indexes.next_idle_run().map(|run| Event::RunWaits { run })
 }
 
-/// The next run to start or to continue, if the limit allows one.
+/// Starts or continues the next queued run, if the concurrency limit allows it.
 pub(crate) fn admit(state: &State) -> Option<Event> {
     let run = state.indexes.next_run(state.config().runs_active_max)?;
     let has_waited = state.runs.get(&run).is_some_and(|run| run.status == RunStatus::Woken);
     Some(if has_waited { Event::RunContinued { run } } else { Event::RunStarted { run } })
 }
 
-/// The next attempt to start: the first task in queue order that a free component can run, on the component
-/// with the most free slots.
+/// Assigns the first queued task that an available worker can run. The worker with the most free slots gets
+/// the task.
 pub(crate) fn assign(state: &State) -> Option<Event> {
     if state.indexes.tasks_running() >= state.config().tasks_running_max {
         return None;

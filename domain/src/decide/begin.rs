@@ -1,4 +1,4 @@
-//! How a step of each kind begins, after the steps that it needs have ended.
+//! Starts a step, according to its kind, once its dependencies have ended.
 
 use alloc::{
     boxed::Box,
@@ -37,16 +37,15 @@ use crate::{
     state::State,
 };
 
-/// Maximum number of workflows that wait for one another in a row. Without a limit, a workflow that calls
-/// itself would never end.
+/// The maximum depth of nested workflow calls. Without this limit, a recursive workflow might never end.
 const CALL_DEPTH_MAX: usize = 16;
 
-/// Bytes that one step may read from state keys: enough for one value of maximum length.
+/// The maximum number of bytes that one step may read from state keys. One value of the maximum size fits.
 const READ_BYTES_MAX: usize = (1 << 20) + 1024;
 
 /// The evaluated expressions of a step.
 pub(super) enum StepInput<'a> {
-    /// The config with expressions filled in; none if it had no expressions.
+    /// The evaluated config, or `None` if the config contains no expressions.
     Config(Option<&'a Json>),
     Items(&'a [Item]),
     Until(Timestamp),
@@ -76,11 +75,11 @@ impl<'a> StepContext<'a> {
             StepKind::Task { templated, .. }
             | StepKind::Approval { templated, .. }
             | StepKind::Message { templated, .. } => *templated,
-            // These steps end immediately. For items of a `foreach`, the evaluation spreads them over several
-            // log entries.
+            // An `emit` step ends immediately. Inside a `foreach`, it waits for an evaluation anyway, so that
+            // the items are spread over several log entries.
             StepKind::Emit { templated, .. } => *templated || self.is_within_item(),
-            // The evaluation also spreads reads over several log entries: all steps of a run together may
-            // read too much for one.
+            // Steps that read keys always wait for an evaluation. Otherwise, all steps of a run could read
+            // their values in a single log entry, which might be too much data.
             StepKind::State { templated, reads, .. } => {
                 *templated || !reads.is_empty() || self.is_within_item()
             }
@@ -111,7 +110,7 @@ impl<'a> StepContext<'a> {
         Event::StepStarted { run: self.run.id, step: self.place, config }
     }
 
-    /// Begins the step with its evaluated expressions; none if they do not match the kind of step.
+    /// Starts the step with its evaluated expressions. Returns `None` if they do not match the kind of step.
     pub(super) fn proceed(self, given: &StepInput<'_>) -> Option<Vec<Event>> {
         let (run, step) = (self.run.id, self.place);
         let kind = &self.step().kind;
@@ -194,13 +193,14 @@ impl<'a> StepContext<'a> {
         core::iter::successors(Some(self.run), above)
     }
 
-    /// Whether the step belongs to an item of a `foreach`; many of these may begin in the same log entry.
+    /// Whether the step belongs to an item of a `foreach`. Many items may start in the same log entry.
     fn is_within_item(&self) -> bool {
         let is_item = |run: &Run| run.parent.as_ref().is_some_and(|of| matches!(of.role, Role::Item { .. }));
         self.runs().any(is_item)
     }
 
-    /// Whether the run, this step or a step around it must be executed again without the cache.
+    /// Whether the cache must be bypassed, because the run, this step or an enclosing step is being
+    /// re-executed.
     fn ignores_cache(&self) -> bool {
         let around = |run: &Run| match run.parent.as_ref()?.role {
             Role::Item { step, .. } | Role::Step(step) => Some(step),
@@ -215,14 +215,14 @@ impl<'a> StepContext<'a> {
         self.runs().any(is_rerun) || self.runs().zip(places).any(is_anew)
     }
 
-    /// Number of workflows around this step that wait for one they have called.
+    /// The number of nested workflow calls that enclose this step, not counting detached calls.
     fn call_depth(&self) -> usize {
         let is_call = |run: &&Run| run.parent.as_ref().is_some_and(|of| matches!(of.role, Role::Step(_)));
         self.runs().filter(is_call).count()
     }
 
-    /// A called workflow has at least the priority of its caller, which may wait for it. Only a workflow of
-    /// priority `LOW` runs with less.
+    /// A called workflow runs with at least the priority of its caller, because the caller may be waiting for
+    /// it. As an exception, a workflow with priority `LOW` keeps that priority.
     fn priority_of(&self, create: &CreateRun) -> Priority {
         let definition = self.state.definitions.get(&create.definition).or(create.body.as_deref());
         match definition.map(|definition| definition.priority) {
@@ -231,8 +231,7 @@ impl<'a> StepContext<'a> {
         }
     }
 
-    /// Whether this run or an ancestor already holds a place in the concurrency group of the run that it is
-    /// going to call.
+    /// Whether this run or one of its ancestors is in the same concurrency group as the new run.
     fn is_in_group_of(&self, create: &CreateRun) -> bool {
         let (Some(group), Some(workflow)) = (&create.group, concurrency_name(self.state, create)) else {
             return false;
@@ -286,7 +285,7 @@ impl<'a> StepContext<'a> {
             create.priority = self.priority_of(&create);
             callers.extend(self.runs().map(|run| run.id));
             if !detach && self.is_in_group_of(&create) {
-                create.group = None; // it uses the place of the caller, which waits for it
+                create.group = None; // the child shares the group slot of its waiting caller
             }
         }
         let cancels = make_room(self.state, &create, &callers)

@@ -1,4 +1,4 @@
-//! Decisions about child runs: which one starts next, and what its end means for the parent.
+//! Decisions about child runs: when they start, and how their results affect the parent.
 
 use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
 
@@ -32,9 +32,8 @@ pub(super) const OUTPUT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum size of an item's value that is recorded with a decision.
 const DECIDED_BYTES_MAX: usize = 4 * 1024;
 
-/// A child run with its parent's definition, which the caller may replace. It has no copy of the inputs and
-/// the trigger: expressions read those of the parent, because a `foreach` would otherwise store them for each
-/// item.
+/// Prepares a child run that uses its parent's definition by default. The inputs and the trigger are not
+/// copied, because a `foreach` would store them once per item. Expressions read them from the parent instead.
 pub(super) fn blank(state: &State, parent: &Run, role: Role) -> CreateRun {
     let id = child_id(state.meta.now, parent.id, role);
     CreateRun {
@@ -45,19 +44,20 @@ pub(super) fn blank(state: &State, parent: &Run, role: Role) -> CreateRun {
     }
 }
 
-/// The same run without a parent: it counts like a run that a client started.
+/// Detaches a new run from its parent. Limits then apply to it as if a client had started it.
 pub(super) fn detached(create: CreateRun, starter: RunId) -> CreateRun {
     CreateRun { parent: None, earlier: Some(Earlier { run: starter, how: Repeat::Detached }), ..create }
 }
 
-/// Whether there are too many live runs for a run to start another one. For children that the run waits for,
-/// the limit is twice as high: a full queue must not keep started runs from ending.
+/// Whether there are too many live runs to create a child run. The limit is doubled for children that are not
+/// detached, so that a full queue cannot prevent their parents from finishing.
 pub(super) fn is_full(state: &State, detach: bool) -> bool {
     let times = if detach { 1 } else { 2 };
     state.runs.len() >= times * state.config().runs_live_max as usize
 }
 
-/// Creates a child. Without a concurrency group, it starts immediately and uses its parent's place.
+/// Creates a child run. Unless the child has a concurrency group, it starts immediately and shares its
+/// parent's run slot.
 pub(super) fn launch(create: CreateRun) -> Vec<Event> {
     let (run, grouped) = (create.id, create.group.is_some());
     let mut events = vec![Event::RunCreated(Box::new(create))];
@@ -78,7 +78,7 @@ pub(super) fn pause_all(state: &State, id: RunId, pause: bool) -> Vec<Event> {
     changed.collect()
 }
 
-/// Cancels the children of a step; they get the grace time.
+/// Cancels the child runs of a step, with the usual grace period.
 pub(super) fn cancel_all(state: &State, id: RunId, step: StepIx, reason: &Text) -> Vec<Event> {
     let of_step = |role| match role {
         Role::Item { step: of, .. } | Role::Step(of) => of == step,
@@ -93,7 +93,7 @@ fn item(state: &State, run: RunId, step: StepIx, index: u32) -> Option<&ForEachI
     state.fans.get(&chunk_of(run, step, index))?.items.get(place_in_chunk(index))
 }
 
-/// Starts items up to the limit, or ends the step if no item is left.
+/// Starts more items of a `foreach`, up to its concurrency limit. Ends the step if no item is left.
 pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
     let step = &run.steps[usize::from(place)];
@@ -107,7 +107,7 @@ pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let parallel_max = if at_once { *parallel_max } else { 1 };
     let starts = run.status == RunStatus::Running && !run.is_winding_down() && step.stopping.is_none();
     let free = if starts { parallel_max.saturating_sub(progress.running) } else { 0 };
-    let waiting = (progress.next..fan.total)
+    let waiting = (progress.next..progress.total)
         .filter_map(|index| Some((index, item(state, id, place, index)?)))
         .filter(|(_, item)| item.outcome.is_none());
     let start = |(index, item): (u32, &ForEachItem)| {
@@ -124,13 +124,13 @@ pub(super) fn feed_all(state: &State, id: RunId) -> Vec<Event> {
     (0..).take(steps).flat_map(|place| feed(state, id, place)).collect()
 }
 
-/// Ends a `foreach` with its outputs in order, or with the reason why it failed.
+/// Ends a `foreach` step, either with the ordered outputs of its items or with a failure.
 fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) -> Vec<Event> {
     let step = &run.steps[usize::from(place)];
     if let Some(outcome) = step.stopping.as_deref().filter(|outcome| !is_complete(state, progress, outcome)) {
         return vec![Event::StepEnded { run: run.id, step: place, outcome: outcome.clone() }];
     }
-    let items = (0..fan.total.div_ceil(CHUNK_ITEMS))
+    let items = (0..progress.total.div_ceil(CHUNK_ITEMS))
         .filter_map(|number| state.fans.get(&chunk_of(run.id, place, number * CHUNK_ITEMS)))
         .flat_map(|chunk| &chunk.items);
     let mut outputs = Vec::new();
@@ -182,8 +182,8 @@ fn is_complete(state: &State, progress: &ForEachProgress, stopping: &StepOutcome
     state.rules() >= Rules::V1 && cancelled && progress.ended == progress.total && progress.failed == 0
 }
 
-/// What the end of a child means for its parent. `gated` means that a condition in the child was false; the
-/// step that started the child then counts as a false condition, too.
+/// Passes the outcome of a child run to its parent. `gated` means that a condition in the child was false. In
+/// that case, the step that started the child also counts as a false condition.
 pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: bool) -> Vec<Event> {
     let Some(run) = state.runs.get(&parent.run) else { return Vec::new() };
     let gated = gated && state.rules() >= Rules::V1;
@@ -223,19 +223,19 @@ fn was_false(run: &Run, step: StepIx, inputs: Json) -> Event {
     Event::StepDecided { run: run.id, step, decision: Decision { value: false, inputs } }
 }
 
-/// The names of an item and of its position, with their values.
+/// Builds the JSON object that records the item's value and index under their variable names.
 fn decided_on(state: &State, run: &Run, of: &Parent) -> Json {
     let Role::Item { step, index: place } = of.role else { return Json::from("{}") };
     let StepKind::ForEach { item, index, .. } = &steps_of(state, run)[usize::from(step)].kind else {
         return Json::from("{}");
     };
     let value = of.item.as_ref().filter(|value| value.as_str().len() <= DECIDED_BYTES_MAX);
-    // Names of items need no escaping.
+    // Variable names need no JSON escaping.
     let value = value.map_or_else(String::new, |value| format!("\"{item}\":{},", value.as_str()));
     Json::from(format!("{{{value}\"{index}\":{place}}}"))
 }
 
-/// The outcome that is stored for an item, with no more output than there is room for.
+/// Applies the size limit to the output of an item, and returns the outcome to store.
 fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> StepOutcome {
     let (Some(progress), StepOutcome::Completed(mut output)) =
         (run.steps[usize::from(step)].fan(), outcome.clone())
@@ -243,8 +243,9 @@ fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> Step
         return outcome;
     };
     let (most, shortens) = (OUTPUT_BYTES_MAX as u64, state.rules() >= Rules::V1);
-    // Three times the limit may still fit after shortening: full printed text of the first items, a share of
-    // it for each other item, and as much other data as the limit allows.
+    // Outputs of up to three times the limit may still fit after truncation. Three parts can each reach the
+    // limit: the full stdout and stderr of the first items, the truncated text of the later items, and all
+    // other data.
     if progress.bytes > if shortens { 3 * most } else { most } {
         // The step fails. This output is not stored, so that a retry runs the item again.
         return too_large("items", OUTPUT_BYTES_MAX);
@@ -280,7 +281,7 @@ fn cancel_other_items(
     events
 }
 
-/// Stops a step whose time limit has passed and which is not a task.
+/// Stops a `foreach` or `workflow` step that has exceeded its time limit, and cancels its child runs.
 pub(super) fn stop_at_time_limit(context: StepContext<'_>) -> Vec<Event> {
     let (run, step) = (context.run.id, context.place);
     let message = format!("step `{}` took longer than its time limit", context.step().id);

@@ -1,4 +1,4 @@
-//! Decisions about components: register, connect, lose, drain, deregister.
+//! Decisions about components: registration, sessions, draining and removal.
 
 use alloc::{boxed::Box, vec, vec::Vec};
 use core::time::Duration;
@@ -62,7 +62,7 @@ pub(super) fn reconnect(
     }
     let mut events = connect(state, id, session, node, held)?;
     if component.draining && component.session.is_none() {
-        // The session was given up by mistake. This is not a new component, so draining continues.
+        // The session was wrongly considered lost. The same process is still connected, so it keeps draining.
         events.push(Event::ComponentDraining(id.clone(), component.drain_until));
     }
     Ok(events)
@@ -95,7 +95,7 @@ pub(super) fn end_node_sessions(state: &State, node: NodeId, except: &[SessionId
     gone.map(|(component, session)| lost(state, component, session)).collect()
 }
 
-/// Closes all sessions immediately, including lost ones within their grace time.
+/// Closes all sessions immediately, including lost sessions that are still in their grace period.
 pub(super) fn end_all_sessions(state: &State) -> Vec<Event> {
     let sessions =
         state.components.iter().filter_map(|(_, component)| Some((component, component.session.as_ref()?)));
@@ -132,7 +132,7 @@ pub(super) fn drain(state: &State, id: &ComponentId, within: Option<Duration>) -
     Ok(vec![Event::ComponentDraining(id.clone(), until)])
 }
 
-/// Handles a deadline of a component that has passed.
+/// Handles an expired deadline of a component.
 pub(super) fn due(state: &State, id: &ComponentId) -> Vec<Event> {
     let component = state.components.get(id).expect("a component in the index exists");
     if component.drain_until.is_some_and(|until| until <= state.meta.now) {

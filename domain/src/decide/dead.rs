@@ -1,5 +1,4 @@
-//! Decisions about removing tasks from the dead-letter list. `task::create` replaces a dead task by a new
-//! one.
+//! Decisions about removing tasks from the dead-letter list. Requeueing is handled by `task::create`.
 
 use alloc::{vec, vec::Vec};
 
@@ -25,7 +24,7 @@ pub(super) fn drop_dead(state: &State, which: &DeadSelection) -> Decided {
     Ok(dropped(tasks, false))
 }
 
-/// Shortens a list that is too long: each time, the oldest task of the action with the most is removed.
+/// Trims the dead-letter list to its limit. The action with the most entries loses its oldest entry first.
 pub(super) fn trim(state: &State) -> Vec<Event> {
     let over = state.dead.len().saturating_sub(state.config().tasks_dead_max as usize);
     dropped(state.indexes.excess_dead_tasks(over), true)

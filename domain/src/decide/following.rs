@@ -1,5 +1,5 @@
-//! Decisions about events that the leader's actors have processed: events for waiting steps, and triggers
-//! that started no run.
+//! Decisions about the leader's event processing: delivering events to waiting steps, and recording triggers
+//! that could not start a run.
 
 use alloc::{format, string::ToString, vec, vec::Vec};
 
@@ -17,7 +17,7 @@ use crate::{
     state::State,
 };
 
-/// Gives an event to a step whose wait began before the event.
+/// Delivers an event to a step, provided that the step was already waiting when the event happened.
 pub(super) fn deliver_event(
     state: &State,
     id: RunId,
@@ -41,7 +41,8 @@ pub(super) fn deliver_event(
     })
 }
 
-/// Moves the leader's position forward. Late reports of an earlier leader change nothing.
+/// Validates a move of the leader's event cursor and records the skipped starts. Late reports from a previous
+/// leader are ignored. The cursor itself is written by `apply`.
 pub(super) fn follow(state: &State, upto: Followed, skipped: &[SkippedStarts]) -> Decided {
     if upto.seq > state.meta.seq || upto.rev > state.meta.rev {
         return Err(Rejection::Invalid("events that have not happened cannot be followed".to_string()));

@@ -1,5 +1,5 @@
-//! False conditions and the steps that they hold back: all later ones, directly or indirectly, unless a
-//! `goto` makes the run continue there.
+//! Finds the steps that a false condition blocks. A false condition blocks every step that depends on it,
+//! directly or indirectly, unless a `goto` continues the run at that step.
 
 use alloc::{vec, vec::Vec};
 use core::mem::replace;
@@ -12,8 +12,8 @@ use crate::model::{
 };
 
 impl StepDef {
-    /// Whether the step can hold back later steps: a condition that skips them, or a step that can contain
-    /// one. A gated item of a `foreach`, or a gated called workflow, makes its step a false condition.
+    /// Whether the step can block later steps. This applies to conditions that skip their followers. It also
+    /// applies to `foreach` and `workflow` steps, because their child runs can contain such a condition.
     pub(crate) fn can_gate(&self) -> bool {
         match &self.kind {
             StepKind::Condition { on_false, .. } => *on_false == OnFalse::Skip,
@@ -31,14 +31,15 @@ impl StepDef {
         }
     }
 
-    /// Whether the step ended as a false condition that holds back later steps.
+    /// Whether the step ended as a false condition that blocks later steps.
     pub(crate) fn has_gated(&self, step: &Step) -> bool {
         self.can_gate() && step.was_false()
     }
 }
 
 impl Step {
-    /// Whether it completed as a false condition. A step that was skipped by its own `if` did not complete.
+    /// Whether the step completed as a false condition. A step that was skipped by its own `if` does not
+    /// count.
     fn was_false(&self) -> bool {
         self.status == StepStatus::Completed && self.is_false()
     }
@@ -55,7 +56,7 @@ struct Gates<'a> {
 }
 
 impl<'a> Gates<'a> {
-    /// None if no condition was false.
+    /// Returns `None` if no condition was false.
     fn of(run: &'a Run, steps: &'a [StepDef]) -> Option<Self> {
         let ended = || steps.iter().zip(&run.steps);
         let goes_to = |(def, step): (&StepDef, &Step)| def.goes_to().filter(|_| step.was_false());
@@ -78,13 +79,14 @@ impl<'a> Gates<'a> {
         Some(Gates { run, steps, groups, targets })
     }
 
-    /// A step and the groups around it: a `goto` to a group leads to all of its members.
+    /// Iterates over a step and its enclosing groups. A `goto` that targets a group targets all of its
+    /// members.
     fn with_groups(&self, place: StepIx) -> impl Iterator<Item = StepIx> {
         core::iter::successors(Some(place), |place| self.groups[usize::from(*place)])
     }
 
-    /// Whether `need` holds back the step at `place`, which needs it directly. `passed` means that the search
-    /// has crossed the target of a `goto`; from there on, conditions with a `goto` hold back nothing.
+    /// Whether the direct dependency `need` blocks the step at `place`. `passed` is true once the search has
+    /// crossed the target of a `goto`. From then on, conditions with a `goto` block nothing.
     fn holds(&self, need: StepIx, place: StepIx, passed: bool) -> bool {
         let (def, step) = (&self.steps[usize::from(need)], &self.run.steps[usize::from(need)]);
         match def.goes_to().filter(|_| step.was_false()) {
@@ -93,7 +95,7 @@ impl<'a> Gates<'a> {
         }
     }
 
-    /// The false condition that holds back a step, directly or indirectly.
+    /// The false condition that blocks a step, directly or indirectly.
     fn behind(&self, place: StepIx) -> Option<StepIx> {
         let mut open = vec![(place, false)];
         let mut seen = vec![[false; 2]; self.steps.len()];
@@ -113,7 +115,8 @@ impl<'a> Gates<'a> {
 }
 
 impl Run {
-    /// The false condition that holds back a step, if there is one; `steps` are those that the run executes.
+    /// Returns the false condition that blocks a step, if any. `steps` are the definitions of the run's
+    /// steps.
     pub fn gate_before(&self, place: StepIx, steps: &[StepDef]) -> Option<StepIx> {
         Gates::of(self, steps)?.behind(place)
     }

@@ -1,4 +1,4 @@
-//! Decisions about the end of a run: its conclusion, the handlers that follow, and the end itself.
+//! Decisions about ending a run: determines its conclusion and runs its handlers.
 
 use alloc::{format, string::String, vec, vec::Vec};
 
@@ -29,7 +29,7 @@ pub(super) fn finish(state: &State, run: &Run, definition: &Definition) -> Event
     let has_outputs = run.block == 0 && !definition.outputs.is_empty();
     let stopped = matches!(conclusion, Conclusion::Cancelled | Conclusion::TimedOut);
     if has_outputs && !stopped && state.rules() >= Rules::V1 {
-        // The outputs come before the handlers, because handlers must know whether the run has failed.
+        // Evaluating the outputs can fail the run, so it must happen before the handlers are chosen.
         return Event::EvaluationAwaited { run: run.id, point: EvalPoint::Outputs };
     }
     let jobs = if run.block == 0 { jobs(run, definition, conclusion) } else { Vec::new() };
@@ -48,8 +48,8 @@ fn of_steps(run: &Run) -> Conclusion {
     }
 }
 
-/// Whether a child run completed its work within the grace time of a cancellation and cannot undo it by
-/// itself. The child then completes, and its parent undoes the step.
+/// Whether a cancelled child run finished its work within the grace period and has no handler to undo the
+/// work. Such a child counts as completed, so that its parent compensates the step.
 fn completed_despite_cancel(state: &State, run: &Run, definition: &Definition) -> bool {
     let is_part = run.parent.as_ref().is_some_and(|of| matches!(of.role, Role::Item { .. } | Role::Step(_)));
     let stopped = run.steps.iter().any(|step| step.status == StepStatus::Cancelled);
@@ -67,7 +67,7 @@ pub(super) fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>)
         return vec![end_event(run, conclusion, outputs.unwrap_or_else(|_| Json::null()), failure)];
     }
     let definition = state.definitions.get(&run.definition).expect("a live run's definition is in memory");
-    // All steps have ended: a cancellation or a time limit since then does not count.
+    // A cancellation or timeout is ignored here, because all steps had already ended.
     let conclusion = if failure.is_some() { Conclusion::Failure } else { of_steps(run) };
     let jobs = jobs(run, definition, conclusion);
     if jobs.is_empty() {
@@ -99,8 +99,8 @@ fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Concl
     }
 }
 
-/// The failure that a run reports beside its conclusion: how its handlers ended or, if the run is a handler
-/// itself, that it timed out.
+/// Returns the error to report with the run's conclusion, including the failures of its handlers. If the run
+/// is itself a handler that timed out, the error describes the timeout.
 fn reported_failure(state: &State, run: &Run, definition: &Definition) -> Option<Failure> {
     if state.rules() == Rules::V0 {
         return None;
@@ -152,11 +152,11 @@ pub(super) fn next(state: &State, id: RunId) -> Vec<Event> {
         Job::OnCancel => definition.handlers.on_cancel,
         Job::Finally => definition.handlers.finally,
     };
-    let block = block.expect("a job is made from its block");
+    let block = block.expect("a job exists only if its block does");
     child::launch(CreateRun { block, ..child::blank(state, run, Role::Handler(*job)) })
 }
 
-/// Before [`Rules::V1`], a cancellation ends the running handler and skips those that have not started.
+/// Cancels the running handler and skips the pending handlers. Only used before [`Rules::V1`].
 pub(super) fn skip_handlers(state: &State, run: &Run, reason: &Text) -> Vec<Event> {
     let mut events = vec![Event::HandlersDropped { run: run.id }];
     for child in state.indexes.children(&run.id) {
@@ -177,7 +177,8 @@ pub(super) fn end_event(run: &Run, conclusion: Conclusion, outputs: Json, failur
     Event::RunEnded { run: run.id, status, conclusion, outputs, failure, parent: run.parent.clone() }
 }
 
-/// The output of the last step that has one. For a group, an object with the outputs of its children by id.
+/// Returns the output of the last completed step that has an output. The output of a `parallel` group is an
+/// object that maps the id of each member to its output.
 fn last_output(rules: Rules, run: &Run, steps: &[StepDef]) -> Result<Json, Failure> {
     let completed =
         run.steps.iter().zip(steps).rev().filter(|(step, _)| step.status == StepStatus::Completed);

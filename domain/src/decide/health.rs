@@ -1,5 +1,5 @@
-//! Events about errors: runs and tasks that failed for good, components that did not reconnect, and whether
-//! retries helped.
+//! Creates the events that report errors and recoveries, such as a failed run, a component that did not
+//! reconnect, or a successful retry.
 
 use alloc::{vec, vec::Vec};
 
@@ -23,7 +23,7 @@ pub(super) fn run_failed(run: RunId, failure: &Failure) -> Vec<Event> {
     vec![raised("WORKFLOW_FAILED", message.into(), Concerned { run: Some(run), ..Concerned::default() })]
 }
 
-/// Reports a component that did not reconnect within its grace time.
+/// Reports a component that did not reconnect within its grace period.
 pub(super) fn component_not_reconnected(state: &State, id: &ComponentId) -> Vec<Event> {
     let grace = state.config().disconnect_grace.as_millis();
     let message = alloc::format!("component {id} did not come back within {grace} ms");
@@ -42,7 +42,7 @@ pub(super) fn recovered(task: &Task) -> Option<Event> {
     Some(Event::Trouble(TroubleEvent::Recovered { task: task.id, failure, attempts: task.attempts }))
 }
 
-/// Reports a task that failed for good.
+/// Reports a task that failed permanently.
 pub(super) fn task_failed(task: &Task, failure: &Failure) -> Vec<Event> {
     let concerned = Concerned {
         run: task.id.step().map(|(run, _)| run),
@@ -63,7 +63,8 @@ pub(super) fn task_failed(task: &Task, failure: &Failure) -> Vec<Event> {
     events
 }
 
-/// Records a report from outside the log. A health check is recorded even if nothing has changed.
+/// Records an error or a health check that a node has reported. A health check is recorded even if its result
+/// is unchanged.
 pub(super) fn report(state: &State, report: &TroubleEvent) -> Vec<Event> {
     let wanted = match report {
         TroubleEvent::HealthChecked(HealthReport { .. }) => state.config().switches.monitoring,

@@ -1,4 +1,4 @@
-//! Decisions about runs that waited: which of them continue, and when. Not used under `Rules::V0`.
+//! Decides when suspended runs continue. Runs are never suspended under `Rules::V0`.
 
 use alloc::vec::Vec;
 
@@ -11,8 +11,8 @@ use crate::{
     state::State,
 };
 
-/// Something in a run has ended or started. The run and its waiting ancestors continue if they belong to a
-/// run that is at work. Otherwise, the top-level run must wait for a place first.
+/// Continues a woken child run and its woken ancestors, provided that a run above them is executing.
+/// Otherwise, they all wait until the top-level run gets a run slot.
 pub(super) fn continue_run(state: &State, id: RunId) -> Vec<Event> {
     let around = |run: &&Run| state.runs.get(&run.parent.as_ref()?.run);
     let mut woken = Vec::new();
@@ -27,7 +27,7 @@ pub(super) fn continue_run(state: &State, id: RunId) -> Vec<Event> {
     Vec::new()
 }
 
-/// Continues the waiting children of a run.
+/// Continues the woken children of a run.
 pub(super) fn continue_children(state: &State, id: RunId) -> Vec<Event> {
     let children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
     let woken = children.filter(|child| child.status == RunStatus::Woken);

@@ -47,9 +47,10 @@ pub(super) fn write(state: &State, write: &KeyWrite) -> Result<KeyChange, Reject
     Ok(KeyChange { value: write.value.clone(), expires_at, ..change(state, &write.key, known, origin) })
 }
 
-/// The next version of a key, without a value yet.
+/// Prepares the next version of a key. The caller fills in the value.
 fn change(state: &State, key: &StateKey, known: Option<&KeyRecord>, origin: ChangeOrigin) -> KeyChange {
-    // The record of the key may have been removed at any version up to this one.
+    // An unknown key may have existed before. Starting above the highest evicted version prevents its
+    // versions from repeating.
     let version = known.map_or(state.meta.version_forgotten, |record| record.version) + 1;
     let kept = u64::from(state.config().versions_max);
     let oldest = known.map_or(version, |record| record.version_min);
@@ -121,8 +122,8 @@ pub(super) fn create_snapshot(state: &State, new: &NewSnapshot) -> Decided {
     Ok(events)
 }
 
-/// The snapshots that are removed to make room. Only those of steps qualify: each time, the oldest one of the
-/// step with the most.
+/// Selects snapshots to evict. Only snapshots that steps created are eligible. The step with the most
+/// snapshots loses its oldest snapshot first.
 fn snapshots_to_evict(state: &State, count: usize) -> Vec<&Snapshot> {
     let mut by_maker: BTreeMap<u16, VecDeque<&Snapshot>> = BTreeMap::new();
     for (_, snapshot) in state.snapshots.iter().filter(|_| count > 0) {
@@ -157,8 +158,8 @@ pub(super) fn restore_snapshot(state: &State, restore: &RestoreSnapshot) -> Deci
     Ok([vec![Event::Snapshot(restored)], changes].concat())
 }
 
-/// The keys that were written since a snapshot, with their records at that time. If several snapshots have a
-/// record of a key, the first one after `number` counts.
+/// Returns the keys that were written since snapshot `number`, with their records at the time of the
+/// snapshot. If a key was saved several times since then, the earliest record is used.
 fn changed_since(state: &State, number: u64) -> BTreeMap<&StateKey, Option<&KeyRecord>> {
     let mut changed = BTreeMap::new();
     for (_, saved) in state.saved.range((number, Text::from(""))..).rev() {
@@ -167,7 +168,7 @@ fn changed_since(state: &State, number: u64) -> BTreeMap<&StateKey, Option<&KeyR
     changed
 }
 
-/// Restores one key; none if its value would not change.
+/// Restores one key. Returns `None` if its value would not change.
 fn restore_key(
     state: &State,
     restore: &RestoreSnapshot,

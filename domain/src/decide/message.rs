@@ -22,7 +22,8 @@ use crate::{
     state::State,
 };
 
-/// Longest delay that a component may ask for, because all later messages wait, too.
+/// The longest redelivery delay that a component may request. The delay is capped because it also blocks all
+/// later messages.
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
 
 pub(super) fn decide(state: &State, command: &MessageCommand) -> Decided {
@@ -114,7 +115,7 @@ fn current(state: &State, id: MessageId, token: Token) -> Result<&QueuedMessage,
     if is_current { Ok(message) } else { Err(Rejection::StaleDelivery { message: id, token }) }
 }
 
-/// The next delivery: the first waiting message of a connected component that can take one.
+/// Delivers the first waiting message of a component that is ready to receive one.
 pub(crate) fn deliver(state: &State) -> Option<Event> {
     let (component, number) = state.indexes.messages.next()?;
     let place = (component.clone(), number);
@@ -131,8 +132,8 @@ pub(crate) fn deliver(state: &State) -> Option<Event> {
     Some(Event::Message(MessageEvent::Delivered { place, message: message.id, delivery }))
 }
 
-/// Handles a failed delivery: the message is delivered again after a delay, or becomes a dead letter.
-/// Messages that were delivered after it are delivered again.
+/// Handles a failed delivery. The message is redelivered after a delay or becomes a dead letter. Later
+/// messages that are already in flight return to the queue.
 fn failed(state: &State, message: &QueuedMessage, failure: &Failure, pause: Option<Duration>) -> Vec<Event> {
     let is_over = message.deliveries >= state.config().deliveries_max;
     let retry_at = pause.filter(|pause| !pause.is_zero()).map(|pause| state.meta.now + pause);
@@ -160,8 +161,8 @@ fn return_without_failure(state: &State, component: &ComponentId, number: u64) -
     Some(Event::Message(returned(message, None, None)))
 }
 
-/// Handles the messages of a component whose session has ended or which was removed. The first message that
-/// the component had may have caused the end of the session, so this delivery counts.
+/// Handles the messages of a component that lost its session or was removed. The first in-flight message may
+/// have broken the session, so its delivery counts as a failure.
 pub(super) fn return_messages(state: &State, id: &ComponentId) -> Vec<Event> {
     let index = &state.indexes.messages;
     let message = |number| state.messages.get(&(id.clone(), number));
@@ -181,7 +182,7 @@ pub(super) fn return_messages(state: &State, id: &ComponentId) -> Vec<Event> {
     }
 }
 
-/// Handles a deadline of a message that has passed.
+/// Handles an expired deadline of a message.
 pub(super) fn due(state: &State, place: &(ComponentId, u64)) -> Vec<Event> {
     let message = state.messages.get(place).expect("a message in the index is live");
     if message.delivery.is_none() {
@@ -206,8 +207,9 @@ fn selected(state: &State, which: &DeadMessages) -> Result<Vec<MessageId>, Rejec
     })
 }
 
-/// Adds dead letters to the end of their queues, like new messages. If a queue is full or its component is
-/// gone, the command fails for messages selected by id, and leaves other messages on the list.
+/// Appends dead letters to their queues, like new messages. A message stays on the dead-letter list if its
+/// queue is full or its component is gone. If such a message was selected by id, the whole command is
+/// rejected.
 fn requeue(state: &State, which: &DeadMessages) -> Decided {
     let mut events = Vec::new();
     let mut joined: BTreeMap<&ComponentId, usize> = BTreeMap::new();

@@ -1,5 +1,5 @@
-//! Decisions: the events to which a command leads in the current state, or why it is rejected. Code in this
-//! folder only reads; `evolve` writes the events.
+//! Turns a command into events, or rejects it. The code in this folder only reads the state. The `evolve`
+//! module then applies the events.
 
 pub mod assign;
 pub mod begin;
@@ -44,7 +44,7 @@ pub(crate) use crate::decide::task::deterministic_random;
 
 type Decided = Result<Vec<Event>, Rejection>;
 
-/// Decides a command, which may be rejected.
+/// Returns the events that a command causes, or the reason for rejecting it.
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each command")]
 pub(crate) fn decide(state: &State, command: &Command) -> Decided {
     match command {
@@ -132,7 +132,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
     }
 }
 
-/// Decides a follow-up, which is never rejected. It may lead to no events.
+/// Returns the events that a follow-up causes, if any. Unlike a command, a follow-up cannot be rejected.
 pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
     match follow_up {
         FollowUp::StartSteps(run) => step::start_all(state, *run),
@@ -155,7 +155,7 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
     }
 }
 
-/// Handles the earliest deadline that has passed; none if there is none.
+/// Handles the earliest expired deadline. Returns `None` if no deadline has expired.
 pub(crate) fn due(state: &State) -> Option<Vec<Event>> {
     Some(match state.indexes.first_due(state.meta.now)? {
         Due::Run(run) => vec![Event::RunTimedOut { run }],

@@ -1,4 +1,4 @@
-//! Whether a step must wait, may start or is held back, as the steps that it needs determine.
+//! Checks the dependencies of a step to decide whether the step waits, starts or is skipped.
 
 use alloc::{format, string::String};
 
@@ -30,7 +30,7 @@ impl StepContext<'_> {
         if self.step().needs.iter().any(is_open) {
             return Needs::Open;
         }
-        // A group depends on its members alone: they have already checked the steps before the group.
+        // A group only checks its members, because they have already checked the group's dependencies.
         if let StepKind::Parallel { children } = &self.step().kind {
             return self.members(children);
         }
@@ -49,7 +49,7 @@ impl StepContext<'_> {
         (&steps[usize::from(place)], &self.run.steps[usize::from(place)])
     }
 
-    /// Why an ended step holds back those that need it: it failed, or did not run after a failure.
+    /// If a dependency failed or was skipped after a failure, returns the reason for skipping its dependants.
     fn failed(&self, need: StepIx) -> Option<Text> {
         let (before, step) = self.definition_and_step(need);
         match step.status {
@@ -82,7 +82,7 @@ impl StepContext<'_> {
         gated.map_or(Needs::Met, Needs::Gated)
     }
 
-    /// Whether a member of the group has failed; skipped members do not count.
+    /// Whether a member of the group has failed. Skipped members do not count.
     pub(super) fn has_failed_member(&self) -> bool {
         let StepKind::Parallel { children } = &self.step().kind else { return false };
         children.iter().any(|child| {
@@ -92,7 +92,7 @@ impl StepContext<'_> {
         })
     }
 
-    /// The rules before [`Rules::V1`]: only directly needed steps count.
+    /// Checks only the direct dependencies, as the rules did before [`Rules::V1`].
     fn needs_before_v1(self) -> Needs {
         let steps = self.definition.block(self.run.block);
         let mut verdict = Needs::Met;

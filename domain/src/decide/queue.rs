@@ -1,5 +1,4 @@
-//! Decisions about waiting work: the priority of tasks, pauses of actions, and reports of work that nothing
-//! can wake.
+//! Decisions about queued work: task priorities, paused actions, and reports of stuck work.
 
 use alloc::{collections::BTreeSet, vec, vec::Vec};
 
@@ -50,7 +49,7 @@ pub(super) fn resume(state: &State, action: &ActionName) -> Vec<Event> {
     paused.then(|| Event::ActionResumed(action.clone())).into_iter().collect()
 }
 
-/// Records findings that are new, and earlier ones that were not found any more.
+/// Records which work has become stuck, and which work is no longer stuck.
 pub(super) fn report_stuck(state: &State, found: &BTreeSet<Text>) -> Vec<Event> {
     let known = &*state.meta.stuck;
     let detected = found.difference(known).map(|work| Event::DeadlockDetected(work.clone()));

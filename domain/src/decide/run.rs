@@ -57,15 +57,18 @@ pub(crate) fn live_duplicate(state: &State, create: &CreateRun) -> Option<RunId>
     state.indexes.duplicate(&concurrency_name(state, create)?, create.dedupe.as_ref()?)
 }
 
-/// The workflow name by which a new run is counted; none if its definition is unknown.
+/// Returns the workflow name that scopes the new run's concurrency group and `dedupe` key, or `None` if the
+/// definition is unknown.
 pub(super) fn concurrency_name(state: &State, create: &CreateRun) -> Option<Text> {
     let definition = state.definitions.get(&create.definition).or(create.body.as_deref())?;
     Some(create.origin.concurrency_name(&definition.name, state.rules()))
 }
 
-/// Makes room for a new run in a full concurrency group: cancels older runs, or rejects the new one. Runs in
-/// `spared` are not cancelled, because they start the new one. The cancellations must follow the creation of
-/// the new run: both may use the same definition, which could otherwise leave memory with its last run.
+/// Applies the conflict policy of a full concurrency group, which may cancel older runs or reject the new
+/// run. The runs in `spared` are never cancelled, because they are the callers of the new run.
+///
+/// Record the cancellations after creating the new run. Otherwise, a shared definition could be evicted from
+/// memory when the old runs end.
 pub(super) fn make_room(
     state: &State,
     create: &CreateRun,
@@ -96,7 +99,8 @@ pub(super) fn make_room(
 pub(super) fn cancel(state: &State, id: RunId, reason: &Text) -> Decided {
     let run = live(state, id)?;
     if state.rules() >= Rules::V1 && run.is_cleaning_up() {
-        // The run finishes its cleanup. Only a pause could delay that, so the pause ends.
+        // A cancellation does not interrupt the cleanup. If the run is paused, it is resumed so that the
+        // cleanup can finish.
         let is_parent_paused = run.status == RunStatus::Paused && !run.is_handler();
         return Ok(is_parent_paused.then_some(Event::RunResumed { run: id }).into_iter().collect());
     }

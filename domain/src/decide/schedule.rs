@@ -1,5 +1,5 @@
-//! Decisions about schedules: each instant is handled once and never early. The leader computes the instants,
-//! and a plan is valid only for the state of the schedule that it was computed from.
+//! Decisions about schedules. Each occurrence is handled once and never early. The leader computes the next
+//! occurrence, and its result is accepted only if the schedule has not changed in the meantime.
 
 use alloc::{boxed::Box, format, string::ToString, vec, vec::Vec};
 use uuid::{Builder, Uuid};
@@ -98,14 +98,14 @@ pub(super) fn trigger(state: &State, id: &ScheduleId, run: RunId) -> Decided {
     start(state, schedule, state.meta.now, DueReason::Hand, run)
 }
 
-/// The next instant, as the leader computed it.
+/// The next occurrence, as the leader computed it.
 pub(super) struct Plan<'a> {
     pub(super) instant: Timestamp,
-    /// Earlier instants that are too late to start a run.
+    /// Earlier occurrences that are too late to start a run.
     pub(super) missed: Option<&'a Missed>,
 }
 
-/// A plan is rejected if the schedule has changed since it was computed.
+/// Records the next occurrence, unless the schedule has changed since the leader computed it.
 pub(super) fn plan(
     state: &State,
     id: &ScheduleId,
@@ -128,7 +128,7 @@ pub(super) fn plan(
     Ok(vec![Event::Schedule(ScheduleEvent::Planned { schedule, instant: plan.instant, missed })])
 }
 
-/// Handles the next instant of a schedule, whose time has come.
+/// Handles the occurrence of a schedule that is now due.
 pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
     let schedule = state.schedules.get(id).expect("a schedule that is due exists");
     let instant = schedule.next.expect("a schedule is due at its next instant");
@@ -150,7 +150,7 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
             if next.iter().any(|event| matches!(event, Event::Schedule(ScheduleEvent::Skipped { .. }))) {
                 return next;
             }
-            // The concurrency group may already have ended some of them.
+            // The concurrency group may already have cancelled some of the schedule's runs.
             let is_over = |run: &&RunId| next.iter().any(|event| is_end(event, **run));
             let reason = Text::from(format!("the next run of schedule {id} is due"));
             let is_replaceable = |run: &&RunId| state.runs.get(run).is_some_and(|run| run.is_replaceable());
@@ -166,8 +166,8 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
     }
 }
 
-/// Cancels the live runs of a schedule. The instant starts its run after they have ended, including their
-/// cleanup. Instants that were already waiting for that are skipped.
+/// Cancels the live runs of a schedule and queues the new occurrence until their cleanup has finished.
+/// Occurrences that were already queued are skipped.
 fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event> {
     if is_workflow_paused(state, schedule) {
         return skip(schedule, instant, DueReason::Due, SkipCause::WorkflowPaused);
@@ -178,7 +178,7 @@ fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event>
     let older = schedule.waiting.iter();
     let mut events: Vec<Event> =
         older.flat_map(|older| skip(schedule, *older, DueReason::Waited, SkipCause::Overlap)).collect();
-    // The instant must be queued before the runs end, because some may end immediately.
+    // Queue the occurrence first, because a cancelled run may end immediately.
     events.push(Event::Schedule(ScheduleEvent::Queued { schedule: id.clone(), instant }));
     let running = schedule.running.iter().filter(is_replaceable);
     events.extend(running.flat_map(|run| run::cancel(state, *run, &reason).unwrap_or_default()));
@@ -192,14 +192,14 @@ fn is_end(event: &Event, of: RunId) -> bool {
     }
 }
 
-/// Handles the oldest waiting instant of the first schedule that has no live runs any more.
+/// Finds a schedule whose runs have all ended, and handles its oldest queued occurrence.
 pub(super) fn release(state: &State) -> Vec<Event> {
     let Some(id) = state.indexes.first_ready_schedule() else { return Vec::new() };
     let schedule = state.schedules.get(id).expect("the index contains only existing rows");
     start_or_skip(state, schedule, schedule.waiting[0], DueReason::Waited)
 }
 
-/// Starts the run of an instant, or skips the instant.
+/// Starts the run of an occurrence, or skips the occurrence.
 fn start_or_skip(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason) -> Vec<Event> {
     if is_workflow_paused(state, schedule) {
         return skip(schedule, instant, turn, SkipCause::WorkflowPaused);
@@ -222,8 +222,9 @@ fn skip(schedule: &Schedule, instant: Timestamp, turn: DueReason, cause: SkipCau
 /// Starts a run, unless its concurrency group is full and rejects it.
 fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason, run: RunId) -> Decided {
     let id = &schedule.spec.id;
-    let workflow = state.workflows.get(&schedule.spec.workflow).expect("a schedule goes with its workflow");
-    // Names need no escaping. Times are numbers, as they are in `run`.
+    let workflow =
+        state.workflows.get(&schedule.spec.workflow).expect("a schedule is deleted with its workflow");
+    // Schedule names need no JSON escaping. Times are numbers, as in the `run` variable of expressions.
     let by_hand = turn == DueReason::Hand;
     let trigger =
         format!(r#"{{"type":"cron","schedule":"{id}","scheduledAt":{},"manual":{by_hand}}}"#, instant.0);
@@ -233,8 +234,10 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
         trigger: Some(Json::from(trigger)),
     };
     let (inputs, group) = (schedule.spec.inputs.clone(), schedule.spec.group.clone());
-    let definition =
-        state.definitions.get(&workflow.definition).expect("a kept workflow's latest version stays");
+    let definition = state
+        .definitions
+        .get(&workflow.definition)
+        .expect("a stored workflow's latest definition is in memory");
     let priority = definition.priority;
     let labels = state.run_labels.get(&workflow.name).map(|labels| labels.0.clone()).unwrap_or_default();
     let create =
@@ -245,8 +248,8 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
     Ok(events)
 }
 
-/// Derives a unique id from the schedule and the instant. The id begins with the current time, like ids from
-/// the gateway, so lists of runs are in order.
+/// Derives a unique id from the schedule and the occurrence. The id begins with the current time, like ids
+/// from the gateway, so lists of runs are in order.
 fn run_id(state: &State, schedule: &Schedule, instant: Timestamp) -> RunId {
     let bits = seed(&schedule.spec.id, instant).to_be_bytes();
     let rest = core::array::from_fn(|place| bits[place + 6] ^ bits[place % 6]);

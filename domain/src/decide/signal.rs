@@ -1,4 +1,4 @@
-//! Decisions about input from outside for waiting steps: signals, approvals, replies and timers.
+//! Decisions about external input for waiting steps: signals, approvals and replies.
 
 use alloc::{vec, vec::Vec};
 
@@ -20,7 +20,7 @@ use crate::{
     state::State,
 };
 
-/// Signals of one run that no step has taken yet.
+/// The maximum number of unconsumed signals that one run buffers.
 const SIGNALS_MAX: usize = 100;
 
 pub(super) fn signal(state: &State, id: RunId, name: &Text, data: &Json) -> Decided {
@@ -33,8 +33,8 @@ pub(super) fn signal(state: &State, id: RunId, name: &Text, data: &Json) -> Deci
     Ok(vec![Event::RunSignalled { run: id, name: name.clone(), data: data.clone() }])
 }
 
-/// Gives the oldest signal that a step waits for to that step. Signals of a run also reach its items and
-/// handlers.
+/// Delivers the oldest buffered signal that has a waiting step. A signal to a run also reaches the steps of
+/// its `foreach` items and handlers.
 pub(super) fn deliver(state: &State, id: RunId) -> Vec<Event> {
     let mut owner = state.runs.get(&id);
     while let Some(run) = owner {

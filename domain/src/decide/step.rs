@@ -1,4 +1,4 @@
-//! Decisions about steps: when one starts, is skipped or ends, and what its end means for the run.
+//! Decisions about steps: starting, skipping and ending them, and applying the results of their expressions.
 
 use alloc::{format, vec, vec::Vec};
 
@@ -24,7 +24,8 @@ use crate::{
     state::State,
 };
 
-/// Maximum size of all outputs in a run, in bytes of JSON text. The whole run is written at every change.
+/// The maximum total size of a run's step outputs, in bytes of JSON. The limit is needed because every change
+/// rewrites the whole run.
 const RUN_OUTPUT_BYTES_MAX: usize = 64 << 20;
 
 pub(super) fn start_all(state: &State, id: RunId) -> Vec<Event> {
@@ -46,8 +47,8 @@ pub(super) fn start_all(state: &State, id: RunId) -> Vec<Event> {
     start_each((0..).zip(&run.steps).map(|(place, _)| StepContext { state, run, definition, place }))
 }
 
-/// Starts the steps that are ready. Only one step that writes state keys starts at a time, because the next
-/// one must see its writes. Without `enableParallelExecution`, only one step of any kind starts.
+/// Starts the steps that are ready. `state` steps start one at a time, because each must see the writes of
+/// the previous step. If `enableParallelExecution` is off, all steps start one at a time.
 fn start_each<'a>(steps: impl Iterator<Item = StepContext<'a>>) -> Vec<Event> {
     let (mut events, mut has_written, mut is_busy) = (Vec::new(), false, None);
     for context in steps {
@@ -65,7 +66,7 @@ fn start_each<'a>(steps: impl Iterator<Item = StepContext<'a>>) -> Vec<Event> {
     events
 }
 
-/// Whether the steps of a run run one at a time.
+/// Whether parallel execution of steps is switched off.
 fn is_serial(state: &State) -> bool {
     !state.config().switches.parallel_steps
 }
@@ -107,8 +108,8 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
         {
             return vec![context.ended(StepOutcome::Failed(Failure::new("CHILD_FAILED", reason)))];
         }
-        // Only the workflow file tells whether the step `needs` the failed one or just follows it, so the
-        // leader evaluates this.
+        // The step may explicitly need the failed step, or merely come after it. Only the workflow file shows
+        // the difference, so the leader has to check.
         Needs::Failed(_) if !is_group && ignores_run_failure(context) => {
             return vec![context.await_evaluation()];
         }
@@ -118,8 +119,8 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
     vec![context.ended(StepOutcome::Skipped { why, reason })]
 }
 
-/// Whether the step may start although the run has failed. Steps of handlers run whatever happened to those
-/// before them, and a group depends on its members alone.
+/// Whether the step may start although the run has failed. A step of a handler runs even if earlier steps
+/// failed. A group depends only on its members.
 fn ignores_run_failure(context: StepContext<'_>) -> bool {
     let is_group = matches!(context.step().kind, StepKind::Parallel { .. });
     context.state.rules() >= Rules::V1 && (is_group || context.run.is_handler())
@@ -127,7 +128,7 @@ fn ignores_run_failure(context: StepContext<'_>) -> bool {
 
 const RUN_FAILED: &str = "the run failed";
 
-/// The step's work is done: the step ends, or its outputs are evaluated first.
+/// Completes a step with the result of its work. If the step declares `outputs`, they are evaluated first.
 pub(super) fn complete(state: &State, run: &Run, step: StepIx, mut output: Json) -> Vec<Event> {
     let room = output_room(run);
     if output.as_str().len() > room && state.rules() >= Rules::V1 {
@@ -142,7 +143,7 @@ pub(super) fn complete(state: &State, run: &Run, step: StepIx, mut output: Json)
     vec![Event::StepReturned { run: run.id, step, output }]
 }
 
-/// Bytes that the run can still take in outputs.
+/// How many more bytes of step outputs the run can store.
 pub(super) fn output_room(run: &Run) -> usize {
     let outputs = run.steps.iter().filter_map(|step| step.output.as_ref());
     RUN_OUTPUT_BYTES_MAX.saturating_sub(outputs.map(|output| output.as_str().len()).sum())
@@ -176,8 +177,8 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
     start_each(def.followers.iter().map(|place| context(*place)))
 }
 
-/// The rules before [`Rules::V1`]: after a failure, waiting steps are skipped immediately. Steps with
-/// `failure()` or `always()` no longer wait for the skipped ones.
+/// Skips waiting steps immediately after a failure, as the rules did before [`Rules::V1`]. Steps with
+/// `failure()` or `always()` then have no reason to wait for the skipped steps.
 fn start_or_skip(context: StepContext<'_>) -> Vec<Event> {
     let step = context.step();
     let pending = context.run.steps[usize::from(context.place)].status == StepStatus::Pending;
@@ -219,7 +220,7 @@ pub(super) fn wind_down(state: &State, id: RunId) -> Vec<Event> {
     events
 }
 
-/// Ends a running step: its task, its children, or its wait for a reply.
+/// Stops a running step by cancelling its task, its child runs, or its wait for a reply.
 fn stop(context: StepContext<'_>, step: &Step, reason: &Text) -> Vec<Event> {
     let (state, run, place) = (context.state, context.run, context.place);
     let cancelled = || StepOutcome::Cancelled(reason.clone());
@@ -236,7 +237,7 @@ fn stop(context: StepContext<'_>, step: &Step, reason: &Text) -> Vec<Event> {
     }
 }
 
-/// Handles a deadline of a step that has passed.
+/// Handles the expiry of a step's delay or time limit.
 pub(super) fn due(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let run = state.runs.get(&id).expect("a run in the index is live");
     let context = StepContext { state, run, definition: definition(state, run), place };
@@ -323,7 +324,8 @@ pub(super) fn record_evaluation(
     }
 }
 
-/// The events that replace an outdated evaluation; none if the evaluation is still valid.
+/// Checks whether the run was paused, or a state key has changed, since the leader evaluated the step. If so,
+/// returns the events that cause a new evaluation, because a step must start with current values.
 fn outdated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Event>> {
     let StepContext { state, run, place, .. } = context;
     if state.rules() == Rules::V0 {
@@ -334,7 +336,7 @@ fn outdated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Eve
     }
     let Evaluation::OfState { versions, .. } = evaluation else { return None };
     let has_changed = |(key, version): &(StateKey, u64)| version_of(state, key) != *version;
-    // This always makes progress: of several steps that write the same key at the same time, one succeeds.
+    // This retry cannot livelock: when several steps write the same key concurrently, one of them succeeds.
     versions.iter().any(has_changed).then(|| vec![context.await_evaluation()])
 }
 

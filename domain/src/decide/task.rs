@@ -30,9 +30,10 @@ const TASK_TIMEOUT: &str = "TASK_TIMEOUT";
 const TOTAL_TIMEOUT: &str = "TOTAL_TIMEOUT";
 /// An attempt sent no heartbeat in time.
 const HEARTBEAT_TIMEOUT: &str = "HEARTBEAT_TIMEOUT";
-/// An attempt did not end before the time limit to drain its component.
+/// An attempt was still running at the drain deadline of its component.
 const DRAIN_TIMEOUT: &str = "DRAIN_TIMEOUT";
-/// Failures that the rules themselves decide, so the component must be told to stop the attempt.
+/// The failures that the cluster detects by itself. The worker is unaware of them, so it must be asked to
+/// stop the attempt.
 pub(crate) const TIMEOUT_CODES: [&str; 4] = [TASK_TIMEOUT, TOTAL_TIMEOUT, HEARTBEAT_TIMEOUT, DRAIN_TIMEOUT];
 
 pub(super) fn create(state: &State, tasks: &[NewTask]) -> Decided {
@@ -97,7 +98,8 @@ fn blank(state: &State, new: &NewTask) -> Task {
     }
 }
 
-/// The status of a dependency in the state, or else the one that the gateway found in the archive.
+/// Returns the status of a dependency. If the task is not live, uses the status that the gateway found in the
+/// archive.
 fn dependency_status(
     state: &State,
     dependency: &Dependency,
@@ -147,7 +149,8 @@ fn current(state: &State, id: TaskId, token: Token) -> Result<&Task, Rejection> 
 
 pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -> Decided {
     let task = current(state, id, token)?;
-    // A step's result counts even after a cancellation: only a completed step can be undone.
+    // A step's result is accepted even after a cancellation, because only a completed step can be
+    // compensated.
     let counts = id.step().is_some() && state.rules() >= Rules::V1;
     let cancel = task.cancel.as_ref().filter(|_| !counts);
     Ok(match (cancel, id.step().and_then(|(run, step)| Some((state.runs.get(&run)?, step)))) {
@@ -200,7 +203,7 @@ fn may_retry(state: &State, task: &Task, code: &str) -> bool {
     on && task.retry.follows(code, task.failures + 1)
 }
 
-/// Ends an attempt without a result. `pause` is the delay before the next attempt; without it, the task ends.
+/// Records a failed attempt. `pause` is the delay before the next attempt. If it is `None`, the task ends.
 fn attempt_failed(state: &State, task: &Task, failure: &Failure, pause: Option<Duration>) -> Vec<Event> {
     if let Some(cancel) = &task.cancel {
         return vec![ended(task.id, StepOutcome::Cancelled(cancel.reason.clone()))];
@@ -219,7 +222,7 @@ fn attempt_failed(state: &State, task: &Task, failure: &Failure, pause: Option<D
     [vec![attempt], gave_up(state, task, outcome)].concat()
 }
 
-/// Ends a task that failed for good and was not cancelled. A standalone task goes to the dead-letter list.
+/// Ends a task that failed permanently and was not cancelled. A standalone task goes to the dead-letter list.
 fn gave_up(state: &State, task: &Task, outcome: StepOutcome) -> Vec<Event> {
     let mut events = vec![ended(task.id, outcome.clone())];
     if let StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) = &outcome {
@@ -251,7 +254,7 @@ fn attempt_lost(state: &State, task: &Task, why: &Failure) -> Vec<Event> {
     events
 }
 
-/// Ends the attempts that a component has lost; it still works on those in `held`.
+/// Marks the attempts of a component as lost, except for the attempts in `held`.
 pub(super) fn lose(state: &State, component: &ComponentId, held: &[HeldAttempt]) -> Vec<Event> {
     let attempts = state.indexes.running_on(component).into_iter().filter_map(|id| state.tasks.get(&id));
     let lost =
@@ -260,14 +263,14 @@ pub(super) fn lose(state: &State, component: &ComponentId, held: &[HeldAttempt])
     lost.flat_map(|task| attempt_lost(state, task, &gone)).collect()
 }
 
-/// Ends the attempts of a component whose time limit to drain has passed.
+/// Ends the attempts of a component whose drain deadline has expired.
 pub(super) fn drain_timed_out(state: &State, component: &ComponentId) -> Vec<Event> {
     let late = Failure::new(DRAIN_TIMEOUT, "the component was drained and its time was up");
     let attempts = state.indexes.running_on(component).into_iter().filter_map(|id| state.tasks.get(&id));
     attempts.flat_map(|task| attempt_lost(state, task, &late)).collect()
 }
 
-/// Handles a deadline of a task that has passed.
+/// Handles an expired deadline of a task.
 pub(super) fn due(state: &State, id: TaskId) -> Vec<Event> {
     let task = state.tasks.get(&id).expect("a task in the index is live");
     if task.total_deadline().is_some_and(|at| at <= state.meta.now) {
@@ -297,7 +300,7 @@ pub(super) fn due(state: &State, id: TaskId) -> Vec<Event> {
     }
 }
 
-/// Ends a task after its time limit over all attempts, whatever its status.
+/// Ends a task whose total timeout has expired, regardless of its status.
 fn total_timeout(state: &State, task: &Task) -> Vec<Event> {
     let total = task.total_timeout.unwrap_or_default().as_millis();
     let failure = Failure::new(TOTAL_TIMEOUT, format!("it did not end within {total} ms of its creation"));
@@ -307,7 +310,7 @@ fn total_timeout(state: &State, task: &Task) -> Vec<Event> {
     }
 }
 
-/// Releases or fails the tasks that depend on an ended one.
+/// Unblocks or fails the tasks that depend on an ended task.
 pub(super) fn after(state: &State, id: TaskId, completed: bool) -> Vec<Event> {
     let dependants = state.indexes.dependants(&id).into_iter();
     let follow = |task| match completed {
@@ -317,7 +320,7 @@ pub(super) fn after(state: &State, id: TaskId, completed: bool) -> Vec<Event> {
     dependants.map(follow).collect()
 }
 
-/// A standalone task ends as a task; a step's task ends with its step.
+/// Returns the event that ends a task. For the task of a step, this is the event that ends the step.
 fn ended(id: TaskId, outcome: StepOutcome) -> Event {
     match id.step() {
         Some((run, step)) => Event::StepEnded { run, step, outcome },
@@ -325,8 +328,8 @@ fn ended(id: TaskId, outcome: StepOutcome) -> Event {
     }
 }
 
-/// The delay before the next attempt. With jitter, a hash of task and attempt picks it between zero and its
-/// full length.
+/// Computes the delay before the next attempt. With jitter, a hash of the task id and the attempt number
+/// picks a value between zero and the full delay.
 fn pause(task: &Task) -> Duration {
     let Retry { delay, backoff_percent, delay_max, jitter, .. } = &task.retry;
     let mut pause = *delay;

@@ -1,15 +1,16 @@
-//! Shortens outputs that are too large together. Printed text goes first: the fields `stdout` and `stderr`,
-//! at any depth. The JSON text is parsed only as far as that requires.
+//! Truncates outputs whose total size exceeds a limit. Printed text, meaning the fields `stdout` and `stderr`
+//! at any depth, is truncated first. The JSON is parsed only as far as needed to find these fields.
 
 use alloc::{string::String, vec::Vec};
 
 use crate::model::ids::Json;
 
-/// Bytes to keep from the end of printed text. The longest length with which all outputs fit is used.
+/// Candidates for the number of bytes to keep from the end of printed text. The largest number that makes all
+/// outputs fit is used.
 const TAILS: [usize; 9] = [32_768, 16_384, 8_192, 4_096, 2_048, 1_024, 512, 128, 0];
 
-/// Replaces an output that does not fit at all. An expression that uses any other field of it fails with an
-/// error.
+/// The placeholder for an output that does not fit at all. An expression that reads a field of the original
+/// output fails with an error.
 const OMITTED_OUTPUT: &str = "{\"truncated\":true}";
 
 /// Shortens printed text until the outputs have at most `bytes_max` bytes together, if that is possible.
@@ -41,12 +42,12 @@ pub(crate) fn fit_all(outputs: &mut [Json], bytes_max: usize) {
     }
 }
 
-/// An object or list around the current position.
+/// A JSON object or array that encloses the current position.
 struct Container {
     is_object: bool,
-    /// Text in it was shortened.
+    /// Whether a string in this container was truncated.
     cut: bool,
-    /// It already has the field `truncated`.
+    /// Whether the container already has the field `truncated`.
     has_marker: bool,
 }
 
@@ -66,7 +67,7 @@ impl<'t> PrintedTextShortener<'t> {
         PrintedTextShortener { text, copied: 0, out: String::new(), tail, stack: Vec::new(), changed: false }
     }
 
-    /// The shortened text; none if there was nothing to shorten.
+    /// Returns the truncated JSON, or `None` if there was nothing to truncate.
     fn cut(mut self) -> Option<String> {
         let bytes = self.text.as_bytes();
         let (mut at, mut key) = (0, None);
@@ -148,7 +149,7 @@ fn end_of_string(bytes: &[u8], begin: usize) -> Option<usize> {
     }
 }
 
-/// Bytes that the first character takes in the text, as an escape or in UTF-8.
+/// The length of the first character in bytes, whether it is an escape sequence or plain UTF-8.
 fn character(content: &[u8]) -> usize {
     match content {
         // Characters above U+FFFF are written as two escapes.
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_printed_is_cut_at_any_depth() {
+    fn only_stdout_and_stderr_are_truncated_at_any_depth() {
         let check =
             |text: &str, expected: Option<&str>| assert_eq!(cut(text, 3).as_deref(), expected, "{text}");
         check(
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_no_json_is_left_alone() {
+    fn invalid_json_causes_no_panic() {
         for text in ["", "{", "}", "\"", r#"{"stdout":"ab\"#, r#"{"stdout":"abcdef""#, "{]}", "\\é\""] {
             cut(text, 0);
         }

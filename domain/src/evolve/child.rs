@@ -1,4 +1,4 @@
-//! Writes events about children, items and handlers to the state.
+//! Applies events about children, items and handlers to the state.
 
 use alloc::{boxed::Box, collections::BTreeMap, format, sync::Arc, vec::Vec};
 
@@ -37,8 +37,8 @@ pub(super) fn created(state: &mut State, child: RunId, parent: &Parent) {
     }
 }
 
-/// Stores the items of a `foreach`. Results of an earlier run are taken over for items with the same key or,
-/// without a key, with the same value in the same position.
+/// Stores the items of a `foreach` and reuses matching results from an earlier run. Items are matched by key.
+/// An item without a key must have the same value and position.
 pub(super) fn foreach_started(state: &mut State, id: RunId, place: StepIx, items: &Arc<[Item]>) {
     let Some(run) = state.runs.get(&id) else { return };
     let kept = run.kept.iter().find(|kept| kept.step == place).map_or(&[][..], |kept| &kept.items);
@@ -82,7 +82,7 @@ pub(super) fn item_ended(state: &mut State, run: RunId, step: StepIx, index: u32
 
 /// Moves the items of an ended step to the archive.
 pub(super) fn foreach_ended(state: &mut State, run: RunId, step: StepIx, progress: ForEachProgress) {
-    for number in 0..fan.total.div_ceil(CHUNK_ITEMS) {
+    for number in 0..progress.total.div_ceil(CHUNK_ITEMS) {
         state.fans.archive(&chunk_of(run, step, number * CHUNK_ITEMS));
     }
 }
@@ -120,7 +120,8 @@ pub(super) fn concluding(state: &mut State, id: RunId, conclusion: Conclusion, j
     });
 }
 
-/// A failed handler turns a success into a failure. After another failure, it is added to the message.
+/// Records the end of a handler. A failed handler fails an otherwise successful run. If the run already has
+/// an error, the handler's error is appended to its message.
 pub(super) fn handler_ended(state: &mut State, id: RunId, job: Job, outcome: &StepOutcome) {
     let reports_errors = state.rules() >= Rules::V1;
     state.change_run(id, |run| {

@@ -1,4 +1,5 @@
-//! Writes events about runs that give up their place while they only wait. Not used under `Rules::V0`.
+//! Applies the events that suspend, pause and wake runs. A suspended or paused run releases its run slot.
+//! This module is not used under `Rules::V0`.
 
 use alloc::vec::Vec;
 
@@ -13,9 +14,9 @@ use crate::{
     state::State,
 };
 
-/// Nothing in the run is running. The clock of a default time limit stops, unless the run waits for a full
-/// concurrency group: the runs in that group may be waiting for this one, and only a time limit would end
-/// that.
+/// Suspends an idle run and stops the clock of its default time limit. The clock keeps running if a child is
+/// queued in a full concurrency group. That group may be waiting for this run, and only a timeout could break
+/// the deadlock.
 pub(super) fn waits(state: &mut State, id: RunId) {
     let now = state.meta.now;
     let stops = has_default_timeout(state, id) && !has_queued_child(state, id);
@@ -27,7 +28,7 @@ pub(super) fn waits(state: &mut State, id: RunId) {
     });
 }
 
-/// The run has its place again.
+/// Continues a run that has regained a run slot.
 pub(super) fn continued(state: &mut State, id: RunId) {
     let now = state.meta.now;
     state.change_run(id, |run| {
@@ -37,7 +38,7 @@ pub(super) fn continued(state: &mut State, id: RunId) {
     hold_tasks(state, id, false);
 }
 
-/// Pauses a run and stops its clock, even that of an explicit time limit.
+/// Pauses a run and stops the clock of its time limit, even if the workflow sets that limit explicitly.
 pub(super) fn paused(state: &mut State, id: RunId) {
     let now = state.meta.now;
     state.change_run(id, |run| {
@@ -47,7 +48,7 @@ pub(super) fn paused(state: &mut State, id: RunId) {
     hold_tasks(state, id, true);
 }
 
-/// Ends a pause. The run continues when it gets a place, but the clock of an explicit time limit runs
+/// Ends a pause. The run continues once it gets a run slot, but the clock of an explicit time limit restarts
 /// immediately.
 pub(super) fn resumed(state: &mut State, id: RunId) {
     let now = state.meta.now;
@@ -60,7 +61,7 @@ pub(super) fn resumed(state: &mut State, id: RunId) {
     });
 }
 
-/// Stops the clocks of paused runs, when newer rules begin to apply.
+/// Stops the timeout clocks of runs that are already paused when the rules are upgraded.
 pub(super) fn begin(state: &mut State) {
     let now = state.meta.now;
     let is_paused = |(id, run): (&RunId, &Run)| (run.status == RunStatus::Paused).then_some(*id);
@@ -70,7 +71,7 @@ pub(super) fn begin(state: &mut State) {
     }
 }
 
-/// Wakes all waiting runs, because steps that were held back may start now.
+/// Wakes all waiting runs, because steps that were blocked may start now.
 pub(super) fn wake_all(state: &mut State) {
     let waits = |(id, run): (&RunId, &Run)| (run.status == RunStatus::Waiting).then_some(*id);
     let waiting: Vec<RunId> = state.runs.iter().filter_map(waits).collect();
@@ -96,8 +97,8 @@ pub(super) fn wake_with_ancestors(state: &mut State, id: RunId) {
     }
 }
 
-/// Whether a child of the run waits to start. Items of a `foreach` are searched, too, because they have no
-/// time limit of their own.
+/// Whether the run has a queued child. The children of `foreach` items count too, because items have no time
+/// limit of their own.
 fn has_queued_child(state: &State, id: RunId) -> bool {
     let mut children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
     children.any(|child| match child.parent.as_ref().map(|parent| parent.role) {

@@ -1,4 +1,4 @@
-//! Writes state keys and their snapshots, with the records that the snapshots need.
+//! Applies events about state keys and snapshots, and saves the old records that snapshots still need.
 
 use alloc::vec::Vec;
 
@@ -11,11 +11,12 @@ use crate::{
     state::State,
 };
 
-/// Deleted keys that each write may remove. This is more than a write can delete, so a surplus shrinks.
+/// How many deleted keys each write may evict. A write deletes at most one key, so any excess shrinks over
+/// time.
 const KEYS_EVICTED_PER_WRITE: usize = 2;
 
 pub(super) fn changed(state: &mut State, change: &KeyChange) {
-    // The old value is for readers of the event; the row is the source of truth.
+    // The event carries the old value only for subscribers. The stored row is the source of truth.
     let KeyChange { key, old: _, value, version, version_min, expires_at, origin } = change;
     let (rev, at) = (state.meta.rev, state.meta.now);
     let oldest = state.keys.get(key).map_or(*version_min, |record| record.version_min);
@@ -42,7 +43,7 @@ pub(super) fn changed(state: &mut State, change: &KeyChange) {
     }
 }
 
-/// If there are too many deleted keys, removes the one that was deleted first, with its versions.
+/// Evicts the oldest deleted key and its versions, if there are too many deleted keys.
 fn forget_oldest(state: &mut State) {
     let oldest = state.indexes.key_to_evict(state.config().keys_deleted_max, state.meta.rev);
     let Some(record) = oldest.and_then(|key| state.keys.get(key)).cloned() else { return };
@@ -86,8 +87,8 @@ pub(super) fn snapshot_changed(state: &mut State, event: &SnapshotEvent) {
     }
 }
 
-/// Deletes a snapshot. Its saved records pass to the snapshot before it, unless that one has an older record
-/// of the key.
+/// Deletes a snapshot. The previous snapshot inherits the saved records, except for keys that it has saved
+/// itself.
 fn delete_and_merge(state: &mut State, number: u64) {
     state.snapshots.remove(&number);
     let heir = state.snapshots.range(..number).next_back().map(|(number, _)| *number);
@@ -101,7 +102,8 @@ fn delete_and_merge(state: &mut State, number: u64) {
         if !state.saved.contains(&inherited) {
             state.saved.insert(inherited.clone(), saved);
         }
-        // A key that had no value then and has had none since needs no saved record.
+        // A key needs no saved record if it has no value in the previous snapshot, in later snapshots, or
+        // now.
         let is_needless = state.saved.get(&inherited).is_some_and(|saved| !saved.has_value())
             && state.keys.get(&key).is_none_or(|record| record.value.is_none())
             && !state

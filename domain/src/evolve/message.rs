@@ -1,4 +1,4 @@
-//! Writes events about durable messages to the state.
+//! Applies events about durable messages to the state.
 
 use crate::{
     model::message::{DeadMessage, MessageEvent, MessagePlace, QueuedMessage},
@@ -56,8 +56,8 @@ fn void_later_deliveries(state: &mut State, (component, _): &MessagePlace) {
     state.change_component(component, |component| component.rounds += 1);
 }
 
-/// Gives the first message that the component has a deadline, which begins when the message becomes the
-/// first.
+/// Starts the acknowledgement timeout of the component's oldest in-flight message, unless it is already
+/// running.
 fn set_first_deadline(state: &mut State, (component, _): &MessagePlace) {
     let first = state.indexes.messages.in_flight(component).next();
     let Some(place) = first.map(|number| (component.clone(), number)) else { return };

@@ -1,5 +1,7 @@
-//! Writes events to the state. This is the only code that changes rows; it cannot fail and decides nothing.
-//! All changes go through the `change_*` functions, which keep the indexes consistent.
+//! Applies events to the state. This is the only code that changes rows. It cannot fail and makes no
+//! decisions. All changes go through the `change_*` functions, which keep the indexes consistent.
+//!
+//! Two commands also move a counter without an event, see `write_without_event` in `apply.rs`.
 
 mod child;
 mod idle;
@@ -27,7 +29,7 @@ use crate::{
     state::{State, indexes::Indexes},
 };
 
-/// Writes one event, which cannot fail.
+/// Applies one event to the state.
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
 pub(crate) fn evolve(state: &mut State, event: &Event) {
     match event {
@@ -78,7 +80,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::Trouble(_) => {} // only for subscribers
         Event::RulesRaised(rules) => {
             state.meta.version = rules.number();
-            state.restore_indexes(); // their entries depend on the rules
+            state.restore_indexes(); // index entries depend on the rules
             idle::begin(state);
         }
         Event::ForEachStarted { run, step, items } => child::foreach_started(state, *run, *step, items),
@@ -219,7 +221,8 @@ fn component_changed(state: &mut State, event: &Event) {
         }
         Event::ComponentConnected { component, session, held } => {
             state.change_component(component, |component| {
-                // A component that resumes its work is still draining; a new one that takes its place is not.
+                // A process that reconnects keeps draining. A new process with the same component id accepts
+                // tasks again.
                 let is_back = |before: &Session| before.id == session.id || !held.is_empty();
                 if !component.session.as_ref().is_some_and(is_back) {
                     (component.draining, component.drain_until) = (false, None);

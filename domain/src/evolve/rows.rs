@@ -1,4 +1,4 @@
-//! Changes rows with their index entries: removes the old entries, changes the row, adds the new entries.
+//! Changes rows and keeps their index entries up to date.
 
 use alloc::boxed::Box;
 
@@ -57,7 +57,7 @@ impl State {
         }
     }
 
-    /// Removes a definition from memory if it is unused and there are too many unused ones.
+    /// Evicts an unused definition from memory if too many unused definitions are cached.
     fn archive_if_unused(&mut self, definition: &DefinitionId) {
         let unused = self.definitions.len() - self.indexes.definitions_used();
         if unused > UNUSED_DEFINITIONS_MAX && !self.indexes.is_used(definition) {
@@ -75,7 +75,7 @@ impl State {
         }
     }
 
-    /// Deletes a workflow with its versions; their definitions stay readable.
+    /// Deletes a workflow with its versions. Their definitions stay readable.
     pub(super) fn drop_workflow(&mut self, name: &WorkflowName) {
         if let Some(workflow) = self.workflows.get(name) {
             let (definition, last) = (workflow.definition, workflow.version);
@@ -133,7 +133,7 @@ impl State {
         }
     }
 
-    /// Deletes the task of a step for good; the step keeps the result.
+    /// Deletes the task of a step permanently. The step keeps the result.
     pub(super) fn drop_task(&mut self, id: &TaskId) {
         if let Some(task) = self.tasks.get(id) {
             self.indexes.remove_task(task, runner(&self.components, task));
@@ -193,7 +193,7 @@ impl State {
     }
 }
 
-/// Unused definitions that stay in memory, so that callers need not send them again.
+/// How many unused definitions stay in memory, so that callers need not send them again.
 const UNUSED_DEFINITIONS_MAX: usize = 1_000;
 
 fn runner<'a>(

@@ -1,4 +1,4 @@
-//! Writes events about runs and steps to the state.
+//! Applies events about runs and steps to the state.
 
 use alloc::{boxed::Box, vec::Vec};
 
@@ -46,7 +46,7 @@ fn set_step_status(step: &mut Step, next: StepStatus) {
 
 pub(super) fn started(state: &mut State, id: RunId) {
     let now = state.meta.now;
-    // An item of a `foreach` ends with its parent at the latest. All other runs have their own time limit.
+    // An item of a `foreach` is covered by its parent's time limit. Every other run has its own.
     let limited =
         |run: &&Run| !run.parent.as_ref().is_some_and(|parent| matches!(parent.role, Role::Item { .. }));
     let run = state.runs.get(&id).filter(limited);
@@ -64,7 +64,7 @@ pub(super) fn paused(state: &mut State, id: RunId, held: bool) {
     hold_tasks(state, id, held);
 }
 
-/// Holds back the tasks of the run's steps, or releases them; running attempts continue.
+/// Blocks or unblocks the assignment of the run's tasks. Running attempts continue.
 pub(super) fn hold_tasks(state: &mut State, id: RunId, held: bool) {
     let running = |(place, step): (StepIx, &Step)| {
         (step.status == StepStatus::Running).then_some(TaskId::Step(id, place))
@@ -84,7 +84,8 @@ pub(super) fn hold_tasks(state: &mut State, id: RunId, held: bool) {
     }
 }
 
-/// The run is being stopped, which a pause does not delay.
+/// Marks a run as timed out. A paused or suspended run becomes active again, so that it can stop without
+/// delay.
 pub(super) fn timed_out(state: &mut State, id: RunId) {
     state.change_run(id, |run| {
         run.timing_out = true;
@@ -150,7 +151,7 @@ pub(super) fn ended(state: &mut State, event: &Event) {
     state.archive_run(*id);
 }
 
-/// The step's work is done; only its outputs are still to be evaluated.
+/// The step's work is done. Only its outputs are still to be evaluated.
 pub(super) fn step_returned(state: &mut State, id: RunId, place: StepIx, output: &Json) {
     let task = TaskId::Step(id, place);
     let (attempts, history) = match state.tasks.get(&task) {

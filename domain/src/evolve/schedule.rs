@@ -1,4 +1,4 @@
-//! Writes events about schedules to the state.
+//! Applies events about schedules to the state.
 
 use alloc::vec::Vec;
 
@@ -12,7 +12,8 @@ use crate::{
     state::State,
 };
 
-/// If the instants are the same as before, the schedule keeps its position among them.
+/// Creates or updates a schedule. The next occurrence is preserved if the cron expression and time zone are
+/// unchanged.
 pub(super) fn set(state: &mut State, spec: &ScheduleSpec) {
     let now = state.meta.now;
     let fresh = Schedule {
@@ -61,7 +62,7 @@ pub(super) fn planned(state: &mut State, id: &ScheduleId, instant: Timestamp, mi
     });
 }
 
-/// Marks an instant as done.
+/// Marks an occurrence as done.
 fn leave(schedule: &mut Schedule, instant: Timestamp, turn: DueReason) {
     match turn {
         DueReason::Due => (schedule.after, schedule.next) = (instant, None),

@@ -1,4 +1,4 @@
-//! Writes events about tasks and attempts to the state.
+//! Applies events about tasks and attempts to the state.
 
 use crate::{
     model::{
@@ -67,8 +67,8 @@ pub(super) fn attempt_failed(
         } else {
             task.failures += 1;
         }
-        // After a lost attempt, the task keeps its place in the queue; after a failed one, it gets a new
-        // place when its delay ends.
+        // After a lost attempt, the task keeps its position in the queue. After a failed attempt, it is
+        // queued anew when the retry delay ends.
         task.status = TaskStatus::Queued;
         task.queued_at = now;
         if let Some(at) = retry_at.filter(|at| *at > now) {

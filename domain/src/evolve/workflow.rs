@@ -1,4 +1,4 @@
-//! Writes events about stored workflows to the state.
+//! Applies events about stored workflows to the state.
 
 use crate::{
     model::{

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::ids::{Json, RunId, StepIx, Timestamp};
 
-/// Hash of a workflow's step, what the step does, and the value of its `cache.key`.
+/// A hash of the step's identity, its work, and the value of its `cache.key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CacheKey(pub [u8; 16]);
 
@@ -14,7 +14,7 @@ pub struct CachedOutput {
     /// The run that produced the output.
     pub run: RunId,
     pub at: Timestamp,
-    /// Log index of the entry that stored it.
+    /// The log index at which the output was cached.
     pub rev: u64,
 }
 
@@ -24,7 +24,7 @@ impl CachedOutput {
     /// Maximum size of all cached outputs together.
     pub const BYTES_MAX: usize = 64 * 1024 * 1024;
 
-    /// Approximate bytes of memory.
+    /// Estimates the memory use in bytes.
     pub(crate) fn bytes(&self) -> usize {
         128 + self.output.as_str().len()
     }
@@ -32,7 +32,7 @@ impl CachedOutput {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CacheEvent {
-    /// The cache had no output; the step's own output will be stored.
+    /// The cache had no output. The step's own output will be stored.
     Missed { run: RunId, step: StepIx, key: CacheKey },
     /// The step reuses a cached output.
     Hit {

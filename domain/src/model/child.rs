@@ -67,7 +67,7 @@ pub struct Handling {
     pub started: Vec<(Job, RunId)>,
 }
 
-/// The earlier run that a run repeats, or that started it.
+/// A link to the earlier run that this run repeats or was started by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Earlier {
     pub run: RunId,
@@ -77,11 +77,11 @@ pub struct Earlier {
 /// How a run relates to the earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Repeat {
-    /// It continues from the steps that failed.
+    /// The new run continues from the steps that failed.
     Retry,
-    /// It starts from the beginning, or from a step that the caller named.
+    /// The new run starts from the beginning, or from a step that the caller named.
     Rerun,
-    /// A `workflow` step of the earlier run started it with `detach`.
+    /// A `workflow` step of the earlier run started the new run with `detach`.
     Detached,
 }
 
@@ -89,7 +89,7 @@ pub enum Repeat {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptItems {
     pub step: StepIx,
-    /// Position, item and output of each.
+    /// The index, value and output of each item.
     pub items: Vec<(u32, Item, Json)>,
 }
 
@@ -108,16 +108,17 @@ pub struct ForEachProgress {
     pub bytes: u64,
 }
 
-/// Items in one stored row.
+/// The number of `foreach` items in one stored row.
 pub const CHUNK_ITEMS: u32 = 64;
 
-/// Consecutive items of a `foreach`, stored in one row: [`CHUNK_ITEMS`], or fewer in the last row.
+/// Consecutive items of a `foreach` that are stored in one row. Every row but the last has [`CHUNK_ITEMS`]
+/// items.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForEachItems {
     pub items: Vec<ForEachItem>,
 }
 
-/// An item of a `foreach` as its expression yields it.
+/// One element of the list that a `foreach` iterates over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Item {
     pub value: Json,
@@ -139,7 +140,7 @@ pub struct ForEachItem {
     pub outcome: Option<StepOutcome>,
 }
 
-/// Key of a row of items: run, step, number of the row.
+/// The key of a row of `foreach` items: the run, the step and the row number.
 pub type ForEachItemsKey = (RunId, StepIx, u16);
 
 /// Key of the row that contains an item.
@@ -153,8 +154,8 @@ pub(crate) fn place_in_chunk(index: u32) -> usize {
     (index % CHUNK_ITEMS) as usize
 }
 
-/// Derives the id of a child: the same on every node, and sorted by time like ids from the gateway (UUIDv7).
-/// Items that start in the same millisecond are sorted by position.
+/// Derives the id of a child run deterministically. Like ids from the gateway, it is a UUIDv7 and sorts by
+/// time. Items that start in the same millisecond sort by index.
 pub(crate) fn child_id(now: Timestamp, parent: RunId, role: Role) -> RunId {
     let (kind, step, order) = match role {
         Role::Item { step, index } => (1, step, index),
@@ -167,7 +168,8 @@ pub(crate) fn child_id(now: Timestamp, parent: RunId, role: Role) -> RunId {
     let salt = kind << 48 | u64::from(step) << 32 | u64::from(order);
     let bits = parent.0.as_u128();
     let random = mix((bits as u64) ^ ((bits >> 64) as u64) ^ mix(salt));
-    // Bits: 48 time, 4 version, 12 order, 2 variant, 8 order, 54 hash.
+    // The id has 48 bits of time, 4 of version, 12 of item index, 2 of variant, 8 more of item index, and 54
+    // of hash.
     let (high, low) = (u128::from(order >> 8 & 0xFFF), u128::from(order & 0xFF));
     let rest = u128::from(random >> 10);
     RunId(Uuid::from_u128(u128::from(now.0) << 80 | 0x7 << 76 | high << 64 | 0x2 << 62 | low << 54 | rest))

@@ -1,5 +1,5 @@
-//! A component: a program connected to the cluster, and its session. An index over the tasks knows which ones
-//! it runs.
+//! Components, which are the programs connected to the cluster, and their sessions. The tasks that a
+//! component runs are tracked in a separate index.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -17,24 +17,24 @@ pub struct Component {
     pub kind: Text,
     /// Free text.
     pub version: Text,
-    /// Actions that it offers.
+    /// The actions that the component offers.
     pub capabilities: Vec<ActionName>,
     /// Labels that tasks can require.
     pub labels: Labels,
-    /// Tasks that it can run at once.
+    /// How many tasks the component can run at once.
     pub slots: u32,
     pub registered_at: Timestamp,
-    /// It gets no new tasks.
+    /// A draining component gets no new tasks.
     pub draining: bool,
-    /// Attempts that have not ended by then are lost.
+    /// The drain deadline. Attempts that are still running at this time count as lost.
     pub drain_until: Option<Timestamp>,
-    /// Also present after a connection loss, until the grace time ends.
+    /// After a connection loss, the session remains until the grace period ends.
     pub session: Option<Session>,
-    /// Without a session for this long, the component is removed.
+    /// The component is removed after it has had no session for this long.
     pub ttl: Option<Duration>,
-    /// Since when it has had no session.
+    /// The time since which the component has had no session.
     pub idle_since: Option<Timestamp>,
-    /// How often durable messages were returned to its queue.
+    /// How often durable messages were returned to the component's queue.
     pub rounds: u64,
 }
 
@@ -44,7 +44,8 @@ pub struct Session {
     pub id: SessionId,
     pub node: NodeId,
     pub connected_at: Timestamp,
-    /// Set after a connection loss. Without a new connection by then, the component is disconnected.
+    /// The deadline for reconnecting after a connection loss. When it expires, the component counts as
+    /// disconnected.
     pub lost_until: Option<Timestamp>,
 }
 
@@ -57,18 +58,18 @@ pub struct HeldAttempt {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionEnd {
-    /// The connection broke; the component has the grace time to reconnect.
+    /// The connection broke. The component may reconnect within the grace period.
     Lost,
-    /// The component closed the session; there is no grace time.
+    /// The component closed the session. There is no grace period.
     Closed,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ComponentStatus {
-    /// It has no session.
+    /// The component has no session.
     Disconnected,
     Connected,
-    /// Its connection is lost, and the grace time has not ended.
+    /// The connection broke, but the grace period has not ended.
     Lost,
     /// Connected, but gets no new tasks.
     Draining,
@@ -96,7 +97,7 @@ impl Component {
         }
     }
 
-    /// The next deadline: end of the grace time, of draining, or of its `ttl`.
+    /// Returns the earliest of the component's deadlines for reconnecting, draining and removal.
     pub(crate) fn due_at(&self) -> Option<Timestamp> {
         let lost_until = self.session.as_ref().and_then(|session| session.lost_until);
         lost_until.into_iter().chain(self.drain_until).chain(self.forgotten_at()).min()

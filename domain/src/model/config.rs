@@ -1,4 +1,4 @@
-//! Cluster-wide settings that the rules read: limits, defaults and grace times.
+//! Cluster-wide settings that the rules read: limits, defaults and grace periods.
 
 use alloc::{format, string::String};
 use core::time::Duration;
@@ -6,31 +6,31 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::definition::Retry;
 
-/// Settings of the whole cluster. Comments give the key in `PUT /cluster/config` where there is one.
+/// The settings of the whole cluster. Names in parentheses are the keys in `PUT /cluster/config`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterConfig {
-    /// Runs that may be active at once (`maxConcurrentWorkflows`).
+    /// The maximum number of runs that execute at once (`maxConcurrentWorkflows`).
     pub runs_active_max: u32,
-    /// Attempts that may run at once (`maxConcurrentTasks`).
+    /// The maximum number of attempts that run at once (`maxConcurrentTasks`).
     pub tasks_running_max: u32,
-    /// Runs that may be live (queued or active) at once.
+    /// The maximum number of queued and active runs.
     pub runs_live_max: u32,
-    /// Tasks that may be live at once.
+    /// The maximum number of tasks that have not ended.
     pub tasks_live_max: u32,
     /// Time that a component has to reconnect.
     pub disconnect_grace: Duration,
     /// Time that a cancelled attempt has to finish.
     pub cancel_grace: Duration,
-    /// Head start in the queue for each level of priority.
+    /// Each priority level moves a task or run ahead in its queue as if it had waited this much longer.
     pub head_start: Duration,
-    /// Versions kept of each state key (`state.maxVersions`).
+    /// How many versions of each state key are retained (`state.maxVersions`).
     pub versions_max: u32,
-    /// Deleted and expired state keys whose versions are kept (`state.maxDeletedKeys`). The keys deleted
-    /// first are removed first.
+    /// How many deleted or expired state keys retain their versions (`state.maxDeletedKeys`). The oldest are
+    /// evicted first.
     pub keys_deleted_max: u32,
     /// Time between heartbeats of a component (`components.heartbeatInterval`).
     pub heartbeat_interval: Duration,
-    /// Time a component that polls may stay silent (`componentTimeout`).
+    /// How long a polling component may stay silent (`componentTimeout`).
     pub component_timeout: Duration,
     /// Time to wait for the reply to a message, or for its acknowledgement (`components.messageTimeout`).
     pub message_timeout: Duration,
@@ -44,28 +44,29 @@ pub struct ClusterConfig {
     pub run_timeout: Duration,
     /// Default retry policy of a step (`workflow.maxRetryAttempts`, `workflow.retryDelay`).
     pub step_retry: Retry,
-    /// Durable messages in one component's queue (`components.maxQueueSize`).
+    /// The maximum number of durable messages in one component's queue (`components.maxQueueSize`).
     pub messages_waiting_max: u32,
     /// Time to keep a run after its end (`workflow.retention`).
     pub runs_kept_for: Duration,
-    /// Number of ended runs to keep, the latest ones (`workflow.maxEndedRuns`).
+    /// How many of the most recently ended runs are retained (`workflow.maxEndedRuns`).
     pub runs_kept_max: u32,
     /// Time to keep a standalone task after its end (`tasks.retention`).
     pub tasks_kept_for: Duration,
-    /// Number of ended tasks to keep, the latest ones (`tasks.maxEndedTasks`).
+    /// How many of the most recently ended tasks are retained (`tasks.maxEndedTasks`).
     pub tasks_kept_max: u32,
-    /// Tasks on the dead-letter list (`tasks.maxDeadLetters`); 0 disables the list. A full list removes the
-    /// oldest task of the action with the most.
+    /// The capacity of the dead-letter list for tasks (`tasks.maxDeadLetters`), or 0 to disable it. When the
+    /// list is full, the action with the most entries loses its oldest entry.
     pub tasks_dead_max: u32,
-    /// Time between searches for work that nothing can wake (`tasks.deadlockDetectionInterval`).
+    /// The interval between checks for stuck runs and tasks (`tasks.deadlockDetectionInterval`).
     pub deadlock_interval: Duration,
-    /// Deliveries of a durable message before it becomes a dead letter (`components.maxDeliveries`).
+    /// How often a durable message is delivered before it becomes a dead letter (`components.maxDeliveries`).
     pub deliveries_max: u32,
     /// Delay before a durable message is delivered again (`components.redeliveryDelay`).
     pub redelivery_delay: Duration,
-    /// Durable messages on the dead-letter list (`components.maxDeadLetters`); the oldest are removed first.
+    /// The capacity of the dead-letter list for messages (`components.maxDeadLetters`). The oldest are
+    /// evicted first.
     pub messages_dead_max: u32,
-    /// Named snapshots of the state keys (`state.maxSnapshots`).
+    /// The maximum number of snapshots of the state keys (`state.maxSnapshots`).
     pub snapshots_max: u32,
     /// Time between automatic snapshots (`state.snapshotInterval`); zero disables them.
     pub snapshot_interval: Duration,
@@ -73,7 +74,7 @@ pub struct ClusterConfig {
     pub snapshots_kept: u32,
     /// Time between the backups that each node makes automatically (`state.backupInterval`).
     pub backup_interval: Duration,
-    /// Number of these backups that each node keeps (`state.backupsKept`).
+    /// How many automatic backups each node retains (`state.backupsKept`).
     pub backups_kept: u32,
     /// Time between health checks (`healthCheckInterval`).
     pub health_interval: Duration,
@@ -87,7 +88,7 @@ pub struct Switches {
     pub monitoring: bool,
     /// Failed attempts are retried (`enableErrorRecovery`).
     pub recovery: bool,
-    /// Failed attempts of steps are retried (`workflow.enableRetry`); this also needs `recovery`.
+    /// Failed attempts of steps are retried (`workflow.enableRetry`). This also needs `recovery`.
     pub step_retries: bool,
     /// Steps of a run may run in parallel (`workflow.enableParallelExecution`).
     pub parallel_steps: bool,

@@ -8,32 +8,35 @@ use crate::model::ids::{ActionName, BlockIx, DefinitionId, Json, Labels, Priorit
 
 /// A validated workflow with every default filled in.
 ///
-/// The compiler of workflow files guarantees, for `steps` and for each of `blocks`: `needs` and `followers`
-/// mirror each other, refer to steps of the same list and have no cycle; `parallel` is flattened (the group
-/// is a step that needs its children, and the children need what the group needed); blocks that steps or
-/// handlers refer to exist and are not empty.
+/// The workflow compiler guarantees the following for `steps` and for each of `blocks`. The lists `needs` and
+/// `followers` mirror each other, stay within their block, and contain no cycle. Every referenced block
+/// exists and is not empty.
+///
+/// A `parallel` group is flattened into a step that depends on its children. The children inherit the group's
+/// dependencies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Definition {
     /// Content hash of the source.
     pub id: DefinitionId,
     /// Name as the user wrote it.
     pub name: Text,
-    /// The document as submitted, JSON.
+    /// The document as submitted, as JSON.
     pub source: Json,
-    /// Steps in the order of the file; the children of a `parallel` come before their group.
+    /// Steps in the order of the file. The children of a `parallel` come before their group.
     pub steps: Vec<StepDef>,
-    /// Names of outputs with their expressions. If empty, the output is that of the last step.
+    /// The name and expression of each output. If there are none, the run returns the output of its last
+    /// step.
     pub outputs: Vec<(Text, Text)>,
     /// Time limit of a run from its start, see [`Definition::default_timeout`].
     pub timeout: Duration,
-    /// Further lists of steps, each run as a child run: bodies of `foreach`, `compensate`, handlers. Block 1
-    /// is the first.
+    /// The step lists that execute as child runs: `foreach` bodies, compensations and handlers. They are
+    /// numbered from 1.
     pub blocks: Vec<Vec<StepDef>>,
     pub handlers: Handlers,
     pub concurrency: Option<Concurrency>,
-    /// Default priority of its runs.
+    /// The default priority of the workflow's runs.
     pub priority: Priority,
-    /// How long its ended runs are kept; without it, the cluster's setting applies.
+    /// How long ended runs are retained. Defaults to the cluster's setting.
     pub retention: Option<Duration>,
 }
 
@@ -55,14 +58,14 @@ impl Definition {
         }
     }
 
-    /// The time limit of runs whose workflow sets none. Unlike that of an explicit limit, its clock stops
-    /// while a run waits. Explicit limits have whole milliseconds, see [`Definition::given_timeout`]; one
-    /// more nanosecond marks a default.
+    /// Encodes the time limit for a workflow that does not set one. A default limit, unlike an explicit
+    /// limit, excludes the time that a run is suspended. It is marked by one extra nanosecond, since explicit
+    /// limits are whole milliseconds (see [`Definition::given_timeout`]).
     pub fn default_timeout(configured: Duration) -> Duration {
         Definition::given_timeout(configured) + DEFAULT_MARK
     }
 
-    /// A time limit that a workflow sets for its runs.
+    /// Encodes an explicit time limit by rounding it down to whole milliseconds.
     pub fn given_timeout(limit: Duration) -> Duration {
         Duration::from_millis(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX))
     }
@@ -72,7 +75,7 @@ impl Definition {
         self.timeout != Definition::given_timeout(self.timeout)
     }
 
-    /// The steps of a block; block 0 is the workflow itself.
+    /// The steps of a block. Block 0 is the workflow itself.
     pub fn block(&self, block: BlockIx) -> &[StepDef] {
         match block.checked_sub(1) {
             None => &self.steps,
@@ -87,20 +90,21 @@ const DEFAULT_MARK: Duration = Duration::from_nanos(1);
 /// Blocks that run after the steps of a run have ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handlers {
-    /// After a failure or a timeout.
+    /// Runs after a failure or a timeout.
     pub on_failure: Option<BlockIx>,
-    /// After a cancellation.
+    /// Runs after a cancellation.
     pub on_cancel: Option<BlockIx>,
-    /// After everything else, whatever the result of the run.
+    /// Runs last, regardless of the run's result.
     pub finally: Option<BlockIx>,
 }
 
 /// `concurrency`: a limit on the active runs of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Concurrency {
-    /// A template (`${{ }}`) over the inputs. Without it, all runs of the workflow form one group.
+    /// A template (`${{ }}`) that computes the group name from the inputs. By default, all runs of the
+    /// workflow form one group.
     pub group: Option<Text>,
-    /// Runs that may be active at once.
+    /// How many runs of the group may be active at once.
     pub limit: u32,
     pub on_conflict: OnConflict,
 }
@@ -133,10 +137,10 @@ pub struct StepDef {
     pub kind: StepKind,
     /// Time limit of one attempt.
     pub timeout: Duration,
-    /// Time limit of the wait for a component.
+    /// How long the step's task may wait for a worker.
     pub queue_timeout: Option<Duration>,
     pub retry: Retry,
-    /// A failure of this step neither fails the run nor holds back later steps.
+    /// A failure of this step neither fails the run nor blocks later steps.
     pub continue_on_error: bool,
     /// Labels that a component must have.
     pub labels: Labels,
@@ -144,7 +148,8 @@ pub struct StepDef {
     pub priority: Option<Priority>,
     /// Time limit of the whole step, if it is not a task.
     pub limit: Option<Duration>,
-    /// Names of outputs with their expressions over `output`. If empty, the output stays as it is.
+    /// The name and expression of each output. The expressions can read the raw result as `output`. If there
+    /// are none, the raw result is the step's output.
     pub outputs: Vec<(Text, Text)>,
     /// Undoes the step after the run has failed or was cancelled.
     pub compensate: Option<BlockIx>,
@@ -152,14 +157,15 @@ pub struct StepDef {
     pub heartbeat_timeout: Option<Duration>,
     /// Time limit from the step's start to its end, over all attempts.
     pub total_timeout: Option<Duration>,
-    /// Reuse of outputs between runs; only for tasks.
+    /// Reuse of outputs between runs. Only for tasks.
     pub cache: Option<Cache>,
 }
 
 /// `cache`: when to reuse the output of an earlier run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cache {
-    /// A template (`${{ }}`). If its value and the step's work are the same, the output is reused.
+    /// A template (`${{ }}`) for the cache key. An output is reused only if both the key and the step's work
+    /// are unchanged.
     pub key: Text,
     /// Maximum age of a reused output.
     pub age_max: Option<Duration>,
@@ -191,17 +197,17 @@ impl StepDef {
         }
     }
 
-    /// Whether its `if` must be evaluated even after a failure.
+    /// Whether the step's `if` must be evaluated even after a failure.
     pub fn asks_after_failure(&self) -> bool {
         self.only_if.as_ref().is_some_and(|text| text.contains("failure()") || text.contains("always()"))
     }
 
-    /// Whether this step, if it is a false condition, holds back `follower`, which needs it.
+    /// Whether this step is a condition that blocks its direct `follower` when false.
     pub fn gates(&self, follower: StepIx) -> bool {
         matches!(self.kind, StepKind::Condition { .. }) && self.goes_to() != Some(follower)
     }
 
-    /// The step with which the run continues if this one is a false condition.
+    /// The step at which the run continues if this condition is false.
     pub fn goes_to(&self) -> Option<StepIx> {
         let StepKind::Condition { on_false: OnFalse::Goto(place), .. } = self.kind else { return None };
         Some(place)
@@ -235,17 +241,17 @@ pub enum StepKind {
         /// Yields RFC 3339 text or milliseconds since 1970.
         expression: Text,
     },
-    /// Waits for a signal to the run; an earlier signal counts.
+    /// Waits for a signal to the run. A signal that arrived before the step started also ends the wait.
     Signal {
         name: Text,
     },
     /// Waits until a person approves or rejects.
     Approval {
-        /// Shown to the approvers, a JSON object.
+        /// Shown to the approvers, as a JSON object.
         request: Json,
         /// `request` contains expressions that must be evaluated first.
         templated: bool,
-        /// People who may decide; if empty, everyone may.
+        /// People who may decide. If empty, everyone may.
         approvers: Vec<Text>,
         on_timeout: OnTimeout,
     },
@@ -258,9 +264,9 @@ pub enum StepKind {
         item: Text,
         /// Name of the item's position in expressions.
         index: Text,
-        /// An expression over the item that yields its key.
+        /// An expression that computes the key of an item.
         key: Option<Text>,
-        /// Items that run at once.
+        /// How many items may run at once.
         parallel_max: u32,
         /// The first failure cancels the other items.
         fail_fast: bool,
@@ -283,16 +289,17 @@ pub enum StepKind {
         templated: bool,
         /// Keys to read after the writes.
         reads: Vec<StateKey>,
-        /// Required version of the one key that is written; 0 means that it must not exist.
+        /// The version that the written key must have, or 0 if the key must not exist. Applies to steps that
+        /// write one key.
         if_version: Option<u64>,
         /// Keys to delete, if they have a value.
         deletes: Vec<StateKey>,
-        /// Metadata of a snapshot that is made before anything is written, a JSON object.
+        /// If set, the step creates a snapshot with this JSON object as metadata before it writes anything.
         snapshot: Option<Json>,
     },
     /// Sends a message to one component or to all, and waits for the reply.
     Message {
-        /// Recipient and content, a JSON object.
+        /// Recipient and content, as a JSON object.
         request: Json,
         /// `request` contains expressions that must be evaluated first.
         templated: bool,
@@ -308,7 +315,7 @@ pub enum StepKind {
     Event {
         /// Type of the event, or a pattern.
         kind: Text,
-        /// A boolean expression over the event and the names that the step can use.
+        /// A boolean expression that the event must satisfy. It can also read the step's usual variables.
         filter: Option<Text>,
     },
 }
@@ -351,32 +358,32 @@ pub enum OnFalse {
     Skip,
     /// The step fails.
     Fail,
-    /// The steps before this one are skipped, and the run continues with it.
+    /// The run continues at the given step and skips the steps in between.
     Goto(StepIx),
 }
 
 /// When and how often a failed or lost attempt is repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retry {
-    /// Total number of attempts, at least 1, without lost ones.
+    /// The maximum number of attempts, at least 1. Lost attempts do not count.
     pub limit: u32,
     /// Delay before the second attempt.
     pub delay: Duration,
-    /// Each further delay as a percentage of the previous one (100: constant).
+    /// The factor by which the delay grows, in percent. With 100, the delay is constant.
     pub backoff_percent: u32,
     pub delay_max: Duration,
     /// Picks each delay between zero and its full length.
     pub jitter: bool,
     /// Failure codes that are never retried.
     pub non_retryable: Vec<Text>,
-    /// Attempts that may be lost with their component before the task fails.
+    /// How many lost attempts are retried before the task fails.
     pub lost_max: u32,
-    /// Failure codes that are retried; if empty, all are.
+    /// The failure codes that are retried. An empty list matches every code.
     pub on: Vec<Text>,
 }
 
 impl Retry {
-    /// Whether another attempt follows after failure number `failures`, which has this code.
+    /// Whether a task is retried after it has failed `failures` times, most recently with `code`.
     pub fn follows(&self, code: &str, failures: u32) -> bool {
         let names = |codes: &[Text]| codes.iter().any(|known| **known == *code);
         failures < self.limit && !names(&self.non_retryable) && (self.on.is_empty() || names(&self.on))

@@ -1,4 +1,5 @@
-//! Results of expressions that the leader evaluated, as a command brings them into the log.
+//! The results of expressions. The leader evaluates expressions outside the state machine and records each
+//! result with a command.
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use serde::{Deserialize, Serialize};
@@ -13,18 +14,19 @@ use crate::model::{
     workflow::WorkflowRef,
 };
 
-/// The result of an evaluation on the leader. Stored in the log: variants are only ever added at the end.
+/// The result of an evaluation on the leader. Results are stored in the log, so add new variants only at the
+/// end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Evaluation {
     /// The step runs.
     Proceed {
-        /// The step's config with expressions filled in, JSON; none if it had no expressions.
+        /// The evaluated config, or `None` if the config contains no expressions.
         config: Option<Json>,
     },
     /// The step's `if` is false.
     Skip(Decision),
     Condition(Decision),
-    /// Outputs of the run or of a step, a JSON object.
+    /// Outputs of the run or of a step, as a JSON object.
     Outputs(Json),
     /// An expression cannot be evaluated.
     Failed(Failure),
@@ -39,20 +41,20 @@ pub enum Evaluation {
     /// The task runs, unless the cache has an output for this key.
     Cacheable {
         key: CacheKey,
-        /// The step's config with expressions filled in, JSON; none if it had no expressions.
+        /// The evaluated config, or `None` if the config contains no expressions.
         config: Option<Json>,
     },
-    /// A result that depends on state keys, for a step that writes some. It is valid only while these keys
-    /// are unchanged.
+    /// A result that was computed from state keys, for a step that also writes state. The result is valid
+    /// only while the keys that were read are unchanged.
     OfState {
         found: Box<Evaluation>,
-        /// Versions of the keys that were read; 0 for a key that was never written.
+        /// Versions of the keys that were read, or 0 for a key that was never written.
         versions: Vec<(StateKey, u64)>,
     },
     /// The step belongs to a handler and `needs` a step that failed.
     NeedFailed,
-    /// The run that a `workflow` step of a retry starts: it continues the child of the earlier run. Written
-    /// from [`Rules::V2`](crate::Rules::V2) on.
+    /// The child run that a `workflow` step starts during a retry. It continues where the previous child
+    /// failed. Requires [`Rules::V2`](crate::Rules::V2) or later.
     ContinuedChild(Box<ContinuedChild>),
 }
 
@@ -62,7 +64,7 @@ pub struct ChildStart {
     pub definition: DefinitionId,
     /// The definition itself, if the leader did not find it in the state.
     pub body: Option<Arc<Definition>>,
-    /// Validated inputs, a JSON object.
+    /// Validated inputs, as a JSON object.
     pub inputs: Json,
     pub labels: Labels,
     pub group: Option<Group>,
@@ -71,11 +73,11 @@ pub struct ChildStart {
 /// A child run that reuses completed work of an earlier one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContinuedChild {
-    /// The run as it would start without an earlier one.
+    /// The parameters that a fresh child run would start with.
     pub start: ChildStart,
     pub earlier: RunId,
-    /// Steps that are taken over with their results.
+    /// The steps whose results are reused.
     pub carried: Vec<(StepIx, Step)>,
-    /// Results of `foreach` items that are taken over.
+    /// The `foreach` items whose results are reused.
     pub kept: Vec<KeptItems>,
 }

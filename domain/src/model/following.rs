@@ -9,12 +9,13 @@ use crate::model::{
     names::WorkflowName,
 };
 
-/// Position up to which events were processed for triggers and waiting steps.
+/// The leader's event cursor. Events up to this position have been matched against triggers and waiting
+/// steps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Followed {
-    /// Number of the last processed event; the next one belongs to a later log record.
+    /// The sequence number of the last processed event, which is always the last event of its log entry.
     pub seq: u64,
-    /// Log index of that event.
+    /// The log index of the last processed event.
     pub rev: u64,
 }
 
@@ -23,7 +24,7 @@ pub struct Followed {
 pub struct EventWait {
     /// Type of the event, or a pattern.
     pub kind: Text,
-    /// Number of the event that began the wait; only later events count.
+    /// The sequence number of the event that began the wait. Only later events count.
     pub since: u64,
 }
 
@@ -35,7 +36,7 @@ pub struct AwaitedEvent {
     pub wait: EventWait,
 }
 
-/// The leader's progress through the events, and the steps that wait for one.
+/// The leader's event cursor, and the steps that are waiting for an event.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Following {
     pub followed: Followed,
@@ -50,11 +51,11 @@ pub struct SkippedStarts {
     /// The workflow with the trigger.
     pub workflow: WorkflowName,
     pub trigger: Text,
-    /// Number of the last of these events.
+    /// The sequence number of the last skipped event.
     pub seq: u64,
     pub count: u32,
     pub cause: SkippedStartCause,
-    /// The cause as a sentence.
+    /// A human-readable description of the cause.
     pub detail: Text,
 }
 
@@ -63,7 +64,7 @@ impl SkippedStarts {
     pub const MAX: usize = 100;
 }
 
-/// Why an event started no run. Stored: variants are only ever added at the end.
+/// Why an event started no run. The cause is stored, so add new variants only at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SkippedStartCause {
     WorkflowPaused,
@@ -73,7 +74,7 @@ pub enum SkippedStartCause {
     GroupBusy,
     /// The trigger's filter cannot be evaluated for this event.
     FilterFailed,
-    /// Too many runs in a row have started each other.
+    /// The chain of runs that triggered one another is too long.
     ChainTooLong,
     /// A run of the same workflow caused the event.
     Circle,

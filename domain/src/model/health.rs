@@ -8,7 +8,7 @@ use crate::model::{
     run::Failure,
 };
 
-/// What an error belongs to.
+/// The run, task and component that an error refers to.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Concerned {
     pub run: Option<RunId>,
@@ -16,10 +16,10 @@ pub struct Concerned {
     pub component: Option<ComponentId>,
 }
 
-/// An error, its recovery, or a health check.
+/// An error, a recovery from an error, or a health check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TroubleEvent {
-    /// Something failed for good.
+    /// A run, task or component failed permanently.
     Raised {
         /// `WORKFLOW_FAILED`, `TASK_FAILED` or `COMPONENT_TIMEOUT`.
         code: Text,
@@ -52,8 +52,8 @@ pub enum TroubleEvent {
 pub struct HealthReport {
     /// The node that made the check.
     pub node: NodeId,
-    /// Parts that are not healthy; empty if all are.
+    /// The names of the unhealthy subsystems, if any.
     pub unhealthy: Vec<Text>,
-    /// Measurements, JSON.
+    /// Measurements, as JSON.
     pub measured: Json,
 }

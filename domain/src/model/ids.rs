@@ -15,7 +15,7 @@ pub type ActionName = Text;
 pub type Labels = BTreeMap<Text, Text>;
 /// The position of a step in its definition.
 pub type StepIx = u16;
-/// A list of steps in a definition; 0 is the workflow itself.
+/// The index of a step list in a definition. Index 0 is the main list of the workflow.
 pub type BlockIx = u16;
 
 /// A text that is not a valid identifier.
@@ -87,7 +87,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Fencing token of an attempt: the number of its assignment, unique and increasing across the whole cluster.
+/// The fencing token of an attempt. Tokens increase with every assignment and are unique across the cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Token(pub u64);
 
@@ -106,7 +106,7 @@ pub struct IdempotencyKey(pub [u8; 16]);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunId(pub Uuid);
 
-/// The same order as that of the bytes, but faster: searches for ids are most of the cost of a command.
+/// Gives the same order as comparing the bytes, but is faster. Id lookups dominate the cost of a command.
 impl Ord for RunId {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.as_u128().cmp(&other.0.as_u128())
@@ -268,7 +268,7 @@ impl FromStr for ComponentId {
 pub struct StateKey(Text);
 
 impl StateKey {
-    /// Bytes of the longest key.
+    /// The maximum length of a key, in bytes.
     pub const LENGTH_MAX: usize = 512;
 
     pub fn as_str(&self) -> &str {
@@ -306,7 +306,7 @@ impl FromStr for StateKey {
     }
 }
 
-/// Priority of a task or run; each level adds a head start in the queue.
+/// Priority of a task or run. Each level adds a head start in the queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Priority {
     Low,

@@ -12,14 +12,13 @@ use crate::{
     },
 };
 
-/// The current value of a state key. A deleted key is kept for a while without a value, because its versions
-/// can still be read.
+/// The current value of a state key. The record of a deleted key remains for a while, so that its old
+/// versions can still be read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRecord {
     pub key: StateKey,
-    /// JSON; none if the key was deleted.
+    /// The value, or `None` if the key was deleted.
     pub value: Option<Json>,
-    /// Number of the last write.
     pub version: u64,
     /// The oldest version that is kept.
     pub version_min: u64,
@@ -33,9 +32,8 @@ pub struct KeyRecord {
 /// A stored version of a state key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionRecord {
-    /// Number of the write.
     pub version: u64,
-    /// JSON; none if the write deleted the key.
+    /// The value, or `None` if this write deleted the key.
     pub value: Option<Json>,
     /// Log index of the write.
     pub rev: u64,
@@ -46,13 +44,13 @@ pub struct VersionRecord {
 /// Why a state key was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeOrigin {
-    /// A client or a step wrote or deleted it.
+    /// A client or a step wrote or deleted the key.
     Write,
     /// An earlier version was restored.
     Version(u64),
     /// A snapshot was restored.
     Snapshot(SnapshotId),
-    /// Its time to live ended.
+    /// The key's time to live expired.
     Expiry,
 }
 
@@ -61,9 +59,8 @@ pub enum ChangeOrigin {
 pub struct KeyChange {
     pub key: StateKey,
     pub old: Option<Json>,
-    /// None if the key was deleted.
+    /// `None` if the key was deleted.
     pub value: Option<Json>,
-    /// Number of the write.
     pub version: u64,
     /// The oldest version that is kept.
     pub version_min: u64,
@@ -76,19 +73,19 @@ pub struct KeyChange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyWrite {
     pub key: StateKey,
-    /// JSON; none deletes the key.
+    /// The new value, or `None` to delete the key.
     pub value: Option<Json>,
     pub expect: Expect,
-    /// How long the value is kept; without it, for good.
+    /// The time after which the value expires. By default, it never does.
     pub ttl: Option<Duration>,
     /// The earlier version whose value this write restores.
     pub restores: Option<u64>,
 }
 
-/// Writes several keys if all conditions hold, and none otherwise.
+/// Writes several keys atomically, provided that all conditions hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transaction {
-    /// Conditions on keys, which need not be among the written ones.
+    /// The preconditions. They may also refer to keys that are not written.
     pub compare: Vec<(StateKey, Expect)>,
     /// At most one write for each key.
     pub writes: Vec<KeyWrite>,

@@ -1,6 +1,6 @@
-//! Durable messages: data that waits in a component's queue until the component acknowledges it. Delivery is
-//! at least once and in order; a message that fails too often becomes a dead letter. Requests with replies
-//! are not in the log.
+//! Durable messages, which stay in a component's queue until the component acknowledges them. They are
+//! delivered in order and at least once. A message that fails too often becomes a dead letter. Request-reply
+//! messages are different: they bypass the log.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
@@ -33,7 +33,7 @@ pub struct QueuedMessage {
     pub sent_at: Timestamp,
     /// Deliveries that count towards the limit, including the current one.
     pub deliveries: u32,
-    /// Set while the component has the message.
+    /// Set while the message is in flight.
     pub delivery: Option<MessageDelivery>,
     /// Neither this message nor those behind it are delivered before this time.
     pub retry_at: Option<Timestamp>,
@@ -47,18 +47,18 @@ pub struct MessageDelivery {
     pub session: SessionId,
     /// Fencing token that an acknowledgement must carry.
     pub token: Token,
-    /// How often messages had been returned to this queue before this delivery. When a message is returned,
-    /// the other deliveries with the same number are void.
+    /// How often messages had been returned to this queue before this delivery. Returning a message
+    /// invalidates the other deliveries of the same round.
     pub round: u64,
-    /// When the message must be acknowledged. Only the first one that the component has is given a deadline.
+    /// The deadline for the acknowledgement. Only the oldest in-flight message of a component has a deadline.
     pub deadline: Option<Timestamp>,
 }
 
 impl QueuedMessage {
-    /// Unacknowledged messages that one component may have.
+    /// The maximum number of in-flight messages per component.
     pub const WINDOW: usize = 64;
 
-    /// When its deadline or its delay ends.
+    /// When the acknowledgement deadline or the redelivery delay expires.
     pub(crate) fn due_at(&self) -> Option<Timestamp> {
         match &self.delivery {
             Some(delivery) => delivery.deadline,
@@ -92,7 +92,7 @@ pub struct NewMessage {
 /// Selects messages of the dead-letter list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeadMessages {
-    /// Each must be on the list, or the command is rejected.
+    /// The command is rejected unless all of these messages are on the list.
     Messages(Vec<MessageId>),
     /// All messages for a component.
     Component(ComponentId),
@@ -101,7 +101,7 @@ pub enum DeadMessages {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MessageCommand {
-    /// Adds messages to the queues of their components, all or none.
+    /// Appends messages to the queues of their components atomically.
     Send(Vec<NewMessage>),
     /// The component has processed the message.
     Acknowledge { message: MessageId, token: Token },
@@ -110,12 +110,12 @@ pub enum MessageCommand {
         message: MessageId,
         token: Token,
         failure: Failure,
-        /// Delay before the next delivery that the component asks for.
+        /// How long the component asks to wait before the next delivery.
         retry_after: Option<Duration>,
     },
     /// Moves dead letters to the end of their queues.
     Requeue(DeadMessages),
-    /// Removes dead letters for good.
+    /// Removes dead letters permanently.
     Drop(DeadMessages),
 }
 
@@ -137,7 +137,8 @@ pub enum MessageEvent {
     Returned {
         place: MessagePlace,
         message: MessageId,
-        /// None if the message was returned only because an earlier one failed; this delivery does not count.
+        /// `None` if the message was returned only because an earlier message failed. In that case, the
+        /// delivery does not count towards the limit.
         failure: Option<Failure>,
         /// No delivery before this time.
         retry_at: Option<Timestamp>,
@@ -153,12 +154,12 @@ pub enum MessageEvent {
         message: MessageId,
         failure: Failure,
     },
-    /// The message left the dead-letter list; the next event adds it to its queue.
+    /// The message left the dead-letter list. The next event adds it to its queue.
     Requeued(MessageId),
-    /// Messages were removed from the dead-letter list for good.
+    /// Messages were removed from the dead-letter list permanently.
     Dropped {
         messages: Vec<MessageId>,
-        /// True if the list was full, false if a caller removed them.
+        /// True if the messages were evicted from a full list, false if a user removed them.
         overflow: bool,
     },
 }

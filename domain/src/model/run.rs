@@ -1,4 +1,4 @@
-//! A run: its fields, its statuses, and which status may follow which.
+//! Runs, their statuses, and the legal transitions between the statuses.
 
 use alloc::{boxed::Box, format, vec, vec::Vec};
 use core::time::Duration;
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Why something failed, for users.
+/// An error as it is shown to users.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     /// A stable code, such as `TASK_TIMEOUT`.
@@ -28,7 +28,7 @@ impl Failure {
         Failure { code: code.into(), message: message.into() }
     }
 
-    /// Longest message of an ended attempt, in bytes.
+    /// The maximum length of an error message in the attempt history, in bytes.
     pub(crate) const HISTORY_BYTES_MAX: usize = 1_024;
 
     /// Adds a later failure to the message.
@@ -52,7 +52,7 @@ impl Failure {
 /// One execution of a definition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
-    /// Shown as `workflowId`, too.
+    /// The API also exposes this id as `workflowId`.
     pub id: RunId,
     pub definition: DefinitionId,
     /// Name of the workflow in the definition.
@@ -62,48 +62,48 @@ pub struct Run {
     /// A JSON object.
     pub inputs: Json,
     pub labels: Labels,
-    /// Priority of its steps.
+    /// The default priority of the run's steps.
     pub priority: Priority,
-    /// Log index of its creation.
+    /// The log index at which the run was created.
     pub created_rev: u64,
     pub created_at: Timestamp,
-    /// When it left the queue.
+    /// When the run left the queue.
     pub started_at: Option<Timestamp>,
     pub ended_at: Option<Timestamp>,
-    /// When it times out; set at its start. While the clock is stopped, this is `CLOCK_STOPPED` plus the
-    /// remaining time.
+    /// When the run times out. The deadline is set when the run starts. While the clock is stopped, the field
+    /// holds `CLOCK_STOPPED` plus the remaining time.
     pub deadline: Option<Timestamp>,
-    /// In the order of the definition.
+    /// The steps, in the same order as in the definition.
     pub steps: Vec<Step>,
-    /// Steps that have not ended.
+    /// The number of steps that have not ended.
     pub open_steps: u32,
-    /// The first failure that counts against the run.
+    /// The first error that caused the run to fail.
     pub error: Option<Failure>,
-    /// The reason, while the run is being cancelled.
+    /// The reason for the cancellation, if one was requested.
     pub cancelling: Option<Text>,
     /// The time limit has passed, and the steps are being cancelled.
     pub timing_out: bool,
     /// A condition was false.
     pub gated: bool,
-    /// Its outputs are being evaluated.
+    /// True while the run's outputs are being evaluated.
     pub finishing: bool,
-    /// JSON, once the outputs are known.
+    /// Set once the outputs are known.
     pub outputs: Option<Json>,
-    /// The list of steps that it executes; 0 for a whole workflow.
+    /// The index of the step list that the run executes, or 0 for the workflow's main list.
     pub block: BlockIx,
     pub parent: Option<Box<Parent>>,
     pub earlier: Option<Earlier>,
-    /// Set when handlers follow the last step.
+    /// The progress of the handlers, once all steps have ended.
     pub handling: Option<Box<Handling>>,
-    /// Signals that no step has taken, oldest first.
+    /// The signals that no step has consumed yet, oldest first.
     pub signals: Vec<(Text, Json)>,
     pub group: Option<Group>,
-    /// While this run is live, no run of the same workflow with the same value starts.
+    /// The deduplication key. While this run is live, the workflow starts no other run with the same key.
     pub dedupe: Option<Text>,
-    /// Results of an earlier run's `foreach` items that are still to be taken over.
+    /// Results from an earlier run, to be reused by `foreach` steps that have not started yet.
     pub kept: Vec<KeptItems>,
     pub origin: Origin,
-    /// How long it is kept after its end; without it, the cluster's setting applies.
+    /// How long the run is retained after it ends. Defaults to the cluster's setting.
     pub retention: Option<Duration>,
 }
 
@@ -112,13 +112,13 @@ pub struct Run {
 pub struct Group {
     /// Unique within the workflow.
     pub name: Text,
-    /// Runs that may be active at once.
+    /// How many runs of the group may be active at once.
     pub limit: u32,
     pub on_conflict: OnConflict,
 }
 
 impl Run {
-    /// Whether a false condition among these steps continued the run at `place` (`goto`).
+    /// Whether the step at `place` is the `goto` target of a condition that was false.
     pub fn goes_to(&self, place: StepIx, steps: &[StepDef]) -> bool {
         let mut defined = steps.iter().zip(&self.steps);
         defined.any(|(def, step)| {
@@ -184,8 +184,8 @@ impl Run {
         self.parent.as_ref().is_some_and(|parent| matches!(parent.role, Role::Handler(_)))
     }
 
-    /// Whether the run is a handler, or its own steps have ended and only outputs and handlers remain. From
-    /// [`Rules::V1`](crate::Rules::V1) on, only its own time limit and a termination end such a run.
+    /// Whether the run is a handler or has finished all of its steps. Since [`Rules::V1`](crate::Rules::V1),
+    /// such a run ignores cancellation. Only its own time limit or a termination can stop it.
     pub(crate) fn is_cleaning_up(&self) -> bool {
         self.finishing || self.handling.is_some() || self.is_handler()
     }
@@ -200,7 +200,7 @@ impl Run {
         !self.is_winding_down() && self.handling.is_none()
     }
 
-    /// Whether the run has started, continues, and is not paused yet.
+    /// Whether the run has started and is neither paused nor stopping.
     pub fn may_pause(&self) -> bool {
         self.status.is_under_way() && self.status != RunStatus::Paused && !self.timing_out
     }
@@ -219,20 +219,20 @@ impl Run {
         }
     }
 
-    /// When it times out, unless its clock is stopped.
+    /// Returns the run's deadline, unless its clock is stopped.
     pub fn running_deadline(&self) -> Option<Timestamp> {
         self.deadline.filter(|deadline| *deadline < CLOCK_STOPPED)
     }
 }
 
-/// Later than any deadline of a running clock.
+/// The offset that marks a stopped clock. It is later than any real deadline.
 const CLOCK_STOPPED: Timestamp = Timestamp(1 << 62);
 
-/// Under [`Rules::V0`](crate::Rules), `waiting` is only displayed and not stored, see [`Run::shown_status`].
-/// Stored: variants are only ever added at the end.
+/// The status of a run. It is stored, so add new variants only at the end. Under [`Rules::V0`](crate::Rules),
+/// `waiting` is only derived for display, see [`Run::shown_status`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RunStatus {
-    /// It has not started, and waits for a place under `maxConcurrentWorkflows` or in its concurrency group.
+    /// The run cannot start yet because of `maxConcurrentWorkflows` or its concurrency group.
     Queued,
     Running,
     /// No new attempts start.
@@ -243,10 +243,10 @@ pub enum RunStatus {
     Failed,
     Cancelled,
     TimedOut,
-    /// Nothing in it is running. It waits for people, events, signals or times, and takes no place under
-    /// `maxConcurrentWorkflows`.
+    /// The run is suspended while it waits for approvals, events, signals or timers. It does not count
+    /// towards `maxConcurrentWorkflows`.
     Waiting,
-    /// It waited or was paused, and continues as soon as it gets a place.
+    /// The run was suspended or paused, and continues as soon as it gets a run slot.
     Woken,
 }
 
@@ -270,14 +270,14 @@ impl RunStatus {
         }
     }
 
-    /// Whether it has started and is neither being cancelled nor ended.
+    /// Whether the run has started, has not ended, and is not being cancelled.
     pub fn is_under_way(self) -> bool {
         use RunStatus::{Paused, Running, Waiting, Woken};
         matches!(self, Running | Paused | Waiting | Woken)
     }
 
-    /// Whether its steps and handlers may be running. A top-level run then holds a place under
-    /// `maxConcurrentWorkflows`.
+    /// Whether the run may execute steps and handlers. Such a run counts towards `maxConcurrentWorkflows`,
+    /// unless it is a child run.
     pub fn is_at_work(self) -> bool {
         matches!(self, RunStatus::Running | RunStatus::Cancelling)
     }
@@ -294,7 +294,8 @@ impl RunStatus {
             Paused => ends || matches!(next, Running | Woken),
             Waiting => ends || matches!(next, Running | Paused | Woken),
             Woken => ends || matches!(next, Running | Paused),
-            // A child run may complete all of its work within the grace time, and its outputs may still fail.
+            // A cancelled child run may still complete within the grace period, or fail while evaluating its
+            // outputs.
             Cancelling => matches!(next, Cancelled | TimedOut | Completed | Failed),
             Completed | Failed | Cancelled | TimedOut => false,
         }
@@ -302,7 +303,8 @@ impl RunStatus {
 }
 
 impl Run {
-    /// The status that users see: `waiting` if a running run only waits for timers, signals and the like.
+    /// Returns the status that users see. A run is shown as `waiting` if all of its active steps are waiting,
+    /// for example for timers or signals.
     pub fn shown_status(&self) -> &'static str {
         let busy = |step: &Step| matches!(step.status, StepStatus::Evaluating | StepStatus::Running);
         let waits = |step: &Step| step.status == StepStatus::Waiting;

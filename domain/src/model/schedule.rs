@@ -1,5 +1,5 @@
-//! Schedules. An instant is a time that matches the cron expression. The rules have no calendar: the leader
-//! computes the next instant and reports it by a command.
+//! Schedules. An occurrence (`instant` in the code) is a time that matches the cron expression. The state
+//! machine has no calendar, so the leader computes the next occurrence and records it with a command.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
@@ -18,24 +18,24 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleSpec {
     pub id: ScheduleId,
-    /// Runs use its latest version.
+    /// The schedule always runs the latest version of this workflow.
     pub workflow: WorkflowName,
-    /// The schedule is defined in the workflow's file and changes only with it.
+    /// True if the schedule is defined in the workflow file and can only be changed there.
     pub of_file: bool,
     /// Five fields: minute, hour, day of month, month, day of week.
     pub cron: Text,
-    /// Time zone of the fields, such as `Europe/Berlin`.
+    /// The time zone of the cron expression, such as `Europe/Berlin`.
     pub timezone: Text,
     pub overlap: Overlap,
-    /// How late an instant may still start its run.
+    /// How late an occurrence may still start its run.
     pub catch_up: Duration,
-    /// Maximum delay of a run. The delay of an instant is always the same.
+    /// The maximum pseudo-random delay of a run. A given occurrence always gets the same delay.
     pub jitter: Duration,
-    /// Inputs of its runs as the user gave them, a JSON object.
+    /// The inputs for each run as the user supplied them, as a JSON object.
     pub given: Json,
-    /// `given` with the workflow's defaults filled in.
+    /// The user's inputs with the workflow's defaults filled in.
     pub inputs: Json,
-    /// Concurrency group of its runs, as the workflow defines it.
+    /// The concurrency group that the workflow defines for these runs.
     pub group: Option<Group>,
 }
 
@@ -45,25 +45,25 @@ impl ScheduleSpec {
     /// Lower bound of `catch_up`.
     pub const CATCH_UP_MIN: Duration = Duration::from_secs(10);
 
-    /// Whether both schedules have the same instants.
+    /// Whether both schedules have the same occurrences.
     pub fn has_instants_of(&self, other: &ScheduleSpec) -> bool {
         self.cron == other.cron && self.timezone == other.timezone
     }
 
-    /// When an instant starts its run: never early, at most the jitter later, and the same on every node.
+    /// Returns the start time of an occurrence, including its jitter. Every node computes the same time.
     pub fn fires_at(&self, instant: Timestamp) -> Timestamp {
         let millis = u64::try_from(self.jitter.as_millis()).unwrap_or(u64::MAX);
         let late = deterministic_random(seed(&self.id, instant), 0) % millis.saturating_add(1);
         instant + Duration::from_millis(late)
     }
 
-    /// Whether it is too late to start the run of an instant.
+    /// Whether it is too late to start the run of an occurrence.
     pub fn is_missed(&self, instant: Timestamp, now: Timestamp) -> bool {
         self.fires_at(instant) + self.catch_up < now
     }
 }
 
-/// Hash of a schedule's id and an instant (FNV-1a).
+/// Hash of a schedule's id and an occurrence (FNV-1a).
 pub(crate) fn seed(id: &ScheduleId, instant: Timestamp) -> u128 {
     let bytes = id.as_str().bytes().chain(instant.0.to_be_bytes());
     bytes.fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, |hash, byte| {
@@ -71,16 +71,16 @@ pub(crate) fn seed(id: &ScheduleId, instant: Timestamp) -> u128 {
     })
 }
 
-/// What happens at an instant while an earlier run of the schedule is live.
+/// The policy for an occurrence that is due while an earlier run of the schedule is still live.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Overlap {
-    /// The instant starts no run.
+    /// The occurrence starts no run.
     Skip,
-    /// Its run starts after the earlier ones have ended.
+    /// The new run starts after the earlier runs have ended.
     Queue,
-    /// Its run starts immediately.
+    /// The new run starts immediately.
     Allow,
-    /// The earlier runs are cancelled, and its run starts.
+    /// The earlier runs are cancelled, and the new run replaces them.
     CancelRunning,
 }
 
@@ -102,44 +102,43 @@ impl Overlap {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule {
     pub spec: ScheduleSpec,
-    /// It starts no runs.
     pub paused: bool,
-    /// Number of its changes, including pauses.
+    /// Increases with every change of the schedule, including a pause.
     pub version: u64,
     pub created_at: Timestamp,
-    /// Instants up to this time are done.
+    /// All occurrences up to this time have been handled.
     pub after: Timestamp,
-    /// None while the leader computes it.
+    /// The next occurrence, or `None` until the leader has computed it.
     pub next: Option<Timestamp>,
-    /// Its live runs.
+    /// The schedule's runs that have not ended.
     pub running: Vec<RunId>,
-    /// Instants whose runs start after the live ones, oldest first.
+    /// The occurrences that are queued until the live runs end, oldest first.
     pub waiting: Vec<Timestamp>,
-    /// The last run it started.
+    /// The most recently started run.
     pub last: Option<Started>,
-    /// Number of runs that it started.
+    /// The number of runs that the schedule has started.
     pub started: u64,
-    /// Instants that started no run, except for `missed` ones.
+    /// The number of occurrences that started no run, excluding those counted in `missed`.
     pub skipped: u64,
-    /// Instants that started no run because they were too late.
+    /// The number of occurrences that were too late to start a run.
     pub missed: u64,
 }
 
 impl Schedule {
-    /// Maximum number of waiting instants.
+    /// Maximum number of waiting occurrences.
     pub const WAITING_MAX: usize = 100;
 
-    /// Whether the leader must compute the next instant.
+    /// Whether the leader must compute the next occurrence.
     pub fn awaits_plan(&self) -> bool {
         self.next.is_none() && !self.paused
     }
 
-    /// When its next instant starts a run.
+    /// When the next occurrence is due.
     pub fn due_at(&self) -> Option<Timestamp> {
         self.next.filter(|_| !self.paused).map(|instant| self.spec.fires_at(instant))
     }
 
-    /// Whether a waiting instant can start its run now.
+    /// Whether a waiting occurrence can start its run now.
     pub fn is_ready(&self) -> bool {
         self.running.is_empty() && !self.waiting.is_empty()
     }
@@ -153,37 +152,37 @@ pub struct Started {
     pub at: Timestamp,
 }
 
-/// Instants that are too late to start a run.
+/// Occurrences that are too late to start a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missed {
     pub count: u64,
     pub last: Timestamp,
 }
 
-/// Why an instant is handled now.
+/// Why an occurrence is handled now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DueReason {
-    /// Its time has come.
+    /// The scheduled time has come.
     Due,
-    /// It waited for an earlier run to end.
+    /// The occurrence was queued behind a run that has now ended.
     Waited,
     /// A user triggered the schedule.
     Hand,
 }
 
-/// Why an instant started no run.
+/// Why an occurrence started no run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SkipCause {
     /// An earlier run of the schedule is live.
     Overlap,
-    /// The instant was too late.
+    /// The occurrence was too late.
     Late,
     WorkflowPaused,
-    /// Too many instants wait.
+    /// Too many occurrences are already queued.
     QueueFull,
     /// The cluster has reached its limit of live runs.
     RunLimit,
-    /// The concurrency group of its runs is full and rejects further ones.
+    /// The concurrency group is full and rejects new runs.
     GroupBusy,
 }
 
@@ -208,19 +207,19 @@ pub enum ScheduleEvent {
     Deleted {
         schedule: ScheduleId,
     },
-    /// A schedule starts no more runs; waiting instants are skipped.
+    /// A schedule was paused, and its queued occurrences were skipped.
     Paused {
         schedule: ScheduleId,
     },
-    /// A schedule continues with the instants after now.
+    /// A schedule was resumed. It continues with its next future occurrence.
     Resumed {
         schedule: ScheduleId,
     },
-    /// The leader computed the next instant.
+    /// The leader computed the next occurrence.
     Planned {
         schedule: ScheduleId,
         instant: Timestamp,
-        /// Earlier instants that are too late to start a run.
+        /// Earlier occurrences that are too late to start a run.
         missed: Option<Missed>,
     },
     /// A schedule started a run.
@@ -230,14 +229,14 @@ pub enum ScheduleEvent {
         turn: DueReason,
         run: RunId,
     },
-    /// An instant started no run.
+    /// An occurrence started no run.
     Skipped {
         schedule: ScheduleId,
         instant: Timestamp,
         turn: DueReason,
         cause: SkipCause,
     },
-    /// An instant waits until earlier runs of the schedule have ended.
+    /// An occurrence waits until earlier runs of the schedule have ended.
     Queued {
         schedule: ScheduleId,
         instant: Timestamp,

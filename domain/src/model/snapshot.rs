@@ -14,13 +14,15 @@ use crate::model::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SnapshotId(pub Uuid);
 
-/// Stands for all steps that made snapshots under `Rules::V0`, whose ids do not contain the step.
+/// The step hash for snapshots that were created under `Rules::V0`, whose ids do not identify the step.
 const OLDER_STEPS: u16 = 0;
 
 impl SnapshotId {
-    /// Id of a snapshot that a step makes in a run. It contains a hash of workflow and step, because the step
-    /// with the most snapshots is the first to lose its oldest ones. Bits: 48 time, 4 version, 12 zero, 2
-    /// variant, 8 for the value 1, 16 hash of workflow and step, 38 hash of the run.
+    /// Derives the id of a snapshot that a step creates. The id contains a hash of the workflow and step, so
+    /// that eviction can find the step with the most snapshots.
+    ///
+    /// The id has 48 bits of time, 4 of version, 12 zero bits, 2 of variant, 8 holding the value 1, 16 of
+    /// step hash, and 38 of run hash.
     pub(crate) fn of_step(now: Timestamp, run: RunId, workflow: &str, step: &str) -> SnapshotId {
         let letters = workflow.bytes().chain([0]).chain(step.bytes());
         let maker = mix(letters.fold(0, |hash, letter| mix(hash ^ u64::from(letter))));
@@ -33,7 +35,7 @@ impl SnapshotId {
         ))
     }
 
-    /// Hash of the step that made it; none if the gateway generated the id.
+    /// Returns the hash of the step that created the snapshot, or `None` if the gateway generated the id.
     fn maker(self) -> Option<u16> {
         let bits = self.0.as_u128();
         match (bits >> 64 & 0xFFFF, bits >> 54 & 0xFF) {
@@ -45,12 +47,13 @@ impl SnapshotId {
 }
 
 impl Snapshot {
-    /// Hash of the step that made it; none if a user or the interval did.
+    /// Returns the hash of the step that created the snapshot, or `None` for manual and periodic snapshots.
     pub(crate) fn maker(&self) -> Option<u16> {
         self.id.maker().filter(|_| self.name.is_none() && !self.automatic)
     }
 
-    /// Whether it stays until a user deletes it. Other snapshots are removed when newer ones need room.
+    /// Whether the snapshot stays until a user deletes it. Other snapshots are evicted to make room for new
+    /// ones.
     pub fn is_kept(&self) -> bool {
         !self.automatic && self.maker().is_none()
     }
@@ -62,27 +65,28 @@ pub struct Snapshot {
     pub id: SnapshotId,
     /// Increases with every snapshot.
     pub number: u64,
-    /// Name that the user gave; unique.
+    /// A unique name that the user chose.
     pub name: Option<Text>,
     /// A JSON object.
     pub metadata: Json,
-    /// Made at the interval `state.snapshotInterval`, and removed when newer ones need room.
+    /// True for periodic snapshots (`state.snapshotInterval`), which are evicted to make room for new ones.
     pub automatic: bool,
-    /// Log index of its entry.
+    /// The log index at which the snapshot was created.
     pub rev: u64,
     pub at: Timestamp,
     /// Number of keys that had a value.
     pub keys: u64,
 }
 
-/// Key of a saved record: number of the newest snapshot that contains the record, and name of the state key.
+/// The key of a saved record. It consists of the number of the newest snapshot that contains the record, and
+/// the name of the state key.
 pub type SavedPlace = (u64, Text);
 
-/// The record of a state key at the time of a snapshot, saved when the key first changed after it.
+/// The record that a state key had at the time of a snapshot. It is saved when the key next changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedKey {
     pub key: StateKey,
-    /// None if the key had never been written.
+    /// `None` if the key had never been written.
     pub record: Option<KeyRecord>,
 }
 
@@ -100,7 +104,7 @@ pub struct NewSnapshot {
     pub name: Option<Text>,
     /// A JSON object.
     pub metadata: Json,
-    /// Made at an interval; if there are too many of these, the oldest are removed.
+    /// True for periodic snapshots. If there are too many of them, the oldest are evicted.
     pub automatic: bool,
 }
 
@@ -108,26 +112,25 @@ pub struct NewSnapshot {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreSnapshot {
     pub snapshot: SnapshotId,
-    /// Restores only keys with this prefix; without it, all.
+    /// If set, only the keys with this prefix are restored.
     pub prefix: Option<Text>,
-    /// Keys that had no value then keep their current value.
+    /// If true, keys that are absent from the snapshot keep their current values.
     pub keep_new: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotEvent {
     Created(Snapshot),
-    /// State keys were restored; the following events record each change.
+    /// State keys were restored. The following events record each change.
     Restored {
         restore: RestoreSnapshot,
         /// Number of keys that change.
         keys: u64,
     },
-    /// A snapshot was deleted.
     Deleted {
         snapshot: SnapshotId,
         number: u64,
-        /// True if there were too many, false if a caller deleted it.
+        /// True if the snapshot was evicted to make room, false if a user deleted it.
         overflow: bool,
     },
 }

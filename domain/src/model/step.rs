@@ -1,4 +1,4 @@
-//! A step of a run: its status, its result, and what is evaluated for it.
+//! The steps of a run, with their statuses and results.
 
 use alloc::{boxed::Box, vec::Vec};
 use serde::{Deserialize, Serialize};
@@ -17,41 +17,41 @@ pub struct Step {
     pub status: StepStatus,
     /// Number of started attempts.
     pub attempts: u32,
-    /// When it left `pending`.
+    /// When the step left the status `pending`.
     pub started_at: Option<Timestamp>,
     pub ended_at: Option<Timestamp>,
-    /// When its delay or its time limit ends.
+    /// When the step's delay or time limit expires.
     pub wakes_at: Option<Timestamp>,
-    /// JSON. A failed step may have an output, too.
+    /// A failed step may have an output, too.
     pub output: Option<Json>,
-    /// Why it failed or was skipped.
+    /// Why the step failed or was skipped.
     pub error: Option<Failure>,
-    /// Result of its condition or `if`.
+    /// The result of the step's condition or `if`.
     pub decision: Option<Decision>,
-    /// Why it was skipped.
+    /// Why the step was skipped.
     pub skip: Option<Skip>,
     /// What the step works on or waits for, if it has no task.
     pub work: Option<Box<Work>>,
-    /// Set while its children are being cancelled: the outcome with which the step ends afterwards.
+    /// The outcome that the step will end with once its child runs have been cancelled.
     pub stopping: Option<Box<StepOutcome>>,
-    /// The latest attempts, oldest first. Set at the end; until then, they are in the task.
+    /// The most recent attempts, oldest first. They are copied from the task when the task ends.
     pub history: Vec<Attempt>,
     /// Result of the cache lookup, if the step has a `cache`.
     pub cache: Option<Box<StepCache>>,
 }
 
 impl Step {
-    /// Whether its condition or its `if` was false.
+    /// Whether the step's condition or `if` was false.
     pub fn is_false(&self) -> bool {
         self.decision.as_ref().is_some_and(|decision| !decision.value)
     }
 
-    /// Whether it has started and not ended.
+    /// Whether the step has started and has not ended.
     pub fn is_at_work(&self) -> bool {
         matches!(self.status, StepStatus::Evaluating | StepStatus::Running | StepStatus::Waiting)
     }
 
-    /// Progress of its items, if it is a `foreach` whose items are known.
+    /// Returns the progress of a `foreach` step, once its items are known.
     pub fn fan(&self) -> Option<&ForEachProgress> {
         match self.work.as_deref() {
             Some(Work::ForEach(progress)) => Some(progress),
@@ -63,14 +63,14 @@ impl Step {
     }
 }
 
-/// What a started step without a task works on or waits for.
+/// The activity of a started step that has no task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Work {
     /// Name of the signal.
     Signal(Text),
     /// JSON that the approvers see.
     Approval(Json),
-    /// Recipient and content, JSON.
+    /// Recipient and content, as JSON.
     Message(Json),
     Child(RunId),
     ForEach(ForEachProgress),
@@ -100,12 +100,12 @@ impl Step {
 /// Result of the cache lookup of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StepCache {
-    /// Nothing was found; the step's output will be stored under this key.
+    /// Nothing was found. The step's output will be stored under this key.
     Missed(CacheKey),
     /// The step reused the output of this run.
     Hit(RunId),
-    /// The step ignores cached outputs, because the work of earlier runs was undone or must be replaced. Its
-    /// own output is stored under this key, once the key is known.
+    /// The step bypasses the cache, because its earlier work was compensated or must be redone. The new
+    /// output is cached under this key, once the key is known.
     Anew(Option<CacheKey>),
 }
 
@@ -113,7 +113,7 @@ pub enum StepCache {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     pub value: bool,
-    /// Names in the expression with their values, a JSON object.
+    /// A JSON object with the values of the variables that the expression used.
     pub inputs: Json,
 }
 
@@ -121,13 +121,13 @@ pub struct Decision {
 /// `retrying`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum StepStatus {
-    /// The steps that it needs have not ended.
+    /// The step is waiting for its dependencies.
     Pending,
-    /// The leader evaluates its expressions.
+    /// The leader is evaluating the step's expressions.
     Evaluating,
-    /// Its task exists, its children run, or it waits for the reply to a message.
+    /// The step is waiting for its task, its child runs, or the reply to a message.
     Running,
-    /// It waits for a time, a signal, an event or an approval.
+    /// The step is waiting for a timer, a signal, an event or an approval.
     Waiting,
     Completed,
     Failed,
@@ -212,7 +212,7 @@ impl StepOutcome {
         }
     }
 
-    /// The failure of the attempt that was running at the end; none if it completed.
+    /// Returns the failure to record for the last attempt, or `None` if the attempt completed.
     pub(crate) fn of_attempt(&self) -> Option<Failure> {
         match self {
             StepOutcome::Completed(_) => None,
@@ -227,7 +227,7 @@ impl StepOutcome {
 /// Why a step did not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Skip {
-    /// Its own `if` was false; later steps can still run.
+    /// The step's own `if` was false. Later steps can still run.
     Chosen,
     /// An earlier condition was false.
     Gated,
@@ -238,7 +238,7 @@ pub enum Skip {
 /// Which expressions to evaluate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum EvalPoint {
-    /// Before a step: its `if`, then its condition or the templates in its config.
+    /// The expressions that are evaluated before a step starts: first its `if`, then its condition or config.
     Step(StepIx),
     /// The `outputs` of the run, after all steps have ended.
     Outputs,

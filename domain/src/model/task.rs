@@ -19,7 +19,7 @@ pub struct Task {
     /// Name as the user wrote it.
     pub name: Text,
     pub action: ActionName,
-    /// JSON for the component.
+    /// The input for the worker.
     pub payload: Json,
     pub priority: Priority,
     /// Labels that a component must have.
@@ -29,7 +29,7 @@ pub struct Task {
     pub waits_for: BTreeSet<TaskId>,
     /// Time limit of one attempt.
     pub timeout: Duration,
-    /// Time limit of the wait for a component.
+    /// How long the task may wait for a worker.
     pub queue_timeout: Option<Duration>,
     pub retry: Retry,
     pub status: TaskStatus,
@@ -39,14 +39,14 @@ pub struct Task {
     pub attempts: u32,
     /// Attempts that failed or timed out.
     pub failures: u32,
-    /// Attempts that were lost with their component.
+    /// The number of attempts that were lost because their worker went away.
     pub lost: u32,
     pub created_at: Timestamp,
-    /// When it became ready, which determines its place in the queue.
+    /// When the task became ready. This time determines its position in the queue.
     pub ready_at: Timestamp,
-    /// When it last entered its queue.
+    /// When the task last entered its queue.
     pub queued_at: Timestamp,
-    /// When its first attempt started.
+    /// When the first attempt started.
     pub started_at: Option<Timestamp>,
     pub ended_at: Option<Timestamp>,
     /// The running attempt.
@@ -58,7 +58,7 @@ pub struct Task {
     pub output: Option<Json>,
     /// The last failure.
     pub error: Option<Failure>,
-    /// Earliest start.
+    /// The earliest time at which the task may start.
     pub run_at: Option<Timestamp>,
     /// Time limit from creation to end, over all attempts.
     pub total_timeout: Option<Duration>,
@@ -76,14 +76,14 @@ pub struct Attempt {
     pub token: Token,
     pub started_at: Timestamp,
     pub ended_at: Timestamp,
-    /// None if the attempt completed.
+    /// `None` if the attempt completed.
     pub failure: Option<Failure>,
     /// The component disconnected, or was drained before the attempt ended.
     pub lost: bool,
 }
 
-/// An entry of the dead-letter list: a standalone task that failed for good. It stays until a user requeues
-/// or drops it.
+/// An entry of the dead-letter list: a standalone task that failed permanently. It stays until a user
+/// requeues or drops it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadTask {
     /// The task itself is in the archive.
@@ -99,26 +99,26 @@ pub struct Assignment {
     /// Fencing token that a result must carry.
     pub token: Token,
     pub assigned_at: Timestamp,
-    /// When it times out.
+    /// When the attempt times out.
     pub deadline: Timestamp,
 }
 
-/// A request to stop that a running attempt has not answered.
+/// A pending request to stop a running attempt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CancelRequest {
     pub reason: Text,
-    /// End of the grace time.
+    /// End of the grace period.
     pub deadline: Timestamp,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TaskStatus {
-    /// Dependencies have not completed, or its start time has not come.
+    /// The task is waiting for its dependencies or its start time.
     Blocked,
-    /// It waits for a free slot.
+    /// The task is waiting for a free worker slot.
     Queued,
     Running,
-    /// It waits for its next attempt.
+    /// The task is waiting for its retry delay to expire.
     Retrying,
     Completed,
     Failed,
@@ -149,13 +149,13 @@ impl TaskStatus {
     }
 }
 
-/// The one thing that will wake a task that has not ended.
+/// What a live task is waiting for. Every live task has exactly one wake-up condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WakeUp {
     Dependencies,
     /// A free slot.
     Queue,
-    /// The end of the pause of its run.
+    /// The task's run must be resumed.
     Resume,
     /// A result from the component, or the deadline of the attempt.
     Attempt,
@@ -225,7 +225,7 @@ impl Task {
         })
     }
 
-    /// None if the task has ended.
+    /// Returns what the task is waiting for, or `None` if it has ended.
     pub fn wake_up(&self) -> Option<WakeUp> {
         match self.status {
             TaskStatus::Blocked if self.waits_for.is_empty() => self.run_at.map(WakeUp::Timer),
@@ -244,7 +244,7 @@ impl Task {
         next.into_iter().chain(self.total_deadline()).min()
     }
 
-    /// When the task times out, whatever its status and attempts.
+    /// When the task's total timeout expires. This timeout spans all attempts and waits.
     pub fn total_deadline(&self) -> Option<Timestamp> {
         let total = self.total_timeout.filter(|_| !self.status.is_terminal());
         total.map(|timeout| self.created_at + timeout)
@@ -269,10 +269,10 @@ impl Task {
         }
     }
 
-    /// Ended attempts that a task keeps.
+    /// The maximum number of attempts in a task's history.
     pub const HISTORY_MAX: usize = 10;
 
-    /// The history after the end of the running attempt, if there is one.
+    /// Returns the history with the running attempt, if any, appended as ended.
     pub(crate) fn history_at(&self, at: Timestamp, failure: Option<Failure>, lost: bool) -> Vec<Attempt> {
         let ended = self.assignment.as_ref().map(|assignment| Attempt {
             component: assignment.component.clone(),

@@ -14,15 +14,15 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Workflow {
     pub name: WorkflowName,
-    /// Number of the latest version; all versions from 1 on are stored.
+    /// Number of the latest version. All versions from 1 on are stored.
     pub version: u64,
-    /// Definition of the latest version; it stays in memory.
+    /// Definition of the latest version. It stays in memory.
     pub definition: DefinitionId,
-    /// Calls by name, schedules and hooks start no new runs.
+    /// While the workflow is paused, API calls, schedules and hooks cannot start it by name.
     pub paused: bool,
-    /// When its first version was applied.
+    /// When the first version was applied.
     pub created_at: Timestamp,
-    /// When its latest version was applied.
+    /// When the latest version was applied.
     pub applied_at: Timestamp,
     /// Log index of the last change.
     pub rev: u64,
@@ -35,19 +35,19 @@ impl Workflow {
     pub const VERSIONS_MAX: u32 = 1_000;
 }
 
-/// Labels that a stored workflow gives its runs. Schedules read them here, because no gateway creates their
-/// runs.
+/// The labels for the runs of a stored workflow. They are part of the state because scheduled runs are
+/// created without the gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunLabels(pub Labels);
 
-/// One version of a workflow; it never changes.
+/// One version of a workflow. It never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkflowVersion {
     /// Starts at 1.
     pub version: u64,
     pub definition: DefinitionId,
     pub created_at: Timestamp,
-    /// Log index of its command.
+    /// The log index at which the version was applied.
     pub rev: u64,
 }
 
@@ -62,15 +62,16 @@ pub struct WorkflowRef {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     pub by: StartedBy,
-    /// The stored workflow; none if the call contained the definition.
+    /// The stored workflow, or `None` if the request contained an inline definition.
     pub workflow: Option<WorkflowRef>,
-    /// What caused the run, a JSON object; expressions see it as `trigger`.
+    /// A JSON object that describes the cause of the run. Expressions can read it as `trigger`.
     pub trigger: Option<Json>,
 }
 
 impl Origin {
-    /// The workflow name that concurrency groups and `dedupe` use: the name that the workflow is stored
-    /// under. If it is not stored, and always under [`Rules::V0`], it is the name in the definition.
+    /// Returns the workflow name that scopes concurrency groups and `dedupe` keys. A stored workflow uses its
+    /// registered name. Inline workflows, and all workflows under [`Rules::V0`], use the name in their
+    /// definition.
     pub(crate) fn concurrency_name(&self, title: &Text, rules: Rules) -> Text {
         match &self.workflow {
             Some(kept) if rules >= Rules::V1 => kept.name.text(),
@@ -79,7 +80,7 @@ impl Origin {
     }
 }
 
-/// What started a run. Stored: variants are only ever added at the end.
+/// What started a run. The value is stored, so add new variants only at the end.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StartedBy {
     /// A call of the API.
@@ -87,15 +88,15 @@ pub enum StartedBy {
     Api,
     /// A call of the command line.
     Cli,
-    /// A schedule, at an instant or because a user triggered it.
+    /// A schedule that was due or was triggered manually.
     Schedule(ScheduleId),
-    /// A webhook of the workflow, by its name.
+    /// The webhook with this name.
     Webhook(Text),
     /// A step of another run.
     Run,
-    /// An event, by the name of the trigger.
+    /// The event trigger with this name.
     Event(Text),
-    /// The end of a run of another workflow, by the name of the trigger.
+    /// The trigger with this name, which fired because a run of another workflow ended.
     Ended(Text),
 }
 
@@ -117,15 +118,25 @@ impl StartedBy {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WorkflowEvent {
     /// A workflow, or a new version of it, was stored.
-    Applied { name: WorkflowName, version: u64, definition: DefinitionId },
-    /// A workflow was deleted.
-    Deleted { name: WorkflowName },
-    /// A workflow starts no more runs.
-    Paused { name: WorkflowName },
-    /// A workflow starts runs again.
-    Resumed { name: WorkflowName },
+    Applied {
+        name: WorkflowName,
+        version: u64,
+        definition: DefinitionId,
+    },
+    Deleted {
+        name: WorkflowName,
+    },
+    Paused {
+        name: WorkflowName,
+    },
+    Resumed {
+        name: WorkflowName,
+    },
     /// Events matched triggers of a workflow but started no runs.
     StartsSkipped(SkippedStarts),
     /// The latest version of a workflow gives its runs these labels.
-    Labelled { name: WorkflowName, labels: Labels },
+    Labelled {
+        name: WorkflowName,
+        labels: Labels,
+    },
 }

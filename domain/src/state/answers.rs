@@ -1,4 +1,4 @@
-//! Stored answers by idempotency key, limited by age and total size. Every node keeps the same ones.
+//! Stores answers by idempotency key, limited by age and total size. Every node retains the same answers.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -9,7 +9,7 @@ use crate::{
     state::AnswerRecord,
 };
 
-/// Answers by key; the oldest are removed first.
+/// Answers by key. The oldest are removed first.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Answers {
     by_age: VecDeque<AnswerRecord>,
@@ -54,8 +54,9 @@ impl Answers {
     }
 }
 
-/// Bytes of memory that a record takes, with its share of the index. The number decides which answers are
-/// kept, so all nodes must agree on it: it never depends on `size_of`, and changing it changes the rules.
+/// Estimates the memory use of a record and its index entry, in bytes. The estimate determines which answers
+/// are evicted, so all nodes must agree on it. It must not depend on `size_of`, and changing it requires a
+/// new version of the rules.
 fn weight(record: &AnswerRecord) -> usize {
     const RECORD: usize = 128;
     const TASK: usize = 32;
@@ -88,14 +89,14 @@ mod tests {
 
     #[test]
     fn the_weight_of_an_answer_covers_its_memory() {
-        // The record's share of the index: key and number in a B-tree whose nodes are two thirds full.
+        // The index stores a key and a number per record, in a B-tree whose nodes are two thirds full.
         let shared = (size_of::<IdempotencyKey>() + size_of::<u64>()) * 3 / 2;
         let takes = size_of::<AnswerRecord>() + shared;
         assert!(takes <= weight(&record(1, Answer::Done)), "{takes} bytes");
     }
 
     #[test]
-    fn the_oldest_answers_go_when_all_of_them_are_too_large() {
+    fn the_oldest_answers_are_evicted_at_the_size_limit() {
         let many = || {
             Answer::Tasks(
                 alloc::vec![(crate::TaskId::Single(uuid::Uuid::nil()), crate::TaskStatus::Queued); 1_000],

@@ -1,4 +1,5 @@
-//! Numbers of waiting and running tasks by action. They change with the tasks, so reading them needs no scan.
+//! Counts the waiting and running tasks of each action. The counts are updated incrementally, so reading them
+//! needs no scan.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +26,7 @@ pub struct ActionBacklog {
     /// Tasks between two attempts.
     pub retrying: u32,
     pub running: u32,
-    /// When the longest waiting task became ready, without tasks of paused runs.
+    /// When the oldest queued task became ready. Tasks of paused runs are ignored.
     pub oldest: Option<Timestamp>,
     /// Free slots of components that offer the action.
     pub slots_free: u32,
@@ -68,7 +69,8 @@ impl Backlog {
 }
 
 impl Indexes {
-    /// Counts by action, including actions that are only paused or only have free slots.
+    /// Returns the counts for each action. An action without tasks is included if it is paused or has free
+    /// slots.
     pub(crate) fn backlog(&self, paused: &BTreeSet<ActionName>) -> BTreeMap<ActionName, ActionBacklog> {
         let mut actions = self.backlog.0.clone();
         for (action, since) in self.waiting_since() {
@@ -96,8 +98,8 @@ impl Indexes {
         }
     }
 
-    /// Selects `count` tasks to remove: each time, the oldest one of the action with the most. An action that
-    /// fails all the time therefore cannot push others off the list.
+    /// Selects `count` dead letters to evict. The action with the most entries loses its oldest entry first,
+    /// so a constantly failing action cannot push other actions off the list.
     pub(crate) fn excess_dead_tasks(&self, count: usize) -> Vec<TaskId> {
         let mut left: Vec<_> = self.dead.values().map(|tasks| (tasks.len(), tasks.iter())).collect();
         let mut surplus = Vec::new();

@@ -1,5 +1,5 @@
-//! Attributes by which lists show, count and find runs and tasks: status, workflow or action, labels, end
-//! time.
+//! The attributes that are used to filter and count runs and tasks: status, workflow or action, labels, and
+//! end time.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -13,42 +13,41 @@ use crate::model::{
 /// An attribute other than the status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Facet {
-    /// Runs of a workflow, by the name it is stored under. If it is not stored, by the name in its
-    /// definition.
+    /// The registered name of a run's workflow. An inline workflow uses the name in its definition.
     Workflow(Text),
-    /// Tasks of an action.
+    /// The action of a task.
     Action(Text),
-    /// Rows with a label, by name and value.
+    /// The name and value of a label.
     Label(Text, Text),
 }
 
 /// Names of the terminal statuses.
 const ENDED: [&str; 4] = ["completed", "failed", "cancelled", "timed_out"];
 
-/// A row that lists show.
+/// A run or task that can appear in listings.
 pub trait Listed {
     /// Names of all statuses. Indexes on disk contain the position of a name in this list.
     const STATUSES: &'static [&'static str];
 
     /// The name that users see.
     fn status_word(&self) -> &'static str;
-    /// None while the row is live.
+    /// `None` while the row is live.
     fn ended_at(&self) -> Option<Timestamp>;
-    /// Whether lists show the row. A child run is found through its parent instead.
+    /// Whether the row appears in listings. Child runs do not, and are found through their parents.
     fn is_listed(&self) -> bool;
     /// The attribute by which rows are counted.
     fn counted_by(&self) -> Facet;
     fn labels(&self) -> &Labels;
-    /// How long the row is kept after its end, if it has a setting of its own.
+    /// The row's own retention period, if it overrides the cluster's setting.
     fn retention(&self) -> Option<Duration>;
 
-    /// All attributes by which the row is found; the first one is that of [`Listed::counted_by`].
+    /// Returns all attributes that the row is indexed by, starting with [`Listed::counted_by`].
     fn facets(&self) -> Vec<Facet> {
         let label = |(name, value): (&Text, &Text)| Facet::Label(name.clone(), value.clone());
         core::iter::once(self.counted_by()).chain(self.labels().iter().map(label)).collect()
     }
 
-    /// `status` is a position in [`Listed::STATUSES`].
+    /// Whether the status at this position of [`Listed::STATUSES`] is terminal.
     fn is_ended(status: u8) -> bool {
         Self::STATUSES.get(usize::from(status)).is_some_and(|word| ENDED.contains(word))
     }
@@ -57,12 +56,12 @@ pub trait Listed {
     fn status_number(&self) -> u8 {
         let word = self.status_word();
         let place = Self::STATUSES.iter().position(|known| *known == word);
-        place.and_then(|place| u8::try_from(place).ok()).expect("every word is in the list")
+        place.and_then(|place| u8::try_from(place).ok()).expect("every status is in the list")
     }
 }
 
 impl Run {
-    /// The name that the workflow is stored under. If it is not stored, the name in its definition.
+    /// Returns the registered name of the workflow. An inline workflow uses the name in its definition.
     pub fn workflow_name(&self) -> Text {
         let kept = self.origin.workflow.as_ref().map(|kept| kept.name.text());
         kept.unwrap_or_else(|| self.workflow.clone())

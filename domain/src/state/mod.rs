@@ -50,9 +50,9 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 pub struct State {
     pub meta: Meta,
-    /// Live runs; ended ones are in the archive.
+    /// Live runs. Ended ones are in the archive.
     pub runs: Table<RunId, Run>,
-    /// Live tasks. At its end, a step's task is deleted, and a standalone task moves to the archive.
+    /// Live tasks. When a task ends, it is deleted if it belongs to a step, and archived otherwise.
     pub tasks: Table<TaskId, Task>,
     pub components: Table<ComponentId, Component>,
     /// Named snapshots of the state keys, by number.
@@ -65,14 +65,15 @@ pub struct State {
     pub dead_messages: Table<MessageId, DeadMessage>,
     /// State keys with their current values.
     pub keys: Table<StateKey, KeyRecord>,
-    /// Stored versions of state keys; only in the archive.
+    /// The versions of state keys. These rows exist only in the archive.
     pub versions: Table<(StateKey, u64), VersionRecord>,
-    /// Definitions of live runs and of the latest versions of workflows, and others while there is room.
+    /// The definitions of live runs and of each workflow's latest version, plus a limited number of unused
+    /// definitions.
     pub definitions: Table<DefinitionId, Definition>,
-    /// Items of each running `foreach`; those of ended ones are in the archive.
+    /// The items of running `foreach` steps. They move to the archive when their step ends.
     pub fans: Table<ForEachItemsKey, ForEachItems>,
     pub workflows: Table<WorkflowName, Workflow>,
-    /// Versions of workflows; only in the archive.
+    /// The versions of workflows. These rows exist only in the archive.
     pub workflow_versions: Table<(WorkflowName, u64), WorkflowVersion>,
     /// Labels that workflows give their runs.
     pub run_labels: Table<WorkflowName, RunLabels>,
@@ -81,31 +82,31 @@ pub struct State {
     pub outputs: Table<CacheKey, CachedOutput>,
     /// Events and answers that the store has not taken yet.
     pub journal: Journal,
-    /// The dead-letter list: standalone tasks that failed for good.
+    /// The dead-letter list: standalone tasks that failed permanently.
     pub dead: Table<TaskId, DeadTask>,
     pub(crate) answers: Answers,
     pub(crate) indexes: Indexes,
 }
 
-/// Settings and counters, one row on disk.
+/// Settings and counters, which are stored together as one row.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meta {
     /// Number of the active version of the rules, see [`Rules`](crate::Rules).
     pub version: u32,
-    /// The latest time of any entry.
+    /// The clock of the state machine, which is the highest timestamp of any applied entry.
     pub now: Timestamp,
     /// Log index of the last entry.
     pub rev: u64,
-    /// Number of the last event.
+    /// The sequence number of the last event.
     pub seq: u64,
     /// The last fencing token that was issued.
     pub token: Token,
     pub config: Arc<ClusterConfig>,
     /// Actions whose tasks are not assigned.
     pub paused_actions: Arc<BTreeSet<ActionName>>,
-    /// Work that nothing can wake, as the leader last reported it.
+    /// The stuck runs and tasks in the leader's latest report.
     pub stuck: Arc<BTreeSet<Text>>,
-    /// Number of tasks that a full dead-letter list has removed.
+    /// The number of tasks that were evicted because the dead-letter list was full.
     pub dead_overflowed: u64,
     /// How far the leader has processed the events for triggers and waiting steps.
     pub followed: Followed,
@@ -113,16 +114,16 @@ pub struct Meta {
     pub messages_sent: u64,
     /// Number of the last named snapshot.
     pub snapshots_made: u64,
-    /// The highest version of any state key whose record was removed. Keys without a record continue above
-    /// it, so versions never repeat.
+    /// The highest version of any evicted state key. New keys start above this version, so the versions of a
+    /// key never repeat.
     pub version_forgotten: u64,
 }
 
-/// New events and answers in order, until the store takes them.
+/// Buffers new events and answers, in order, until the store collects them.
 #[derive(Debug, Clone, Default)]
 pub struct Journal {
     pub events: Vec<Arc<Recorded>>,
-    /// Only for commands with an idempotency key.
+    /// The answers to commands that have an idempotency key.
     pub answers: Vec<AnswerRecord>,
 }
 
@@ -140,8 +141,8 @@ pub struct AnswerRecord {
 const STUCK_MAX: usize = 1_000;
 
 impl State {
-    /// Restores an answer from the disk; must be called in log order. The disk keeps answers longer than
-    /// memory does: those that had expired when this one was given are removed, as they were at that time.
+    /// Restores an answer from disk. Answers must be restored in log order. The disk retains answers longer
+    /// than memory does, so this also repeats the evictions that preceded the answer.
     pub fn restore_answer(&mut self, record: AnswerRecord) {
         self.answers.expire(record.at);
         self.answers.insert(record);
@@ -189,7 +190,7 @@ impl State {
         self.indexes.approvals(from).take(count).collect()
     }
 
-    /// The leader's progress through the events, and the steps that wait for one.
+    /// Returns the leader's event cursor, and the steps that are waiting for an event.
     pub fn following(&self) -> Following {
         let awaited = |(run, step): (RunId, StepIx)| {
             let work = self.runs.get(&run)?.steps.get(usize::from(step))?.work.as_deref()?;
@@ -201,8 +202,7 @@ impl State {
         Following { followed: self.meta.followed, last, awaited }
     }
 
-    /// The started and the waiting runs of a workflow's concurrency group; the waiting ones are in queue
-    /// order.
+    /// Returns the started runs of a concurrency group, and its queued runs in queue order.
     pub fn group(&self, workflow: &Text, name: &Text) -> (Vec<RunId>, Vec<RunId>) {
         self.indexes.group(workflow, name)
     }
@@ -214,7 +214,7 @@ impl State {
         run.group.as_ref().map_or_else(Vec::new, |group| self.indexes.group(&workflow, &group.name).0)
     }
 
-    /// Top-level runs that hold a place under `maxConcurrentWorkflows`, oldest first.
+    /// The top-level runs that count towards `maxConcurrentWorkflows`, oldest first.
     pub fn runs_at_work(&self) -> impl Iterator<Item = RunId> + '_ {
         self.indexes.runs_at_work()
     }
@@ -224,13 +224,14 @@ impl State {
         self.indexes.backlog(&self.meta.paused_actions)
     }
 
-    /// Work that nothing can ever wake, one sentence for each finding. There should be none.
+    /// Returns a description of each run or task that can never make progress. The list should always be
+    /// empty.
     pub fn stuck(&self) -> Vec<String> {
         crate::state::indexes::stuck(self)
     }
 
-    /// The next report for [`Command::ReportStuck`](crate::Command::ReportStuck); none if nothing has
-    /// changed.
+    /// Builds the next [`Command::ReportStuck`](crate::Command::ReportStuck) report, or returns `None` if the
+    /// findings are unchanged.
     pub fn new_stuck_report(&self) -> Option<BTreeSet<Text>> {
         let found: BTreeSet<Text> = self.stuck().into_iter().take(STUCK_MAX).map(Text::from).collect();
         (found != *self.meta.stuck).then_some(found)

@@ -8,22 +8,22 @@ use alloc::{
 };
 use core::ops::RangeBounds;
 
-/// A row that is shared with readers; none if it was removed.
+/// A row that is shared with readers, or `None` if the row was removed.
 pub type Row<V> = Option<Arc<V>>;
 
 /// A write to the disk for one row.
 #[derive(Debug)]
 pub enum Change<K, V> {
-    /// Writes the row to the live rows.
+    /// Inserts or updates a live row.
     Put(K, Arc<V>),
-    /// Deletes the row from the live rows.
+    /// Deletes a live row.
     Delete(K),
     /// Writes the row to the archive, and deletes it from the live rows if it was there.
     Archive {
         key: K,
         /// The row in its final form.
         row: Arc<V>,
-        /// Whether the disk has the row among the live rows.
+        /// Whether the row was previously written to disk as a live row.
         was_stored: bool,
     },
     /// Deletes the row from the archive.
@@ -34,7 +34,7 @@ pub enum Change<K, V> {
 struct Slot<V> {
     row: Arc<V>,
     stored: bool,
-    /// Whether its key is in `Table::touched`.
+    /// Whether the row's key is in `Table::touched`.
     touched: bool,
 }
 
@@ -72,8 +72,9 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         self.rows.get(key).map(|slot| slot.row.clone())
     }
 
-    /// The live row, or the final row if it ended since the last [`Table::drain`]. Nodes call `drain` at
-    /// different times: use this only for the entry that is being applied, never to decide.
+    /// Returns the live row, or its final form if it ended since the last [`Table::drain`]. Nodes call
+    /// `drain` at different times, so never base a decision on the result. Use it only for rows of the entry
+    /// that is being applied.
     pub fn latest(&self, key: &K) -> Option<&V> {
         self.get(key).or_else(|| self.archived.get(key).map(|(row, _)| &**row))
     }
@@ -127,7 +128,7 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         Some(result)
     }
 
-    /// Removes a live row for good, without archiving it.
+    /// Removes a live row permanently, without archiving it.
     pub(crate) fn remove(&mut self, key: &K) {
         if let Some(slot) = self.rows.remove(key) {
             self.fresh.push(key.clone());
@@ -173,7 +174,7 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
     }
 
     /// Returns the keys that changed since the last call, each with the row that readers should see now. A
-    /// key may occur more than once; an ended row comes in its final form.
+    /// key may occur more than once. An ended row comes in its final form.
     pub fn take_fresh(&mut self) -> Vec<(K, Row<V>)> {
         let fresh = core::mem::take(&mut self.fresh);
         let row_of = |key: &K| {
@@ -193,8 +194,8 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
     pub fn drain(&mut self) -> Vec<Change<K, V>> {
         let mut changes = Vec::new();
         for key in core::mem::take(&mut self.touched) {
-            // A removed row is handled below. A row that was inserted again after its removal was touched
-            // again.
+            // Removed rows are handled below. If a row was removed and reinserted, its key occurs twice, and
+            // the flag prevents a second write.
             if let Some(slot) = self.rows.get_mut(&key).filter(|slot| slot.touched) {
                 (slot.stored, slot.touched) = (true, false);
                 changes.push(Change::Put(key, slot.row.clone()));

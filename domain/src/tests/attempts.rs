@@ -6,8 +6,8 @@ fn single(id: u128) -> TaskId {
     TaskId::Single(Uuid::from_u128(id))
 }
 
-/// Component, failure code, and whether the attempt was lost.
-fn told(history: &[Attempt]) -> Vec<(&str, Option<&str>, bool)> {
+/// Returns the component, the failure code and the `lost` flag of each attempt.
+fn summary(history: &[Attempt]) -> Vec<(&str, Option<&str>, bool)> {
     let code = |attempt: &Attempt| attempt.failure.as_ref().map(|failure| failure.code.clone());
     let known = [None, Some("FLAKY"), Some("COMPONENT_LOST"), Some("CANCELLED"), Some("TASK_TIMEOUT")];
     let word = |attempt: &Attempt| known.into_iter().find(|known| *known == code(attempt).as_deref());
@@ -18,14 +18,14 @@ fn told(history: &[Attempt]) -> Vec<(&str, Option<&str>, bool)> {
 }
 
 #[test]
-fn a_task_keeps_its_attempts_with_how_each_ended() {
+fn a_task_records_the_outcome_of_each_attempt() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(Command::CreateTasks { tasks: vec![new_task(1, "a", &[])] });
     let started = cluster.clock;
     cluster.clock = cluster.clock + Duration::from_secs(4);
     cluster.fail(single(1), "FLAKY");
-    assert_eq!(told(&cluster.task(1).history), [(ANN, Some("FLAKY"), false)]);
+    assert_eq!(summary(&cluster.task(1).history), [(ANN, Some("FLAKY"), false)]);
     let first = &cluster.task(1).history[0];
     assert_eq!((first.started_at, first.ended_at), (started, cluster.clock));
     cluster.pass(Duration::from_secs(1));
@@ -33,7 +33,7 @@ fn a_task_keeps_its_attempts_with_how_each_ended() {
     cluster.connect(BOB, 1, vec![]);
     cluster.complete(single(1), "1");
     let expected = [(ANN, Some("FLAKY"), false), (ANN, Some("COMPONENT_LOST"), true), (BOB, None, false)];
-    assert_eq!(told(&cluster.task(1).history), expected, "an ended task has them, too");
+    assert_eq!(summary(&cluster.task(1).history), expected, "an ended task keeps its history");
 }
 
 #[test]
@@ -69,8 +69,8 @@ fn a_step_that_has_ended_keeps_the_attempts_of_its_task() {
     cluster.fail(step_task(1, 0), "FLAKY");
     cluster.pass(Duration::from_secs(1));
     cluster.complete(step_task(1, 0), "1");
-    assert_eq!(told(&cluster.run(1).steps[0].history), [(ANN, Some("FLAKY"), false), (ANN, None, false)]);
+    assert_eq!(summary(&cluster.run(1).steps[0].history), [(ANN, Some("FLAKY"), false), (ANN, None, false)]);
     cluster.ok(Command::CancelRun { run: run_id(1), reason: "enough".into() });
     cluster.pass(Duration::from_secs(10));
-    assert_eq!(told(&cluster.run(1).steps[1].history), [(ANN, Some("CANCELLED"), false)]);
+    assert_eq!(summary(&cluster.run(1).steps[1].history), [(ANN, Some("CANCELLED"), false)]);
 }

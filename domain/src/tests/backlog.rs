@@ -1,4 +1,4 @@
-//! Waiting work: priorities, paused actions, counts, and work that nothing can wake.
+//! Queued work: priorities, paused actions, counts, and reports of stuck work.
 
 use crate::tests::*;
 
@@ -31,7 +31,7 @@ fn a_waiting_task_may_get_another_priority() {
 }
 
 #[test]
-fn the_priority_of_a_task_that_runs_or_has_ended_stays() {
+fn a_running_or_ended_task_cannot_change_its_priority() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(create(vec![new_task(1, "a", &[])]));
@@ -51,7 +51,7 @@ fn tasks_of_a_paused_action_are_not_assigned() {
     let status = |cluster: &Cluster| [1, 2, 3].map(|id| cluster.task(id).status);
     assert_eq!(status(&cluster), [TaskStatus::Running, TaskStatus::Queued, TaskStatus::Running]);
     cluster.complete(single(1), "1");
-    assert_eq!(cluster.task(1).status, TaskStatus::Completed, "running ones go on");
+    assert_eq!(cluster.task(1).status, TaskStatus::Completed, "running attempts continue");
     cluster.ok(Command::PauseAction { action: "a".into() });
     cluster.ok(Command::ResumeAction { action: "a".into() });
     assert_eq!(
@@ -89,7 +89,7 @@ fn the_backlog_counts_what_waits_and_runs() {
 }
 
 #[test]
-fn work_that_nothing_can_wake_is_reported_once() {
+fn stuck_work_is_reported_once() {
     let mut cluster = Cluster::new();
     let report =
         |found: &[&str]| Command::ReportStuck { found: found.iter().map(|work| Text::from(*work)).collect() };

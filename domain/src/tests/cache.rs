@@ -35,7 +35,7 @@ fn a_step_reuses_a_cached_output() {
     assert_eq!((cluster.outputs(2), cluster.run(2).steps[0].attempts), (Some("\"first\"".into()), 0));
     assert_eq!(cluster.run(2).steps[0].cache.as_deref(), Some(&StepCache::Hit(run_id(1))));
     cluster.look_up(3, &definition, CacheKey([2; 16]));
-    assert_eq!(cluster.steps(3), ["running"], "another key is another output");
+    assert_eq!(cluster.steps(3), ["running"], "a different key misses the cache");
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_rerun_ignores_the_cache_and_failures_are_not_cached() {
 }
 
 #[test]
-fn the_outputs_of_a_step_are_evaluated_from_what_was_taken_over() {
+fn step_outputs_are_evaluated_from_the_cached_result() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 4, vec![]);
     let definition = cached(None, &[("n", "output")]);
@@ -100,7 +100,7 @@ fn the_outputs_of_a_step_are_evaluated_from_what_was_taken_over() {
 }
 
 #[test]
-fn the_oldest_outputs_leave_when_they_are_too_many_bytes() {
+fn the_oldest_outputs_are_evicted_at_the_size_limit() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 4, vec![]);
     let definition = cached(None, &[]);
@@ -109,7 +109,7 @@ fn the_oldest_outputs_leave_when_they_are_too_many_bytes() {
         cluster.look_up(id, &definition, CacheKey([id as u8; 16]));
         cluster.complete(step_task(id, 0), &large);
     }
-    assert_eq!(cluster.state.outputs.len(), 63, "64 MiB with what surrounds them");
+    assert_eq!(cluster.state.outputs.len(), 63, "the limit of 64 MiB includes the overhead per entry");
     assert!(!cluster.state.outputs.contains(&CacheKey([7; 16])));
     assert!(cluster.state.outputs.contains(&CacheKey([8; 16])));
 }

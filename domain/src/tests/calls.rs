@@ -1,4 +1,4 @@
-//! Workflows that call others: how they end, how deep they may go, and which places they take.
+//! Workflows that call other workflows: outcomes, nesting depth and concurrency limits.
 
 use crate::tests::*;
 
@@ -18,7 +18,7 @@ pub(super) fn calls(detach: bool, group: Option<Group>) -> (Definition, Evaluati
 }
 
 #[test]
-fn a_child_workflow_yields_its_outputs_and_needs_no_place_of_its_own() {
+fn a_child_workflow_returns_its_outputs_and_needs_no_run_slot() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_active_max = 1);
     cluster.connect(ANN, 10, vec![]);
@@ -33,7 +33,7 @@ fn a_child_workflow_yields_its_outputs_and_needs_no_place_of_its_own() {
 }
 
 #[test]
-fn a_continued_call_takes_over_what_the_earlier_one_completed() {
+fn a_retried_call_reuses_the_completed_steps() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     let (whole, start) = calls(false, None);
@@ -46,7 +46,7 @@ fn a_continued_call_takes_over_what_the_earlier_one_completed() {
     let continued = ContinuedChild { start: *start, earlier, carried, kept: vec![] };
     cluster.evaluated(1, 0, Evaluation::ContinuedChild(Box::new(continued)));
     let child = cluster.children(1)[0];
-    let run = cluster.state.runs.get(&child).expect("it runs");
+    let run = cluster.state.runs.get(&child).expect("the run is live");
     assert_eq!(run.earlier, Some(Earlier { run: earlier, how: Repeat::Retry }));
     assert_eq!(cluster.steps(child.0.as_u128()), ["completed", "running"]);
     cluster.complete(TaskId::Step(child, 1), "2");
@@ -54,7 +54,7 @@ fn a_continued_call_takes_over_what_the_earlier_one_completed() {
 }
 
 #[test]
-fn a_child_workflow_ends_with_its_parent_and_a_failed_one_fails_it() {
+fn cancellation_reaches_the_child_and_failure_reaches_the_parent() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     for id in [1, 2, 3] {
@@ -73,7 +73,7 @@ fn a_child_workflow_ends_with_its_parent_and_a_failed_one_fails_it() {
 }
 
 #[test]
-fn a_detached_workflow_goes_on_by_itself() {
+fn a_detached_workflow_outlives_its_caller() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     let (whole, start) = calls(true, None);
@@ -125,7 +125,7 @@ fn child_runs_may_exceed_the_run_limit_up_to_a_bound() {
 }
 
 #[test]
-fn a_detached_workflow_takes_no_place_that_others_may_not_have() {
+fn a_detached_workflow_respects_the_limit_of_live_runs() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_live_max = 1);
     let (whole, start) = calls(true, None);

@@ -61,7 +61,7 @@ fn items_run_in_parallel_up_to_the_limit_and_keep_their_order() {
     assert_eq!(first.iter().map(values).collect::<Vec<_>>(), [Some("0".into()), Some("1".into())]);
     cluster.complete_child(first[1], "\"b\"");
     let next = cluster.children(1);
-    assert_eq!(next.len(), 2, "the place of one that ended is taken at once");
+    assert_eq!(next.len(), 2, "the next item starts as soon as an item ends");
     cluster.complete_child(next[1], "\"c\"");
     cluster.complete_child(first[0], "\"a\"");
     assert_eq!(cluster.output(1, 0), Some("[\"a\",\"b\",\"c\"]"));
@@ -81,13 +81,13 @@ fn child_runs_do_not_copy_inputs() {
     cluster.ok(Command::CreateRun(Box::new(CreateRun { body: Some(definition), ..given })));
     cluster.give(1, 2);
     for child in cluster.children(1) {
-        let child = cluster.state.runs.get(&child).expect("it lives");
+        let child = cluster.state.runs.get(&child).expect("the run is live");
         assert_eq!((child.inputs.as_str(), &child.origin.trigger), ("{}", &None));
     }
 }
 
 #[test]
-fn no_items_are_an_empty_list() {
+fn an_empty_foreach_returns_an_empty_list() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     cluster.start(1, fan(2, true, work()));
@@ -155,7 +155,7 @@ fn reads_much(cluster: &mut Cluster) -> StepKind {
 }
 
 #[test]
-fn items_that_read_much_do_so_one_by_one_and_little_of_it_is_kept() {
+fn large_reads_of_items_use_separate_entries_and_bounded_storage() {
     let mut cluster = Cluster::new();
     let read = reads_much(&mut cluster);
     cluster.start(1, fan(10, false, vec![step("read", &[], read)]));
@@ -164,14 +164,14 @@ fn items_that_read_much_do_so_one_by_one_and_little_of_it_is_kept() {
     while let Some(item) = cluster.children(1).first() {
         let kept = cluster.state.fans.iter().flat_map(|(_, chunk)| &chunk.items);
         let kept = kept.filter(|item| matches!(item.outcome, Some(StepOutcome::Completed(_))));
-        assert!(kept.count() <= 1, "the outputs are too large together with the first");
+        assert!(kept.count() <= 1, "only the first output is stored");
         cluster.evaluated(item.0.as_u128(), 0, Evaluation::Proceed { config: None });
     }
     assert_eq!(cluster.run(1).error.as_ref().map(|error| &*error.code), Some("RESULT_TOO_LARGE"));
 }
 
 #[test]
-fn a_run_keeps_no_more_outputs_than_its_row_may_have() {
+fn the_total_output_size_of_a_run_is_limited() {
     let mut cluster = Cluster::new();
     let read = reads_much(&mut cluster);
     let steps = (0..70).map(|number| step(&alloc::format!("read-{number}"), &[], read.clone()));
@@ -181,7 +181,7 @@ fn a_run_keeps_no_more_outputs_than_its_row_may_have() {
         cluster.evaluated(1, next, Evaluation::Proceed { config: None });
     }
     let completed = cluster.steps(1).iter().filter(|status| **status == "completed").count();
-    assert_eq!(completed, 63, "64 MiB, and the names around the values");
+    assert_eq!(completed, 63, "the limit of 64 MiB includes the key names");
     assert_eq!(cluster.run(1).error.as_ref().map(|error| &*error.code), Some("RESULT_TOO_LARGE"));
 }
 
@@ -261,7 +261,7 @@ fn items_with_a_key_are_reused_in_any_position() {
 }
 
 #[test]
-fn a_body_that_ends_with_a_group_yields_what_its_members_do() {
+fn an_item_that_ends_with_a_group_returns_the_members_outputs() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     let group = StepKind::Parallel { children: vec![0, 1] };
@@ -317,7 +317,7 @@ fn items_run_one_at_a_time_at_the_run_limit() {
 }
 
 #[test]
-fn a_termination_leaves_no_items_of_a_step_whose_outputs_are_evaluated() {
+fn termination_during_output_evaluation_leaks_no_items() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     let mut whole = fan(1, true, work());

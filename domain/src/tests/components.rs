@@ -40,7 +40,7 @@ impl Command {
 }
 
 #[test]
-fn a_session_that_was_given_up_does_not_come_back_in_place_of_a_newer_one() {
+fn a_lost_session_cannot_replace_a_newer_session() {
     let mut cluster = Cluster::new();
     let old = cluster.connect(ANN, 2, vec![]);
     let again = |cluster: &mut Cluster| {
@@ -187,7 +187,7 @@ fn attempts_are_lost_after_the_drain_deadline() {
 }
 
 #[test]
-fn a_session_that_is_taken_up_again_goes_on_draining() {
+fn a_reconnected_component_keeps_draining() {
     let mut cluster = Cluster::new();
     let session = cluster.connect(ANN, 2, vec![]);
     cluster.ok(Command::CreateTasks { tasks: vec![new_task(1, "a", &[])] });
@@ -235,7 +235,7 @@ fn a_disconnected_component_is_removed_after_its_ttl() {
         held: vec![],
     });
     cluster.pass(Duration::from_secs(600));
-    assert!(cluster.state.components.contains(&component), "a connection keeps it");
+    assert!(cluster.state.components.contains(&component), "a connected component is not removed");
     cluster.ok(lose(ANN, session));
     cluster.pass(Duration::from_secs(5));
     cluster.pass(Duration::from_secs(59));

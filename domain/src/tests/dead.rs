@@ -26,7 +26,7 @@ fn dead(cluster: &Cluster) -> Vec<TaskId> {
 }
 
 #[test]
-fn a_task_that_gave_up_is_on_the_list() {
+fn a_permanently_failed_task_becomes_a_dead_letter() {
     type End = fn(&mut Cluster);
     let ends: [(&str, End, bool); 7] = [
         ("attempts used up", |cluster| cluster.fail(single(1), "BROKEN"), true),
@@ -71,7 +71,7 @@ fn a_task_that_gave_up_is_on_the_list() {
 }
 
 #[test]
-fn a_task_that_nobody_took_is_on_the_list_and_its_dependant_is_not() {
+fn a_queue_timeout_dead_letters_the_task_but_not_its_dependant() {
     let mut cluster = Cluster::new();
     let waits = NewTask { queue_timeout: Some(Duration::from_secs(1)), ..new_task(1, "a", &[]) };
     cluster.ok(create(vec![waits, new_task(2, "a", &[1])]));
@@ -81,7 +81,7 @@ fn a_task_that_nobody_took_is_on_the_list_and_its_dependant_is_not() {
 }
 
 #[test]
-fn a_task_of_a_step_is_not_on_the_list() {
+fn the_task_of_a_step_never_becomes_a_dead_letter() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     cluster.start_run(1, vec![step("one", &[], does("a"))]);
@@ -90,7 +90,7 @@ fn a_task_of_a_step_is_not_on_the_list() {
 }
 
 #[test]
-fn a_requeued_task_is_a_new_one_and_the_old_one_leaves_the_list() {
+fn requeueing_replaces_a_dead_letter_with_a_new_task() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     die(&mut cluster, 1);
@@ -109,7 +109,7 @@ fn a_requeued_task_is_a_new_one_and_the_old_one_leaves_the_list() {
     let again = cluster.refused(create(vec![again(3)]));
     assert_eq!(again, Rejection::TaskNotDead { task: single(1) });
     cluster.fail(single(2), "BROKEN");
-    assert_eq!(dead(&cluster), [single(2)], "a requeued task may die, too");
+    assert_eq!(dead(&cluster), [single(2)], "a requeued task can fail again");
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn dead_tasks_are_dropped_by_id_by_action_or_all() {
     assert_eq!(cluster.ok(drop_dead(DeadSelection::Action("a".into()))), Answer::Count(3));
     die(&mut cluster, 5);
     assert_eq!(cluster.ok(drop_dead(DeadSelection::All)), Answer::Count(1));
-    assert_eq!(cluster.state.meta.dead_overflowed, 0, "only the full list counts");
+    assert_eq!(cluster.state.meta.dead_overflowed, 0, "only evictions are counted");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_failing_action_does_not_evict_other_dead_tasks() {
 }
 
 #[test]
-fn the_oldest_leave_a_full_list_and_are_counted() {
+fn a_full_list_evicts_and_counts_its_oldest_dead_letters() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 9, vec![]);
     cluster.configure(|config| config.tasks_dead_max = 2);
@@ -162,7 +162,7 @@ fn the_oldest_leave_a_full_list_and_are_counted() {
     cluster.configure(|config| config.tasks_dead_max = 0);
     assert_eq!((dead(&cluster).len(), cluster.state.meta.dead_overflowed), (0, 7));
     die(&mut cluster, 20);
-    assert_eq!(dead(&cluster), [], "0 keeps none");
+    assert_eq!(dead(&cluster), [], "a limit of 0 disables the list");
 }
 
 #[test]

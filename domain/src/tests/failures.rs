@@ -25,7 +25,7 @@ fn clean_ups_after_a_failure_run_in_the_order_of_the_file() {
 }
 
 #[test]
-fn a_clean_up_waits_for_what_is_still_at_work_before_it() {
+fn a_cleanup_step_waits_for_earlier_running_steps() {
     let mut steps = sequence(&["work", "slow", "join", "remove!"]);
     (steps[1].needs, steps[2].needs) = (vec![], vec![0, 1]);
     for (rules, expected) in [
@@ -58,7 +58,7 @@ fn with_group(members: Option<&str>) -> Vec<StepDef> {
 }
 
 #[test]
-fn a_group_is_what_its_members_are() {
+fn the_status_of_a_group_follows_from_its_members() {
     for (rules, of_members, expected) in [
         (Rules::V0, "always()", "failed"),
         (Rules::LATEST, "always()", "completed"),
@@ -75,7 +75,7 @@ fn a_group_is_what_its_members_are() {
 }
 
 #[test]
-fn a_group_that_always_runs_completes_behind_a_false_gate_and_lets_nothing_else_pass() {
+fn a_false_condition_blocks_the_steps_after_an_always_group() {
     let mut steps = with_group(Some("always()"));
     steps[0] = sequence(&["work?"]).remove(0);
     steps[4].only_if = None;

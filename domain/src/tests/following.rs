@@ -34,7 +34,7 @@ fn an_event_ends_only_waits_that_began_before_it() {
     let facts = cluster.state.journal.events.iter();
     let says = |fact: &&Arc<Recorded>| matches!(fact.event, Event::EventAwaited { .. });
     let said = { facts }.find(says).map(|fact| fact.seq);
-    assert_eq!(Some(awaited.wait.since), said, "the wait begins with the event that says so");
+    assert_eq!(Some(awaited.wait.since), said, "the wait begins at the `EventAwaited` event");
     let none = |step| Rejection::EventNotAwaited { run: run_id(1), step };
     let since = awaited.wait.since;
     for (step, seq) in [(0, before), (0, since), (0, cluster.state.meta.seq + 1), (1, since), (9, since)] {
@@ -58,7 +58,7 @@ fn an_event_that_does_not_come_in_time_ends_the_step() {
     cluster.pass(Duration::from_millis(2_999));
     assert_eq!(cluster.steps(1), ["waiting"]);
     cluster.pass(Duration::from_millis(1));
-    let error = cluster.run(1).error.clone().expect("it failed");
+    let error = cluster.run(1).error.clone().expect("the run has failed");
     assert_eq!((&*error.code, &*error.message), ("EVENT_TIMEOUT", "no event `eval.*` came in time"));
     assert_eq!(cluster.steps(1), ["timed_out"]);
 }

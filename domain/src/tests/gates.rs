@@ -1,4 +1,4 @@
-//! False conditions: what they hold back, and where the run continues.
+//! False conditions: what they block, and where the run continues.
 
 use crate::tests::{
     rounds::{rounds, sequence},
@@ -10,7 +10,7 @@ fn goes_to(id: &str, place: StepIx) -> StepDef {
 }
 
 #[test]
-fn a_false_gate_also_holds_back_what_stands_behind_steps_that_always_run() {
+fn a_false_condition_blocks_the_steps_after_an_always_step() {
     for (names, old, new) in [
         (vec!["gate?", "tell!", "publish"], vec!["tell", "publish"], vec!["tell"]),
         (
@@ -30,13 +30,13 @@ fn a_false_gate_also_holds_back_what_stands_behind_steps_that_always_run() {
         assert_eq!(
             rounds(Rules::LATEST, sequence(&names), &[]).1.len(),
             all,
-            "a true one holds nothing back"
+            "a true condition blocks no step"
         );
     }
 }
 
 #[test]
-fn a_step_beside_the_gate_goes_on() {
+fn a_false_condition_does_not_block_independent_steps() {
     let mut steps = sequence(&["gate?", "tell!", "publish", "docs", "site"]);
     (steps[3].needs, steps[4].needs) = (vec![], vec![3, 1]);
     assert_eq!(rounds(Rules::LATEST, steps.clone(), &["gate"]).1, ["tell+docs"], "the site needs both");
@@ -58,7 +58,7 @@ fn a_goto_leads_past_steps_that_always_run() {
 }
 
 #[test]
-fn what_is_needed_beside_the_target_of_a_goto_is_still_held_back() {
+fn a_goto_does_not_unblock_dependants_of_skipped_steps() {
     let mut steps = sequence(&["check", "deploy", "report", "sum"]);
     steps[0] = goes_to("check", 2);
     steps[3].needs = vec![1, 2];
@@ -145,7 +145,7 @@ fn a_gated_workflow_makes_its_step_a_false_condition() {
 }
 
 #[test]
-fn a_condition_that_its_if_skipped_gates_no_retry() {
+fn a_skipped_condition_does_not_gate_a_retry() {
     for (rules, expected) in [(Rules::V0, Conclusion::Gated), (Rules::LATEST, Conclusion::Success)] {
         let mut cluster = Cluster::under(rules);
         cluster.connect(ANN, 10, vec![]);
@@ -166,7 +166,7 @@ fn a_condition_that_its_if_skipped_gates_no_retry() {
 }
 
 #[test]
-fn a_gate_that_a_retry_takes_over_still_holds_back() {
+fn a_false_condition_still_blocks_steps_in_a_retry() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     let definition = definition(7, sequence(&["gate?", "tell!", "publish"]));

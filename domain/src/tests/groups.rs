@@ -9,7 +9,7 @@ fn one_step() -> Vec<StepDef> {
 const ALL_RULES: [Rules; 2] = [Rules::V0, Rules::V1];
 
 impl Cluster {
-    /// Creates a run of the workflow that `calls` calls.
+    /// Creates a run of the workflow `other` in the concurrency group `g`.
     fn create_in(&mut self, id: u128, limit: u32, on_conflict: OnConflict) -> Result<Answer, Rejection> {
         let name: WorkflowName = "other".parse().expect("a legal name");
         if !self.state.workflows.contains(&name) {
@@ -65,7 +65,7 @@ fn a_full_concurrency_group_can_reject_runs() {
 }
 
 #[test]
-fn a_newer_run_may_have_older_ones_cancelled() {
+fn a_new_run_can_cancel_older_runs_of_its_group() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     cluster.create_in(1, 1, OnConflict::CancelRunning).unwrap();
@@ -81,10 +81,10 @@ fn a_duplicate_start_returns_the_live_run() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     let definition = definition(9, one_step());
-    let create = |id, word: &str| {
+    let create = |id, dedupe_key: &str| {
         let body = Some(definition.clone());
         let create =
-            CreateRun { body, dedupe: Some(word.into()), ..CreateRun::new(run_id(id), definition.id) };
+            CreateRun { body, dedupe: Some(dedupe_key.into()), ..CreateRun::new(run_id(id), definition.id) };
         Command::CreateRun(Box::new(create))
     };
     let running = |id| Answer::Run { id: run_id(id), status: RunStatus::Running };
@@ -96,7 +96,7 @@ fn a_duplicate_start_returns_the_live_run() {
 }
 
 #[test]
-fn a_group_counts_over_one_workflow_only() {
+fn a_concurrency_group_is_scoped_to_its_workflow() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     cluster.create_in(1, 1, OnConflict::Queue).unwrap();
@@ -108,7 +108,7 @@ fn a_group_counts_over_one_workflow_only() {
 }
 
 /// Fills the memory for unused definitions up to its limit.
-fn definitions_kept(cluster: &mut Cluster) {
+fn fill_definition_cache(cluster: &mut Cluster) {
     for id in 1_000..2_001 {
         cluster.start_run(id, one_step());
         cluster.ok(Command::TerminateRun { run: run_id(id), reason: "now".into() });
@@ -116,10 +116,10 @@ fn definitions_kept(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_run_keeps_the_definition_of_the_one_it_has_cancelled() {
+fn replacing_a_run_does_not_evict_the_shared_definition() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_active_max = 1);
-    definitions_kept(&mut cluster);
+    fill_definition_cache(&mut cluster);
     cluster.start_run(1, one_step());
     cluster.create_in(2, 1, OnConflict::CancelRunning).unwrap();
     cluster.create_in(3, 1, OnConflict::CancelRunning).unwrap();
@@ -127,11 +127,11 @@ fn a_run_keeps_the_definition_of_the_one_it_has_cancelled() {
 }
 
 #[test]
-fn a_child_workflow_keeps_the_definition_of_the_one_it_has_cancelled() {
+fn replacing_a_child_run_does_not_evict_the_shared_definition() {
     for (detach, rules) in [false, true].into_iter().flat_map(|detach| ALL_RULES.map(|rules| (detach, rules)))
     {
         let mut cluster = Cluster::under(rules);
-        definitions_kept(&mut cluster);
+        fill_definition_cache(&mut cluster);
         cluster.connect(ANN, 10, vec![]);
         cluster.create_in(1, 1, OnConflict::Queue).unwrap();
         let group = Group { name: "g".into(), limit: 1, on_conflict: OnConflict::CancelRunning };
@@ -141,12 +141,12 @@ fn a_child_workflow_keeps_the_definition_of_the_one_it_has_cancelled() {
             cluster.evaluated(id, 0, start);
         }
         let (_, waiting) = cluster.in_group();
-        assert_eq!(waiting.len(), 1, "the second has the first one cancelled");
+        assert_eq!(waiting.len(), 1, "the second child cancels the first");
     }
 }
 
 #[test]
-fn a_child_workflow_passes_whole_runs_that_have_no_place() {
+fn a_child_run_overtakes_runs_that_wait_for_a_run_slot() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_active_max = 1);
     cluster.connect(ANN, 10, vec![]);
@@ -163,7 +163,7 @@ fn a_child_workflow_passes_whole_runs_that_have_no_place() {
 }
 
 #[test]
-fn whole_runs_and_child_workflows_of_a_group_go_in_the_order_in_which_they_came() {
+fn a_group_starts_top_level_and_child_runs_in_arrival_order() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     let group = Group { name: "g".into(), limit: 1, on_conflict: OnConflict::Queue };
@@ -185,13 +185,13 @@ fn whole_runs_and_child_workflows_of_a_group_go_in_the_order_in_which_they_came(
 }
 
 /// Creates a run of the stored workflow `name`.
-fn kept(id: u128, name: &str, group: Option<Group>, word: Option<&str>) -> Command {
+fn stored_run(id: u128, name: &str, group: Option<Group>, dedupe_key: Option<&str>) -> Command {
     let definition = definition(u128::from(name.as_bytes()[4]), one_step());
     let workflow = Some(WorkflowRef { name: name.parse().expect("a legal name"), version: 1 });
     let create = CreateRun {
         body: Some(definition.clone()),
         group,
-        dedupe: word.map(Text::from),
+        dedupe: dedupe_key.map(Text::from),
         origin: Origin { workflow, ..Origin::default() },
         ..CreateRun::new(run_id(id), definition.id)
     };
@@ -214,23 +214,23 @@ fn starting_staging_does_not_cancel_production_which_has_the_same_title() {
         cluster.connect(ANN, 10, vec![]);
         cluster.staging_and_production();
         let group = Group { name: "g".into(), limit: 1, on_conflict: OnConflict::CancelRunning };
-        cluster.ok(kept(1, "app-prod", Some(group.clone()), Some("4f2a")));
-        let answer = cluster.ok(kept(2, "app-staging", Some(group), Some("4f2a")));
+        cluster.ok(stored_run(1, "app-prod", Some(group.clone()), Some("4f2a")));
+        let answer = cluster.ok(stored_run(2, "app-staging", Some(group), Some("4f2a")));
         (cluster.run(1).status.name(), answer)
     };
     let started = |id, status| Answer::Run { id: run_id(id), status };
     assert_eq!(statuses(Rules::V1), ("running", started(2, RunStatus::Running)));
-    assert_eq!(statuses(Rules::V0), ("running", started(1, RunStatus::Running)), "the word was the title's");
+    assert_eq!(statuses(Rules::V0), ("running", started(1, RunStatus::Running)), "V0 deduplicates by title");
 }
 
 #[test]
-fn a_workflow_counts_as_one_under_another_title() {
+fn a_workflow_keeps_its_groups_when_its_title_changes() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     cluster.staging_and_production();
     let group = || Some(Group { name: "g".into(), limit: 1, on_conflict: OnConflict::Queue });
-    cluster.ok(kept(1, "app-prod", group(), None));
-    let Command::CreateRun(mut renamed) = kept(2, "app-prod", group(), None) else { unreachable!() };
+    cluster.ok(stored_run(1, "app-prod", group(), None));
+    let Command::CreateRun(mut renamed) = stored_run(2, "app-prod", group(), None) else { unreachable!() };
     let other = Arc::new(Definition::new(DefinitionId([9; 16]), "Deploy", linked(one_step())));
     (renamed.definition, renamed.body) = (other.id, Some(other));
     cluster.ok(Command::CreateRun(renamed));
@@ -238,26 +238,28 @@ fn a_workflow_counts_as_one_under_another_title() {
 }
 
 #[test]
-fn a_run_that_is_cancelled_or_cleans_up_is_no_answer_for_a_further_one() {
+fn a_stopping_run_does_not_suppress_duplicates() {
     let answers = |rules| {
         let mut cluster = Cluster::under(rules);
         cluster.connect(ANN, 10, vec![]);
         cluster.staging_and_production();
-        cluster.ok(kept(1, "app-prod", None, Some("w")));
+        cluster.ok(stored_run(1, "app-prod", None, Some("w")));
         cluster.ok(Command::CancelRun { run: run_id(1), reason: "enough".into() });
         assert_eq!(cluster.run(1).status, RunStatus::Cancelling);
-        let Answer::Run { id, .. } = cluster.ok(kept(2, "app-prod", None, Some("w"))) else { unreachable!() };
+        let Answer::Run { id, .. } = cluster.ok(stored_run(2, "app-prod", None, Some("w"))) else {
+            unreachable!()
+        };
         cluster.fail(step_task(1, 0), "CANCELLED");
-        let Answer::Run { id: later, .. } = cluster.ok(kept(3, "app-prod", None, Some("w"))) else {
+        let Answer::Run { id: later, .. } = cluster.ok(stored_run(3, "app-prod", None, Some("w"))) else {
             unreachable!()
         };
         [id, later]
     };
-    assert_eq!(answers(Rules::V1), [run_id(2); 2], "the second one does what the first did not");
+    assert_eq!(answers(Rules::V1), [run_id(2); 2], "the second run replaces the cancelled run");
     assert_eq!(answers(Rules::V0), [run_id(1), run_id(3)]);
 }
 
-/// Starts a run of a workflow that calls itself; every one of these runs belongs to the group.
+/// Starts a run of a workflow that calls itself. Every one of these runs belongs to the group.
 fn calls_itself(rules: Rules, on_conflict: OnConflict, detach: bool) -> Cluster {
     let mut cluster = Cluster::under(rules);
     cluster.connect(ANN, 10, vec![]);
@@ -280,7 +282,7 @@ fn calls_itself(rules: Rules, on_conflict: OnConflict, detach: bool) -> Cluster 
 }
 
 #[test]
-fn a_workflow_that_calls_itself_runs_in_the_place_of_its_caller() {
+fn a_recursive_call_shares_the_group_slot_of_its_caller() {
     for on_conflict in [OnConflict::Queue, OnConflict::Reject, OnConflict::CancelRunning] {
         let cluster = calls_itself(Rules::V1, on_conflict, false);
         let child = cluster.children(1)[0].0.as_u128();

@@ -2,7 +2,7 @@
 
 use crate::tests::*;
 
-/// Two steps with compensations, followed by `last`; every handler is a task `b`.
+/// Two steps with compensations, followed by `last`. Every handler is a task `b`.
 fn guarded(last: StepKind) -> Arc<Definition> {
     let mut steps = vec![step("one", &[], does("a")), step("two", &[0], does("a")), step("last", &[1], last)];
     (steps[0].compensate, steps[1].compensate) = (Some(1), Some(2));
@@ -104,7 +104,7 @@ fn a_newer_run_of_the_group_lets_handlers_end() {
 }
 
 #[test]
-fn under_the_first_rules_a_cancel_leaves_handlers_out_that_have_not_started() {
+fn under_v0_a_cancel_skips_pending_handlers() {
     let mut cluster = Cluster::under(Rules::V0);
     cluster.connect(ANN, 4, vec![]);
     cluster.ok(create_run(1, &guarded(does("a"))));
@@ -174,7 +174,11 @@ fn one_clean_up_that_fails_does_not_end_the_others() {
         assert_eq!(rounds[..2], ["one", "two"]);
         assert_eq!(rounds[2..], expected);
         let run = cluster.run(1);
-        assert_eq!((run.status, run.conclusion), (RunStatus::Failed, Some(Conclusion::Failure)), "it counts");
+        assert_eq!(
+            (run.status, run.conclusion),
+            (RunStatus::Failed, Some(Conclusion::Failure)),
+            "the failed handler fails the run"
+        );
     }
 }
 
@@ -184,13 +188,13 @@ fn a_failed_handler_is_added_to_the_failure_of_the_run() {
     cluster.connect(ANN, 4, vec![]);
     cluster.start(1, cleaned(&["stop", "unlock"]));
     assert_eq!(cluster.carry_out(&["two", "stop"]), ["one", "two", "stop", "unlock", "stop", "unlock"]);
-    let error = cluster.run(1).error.clone().expect("it failed");
+    let error = cluster.run(1).error.clone().expect("the run has failed");
     let message = "it broke; `onFailure` failed, too: it broke; `finally` failed, too: it broke";
     assert_eq!((&*error.code, &*error.message), ("BROKEN", message));
 }
 
 #[test]
-fn a_false_condition_in_a_handler_still_holds_back() {
+fn a_false_condition_in_a_handler_blocks_later_steps() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 4, vec![]);
     cluster.start(1, cleaned(&["stop", "gate?", "unlock", "tell!"]));
@@ -335,7 +339,7 @@ fn a_handler_timeout_is_reported() {
         cluster.pass(limit);
         cluster.fail(TaskId::Step(cluster.children(1)[0], 0), "CANCELLED");
     }
-    let error = cluster.run(1).error.clone().expect("it failed");
+    let error = cluster.run(1).error.clone().expect("the run has failed");
     let why = "it took longer than the workflow's `timeout`, 2000 ms, and was stopped";
     let message = format!("it broke; `onFailure` failed, too: {why}; `finally` failed, too: {why}");
     assert_eq!((&*error.code, &*error.message), ("BROKEN", &*message));
@@ -356,14 +360,14 @@ fn steps_completed_within_the_grace_time_are_compensated() {
         assert_eq!(
             cluster.output(1, 0),
             (rules > Rules::V0).then_some("\"server-7\""),
-            "`onCancel` can name it"
+            "`onCancel` can read the output"
         );
         assert_eq!((cluster.handle(1), cluster.run(1).status), (jobs, RunStatus::Cancelled));
     }
 }
 
 #[test]
-fn what_completes_within_the_grace_time_of_a_time_limit_is_undone() {
+fn a_step_that_completes_just_after_a_run_timeout_is_compensated() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 4, vec![]);
     let mut whole = (*guarded(does("a"))).clone();

@@ -1,6 +1,8 @@
-//! Random histories over all rules. Replicas must agree, a rejected command changes nothing but the time,
-//! every live item has exactly one wake-up, the reported effects are the outstanding ones, and all work ends.
-//! A failure prints its seed: `SEED=n` replays that history, and `HISTORIES=n` sets how many are run.
+//! Applies random command histories and checks invariants. Replicas must agree, and a rejected command must
+//! only advance the clock. Every live task must have exactly one wake-up condition. The emitted effects must
+//! match the outstanding effects, and all work must end.
+//!
+//! A failure prints its seed. `SEED=n` replays that history, and `HISTORIES=n` sets the number of histories.
 
 extern crate std;
 
@@ -25,14 +27,14 @@ use crate::{
 const HISTORIES: u64 = 1_000;
 const COMMANDS: usize = 250;
 
-/// Two replicas of one log: `kept` never restarts, and `other` sometimes restarts from its disk.
+/// Two replicas of one log. `stable` never restarts, and `other` sometimes restarts from its disk.
 struct Replicas {
-    kept: State,
+    stable: State,
     other: State,
     disk: Store,
     rev: u64,
     clock: Timestamp,
-    heard: BTreeSet<Effect>,
+    emitted: BTreeSet<Effect>,
     /// The last version of each state key.
     versions: BTreeMap<StateKey, u64>,
     models: Models,
@@ -45,7 +47,7 @@ fn rows(state: &State) -> String {
     let dead = state.dead.iter().collect::<Vec<_>>();
     let definitions = state.definitions.iter().map(|(id, _)| *id).collect::<Vec<_>>();
     let labels = state.run_labels.iter().collect::<Vec<_>>();
-    let kept =
+    let workflows =
         (state.workflows.iter().collect::<Vec<_>>(), labels, state.schedules.iter().collect::<Vec<_>>());
     let outputs = state.outputs.iter().collect::<Vec<_>>();
     let snapshots = (state.snapshots.iter().collect::<Vec<_>>(), state.saved.iter().collect::<Vec<_>>());
@@ -53,19 +55,19 @@ fn rows(state: &State) -> String {
         (state.messages.iter().collect::<Vec<_>>(), state.dead_messages.iter().collect::<Vec<_>>());
     let Meta { seq, token, paused_actions, stuck, .. } = &state.meta;
     format!(
-        "{tables:?} {more:?} {kept:?} {fans:?} {definitions:?} {dead:?} {outputs:?} {snapshots:?} {messages:?} {seq} {token:?} {paused_actions:?} {stuck:?}"
+        "{tables:?} {more:?} {workflows:?} {fans:?} {definitions:?} {dead:?} {outputs:?} {snapshots:?} {messages:?} {seq} {token:?} {paused_actions:?} {stuck:?}"
     )
 }
 
 impl Replicas {
     fn new() -> Self {
         Replicas {
-            kept: State::default(),
+            stable: State::default(),
             other: State::default(),
             disk: Store::default(),
             rev: 0,
             clock: Timestamp(1_000_000),
-            heard: BTreeSet::new(),
+            emitted: BTreeSet::new(),
             versions: BTreeMap::new(),
             models: Models::default(),
         }
@@ -74,38 +76,38 @@ impl Replicas {
     fn apply(&mut self, proposal: Proposal) -> Outcome {
         self.rev += 1;
         let entry = Entry { rev: self.rev, proposed_at: self.clock, proposal };
-        let (before, seq) = (rows(&self.kept), self.kept.meta.seq);
-        let one = apply(&mut self.kept, &entry);
+        let (before, seq) = (rows(&self.stable), self.stable.meta.seq);
+        let one = apply(&mut self.stable, &entry);
         let other = apply(&mut self.other, &entry);
         assert_eq!(one.outcome, other.outcome, "replicas answer alike");
-        assert_eq!(one.effects, other.effects, "replicas order alike");
-        assert_eq!(self.kept.meta, self.other.meta);
+        assert_eq!(one.effects, other.effects, "replicas emit the same effects");
+        assert_eq!(self.stable.meta, self.other.meta);
         if one.outcome.result.is_err() || one.outcome.replayed {
-            assert_eq!(before, rows(&self.kept), "a rejected command changes nothing but time");
+            assert_eq!(before, rows(&self.stable), "a rejected command changes nothing but time");
         }
         self.check_effects(one.effects, entry.proposal.command == Command::AdvanceTime);
-        check_wake_ups(&self.kept);
+        check_wake_ups(&self.stable);
         self.check_versions(seq);
         one.outcome
     }
 
-    /// Versions of a state key are consecutive, also within one log entry; after a deletion, some may be left
-    /// out.
+    /// Checks that the versions of a state key are consecutive, even within one log entry. Gaps are allowed
+    /// only after a deletion.
     fn check_versions(&mut self, seq: u64) {
-        let facts = &self.kept.journal.events;
-        let new = facts.iter().rev().take_while(|recorded| recorded.seq > seq).count();
-        for recorded in &facts[facts.len() - new..] {
+        let events = &self.stable.journal.events;
+        let new = events.iter().rev().take_while(|recorded| recorded.seq > seq).count();
+        for recorded in &events[events.len() - new..] {
             if let Event::StateChanged(KeyChange { key, old, version, .. }) = &recorded.event {
                 let before = self.versions.insert(key.clone(), *version).unwrap_or(0);
                 assert!(*version == before + 1 || old.is_none() && *version > before, "of {key}");
             }
         }
-        self.models.watch(&facts[facts.len() - new..], &self.kept);
+        self.models.watch(&events[events.len() - new..], &self.stable);
     }
 
     fn check_effects(&mut self, effects: Vec<Effect>, advances: bool) {
-        let owed: BTreeSet<Effect> = outstanding(&self.kept).collect();
-        // With many deadlines in one log entry, a later one may make the effect of an earlier one void.
+        let pending: BTreeSet<Effect> = outstanding(&self.stable).collect();
+        // When one log entry handles several deadlines, a later deadline may make an earlier effect obsolete.
         for effect in effects.iter().filter(|_| !advances) {
             let lasting = matches!(
                 effect,
@@ -114,15 +116,18 @@ impl Replicas {
             // A run may start in a log entry and be ended by a related run in the same entry.
             let over = match effect {
                 Effect::Evaluate { run, .. } | Effect::SendMessage { run, .. } => {
-                    !self.kept.runs.contains(run)
+                    !self.stable.runs.contains(run)
                 }
                 _ => false,
             };
-            assert!(!lasting || over || owed.contains(effect), "{effect:?} was ordered and is not owed");
+            assert!(
+                !lasting || over || pending.contains(effect),
+                "{effect:?} was emitted but is not outstanding"
+            );
         }
-        self.heard.extend(effects);
-        self.heard.retain(|effect| owed.contains(effect));
-        assert_eq!(self.heard, owed, "outstanding work was ordered");
+        self.emitted.extend(effects);
+        self.emitted.retain(|effect| pending.contains(effect));
+        assert_eq!(self.emitted, pending, "every outstanding effect was emitted");
     }
 
     fn restart_other(&mut self) {
@@ -133,9 +138,9 @@ impl Replicas {
     }
 
     fn agree(&self) {
-        assert_eq!(rows(&self.kept), rows(&self.other), "replicas hold the same rows");
-        assert_eq!(self.kept.indexes, self.other.indexes);
-        assert_eq!(self.kept.indexes, Indexes::of(&self.kept), "indexes are functions of rows");
+        assert_eq!(rows(&self.stable), rows(&self.other), "replicas hold the same rows");
+        assert_eq!(self.stable.indexes, self.other.indexes);
+        assert_eq!(self.stable.indexes, Indexes::of(&self.stable), "indexes are functions of rows");
     }
 }
 
@@ -146,7 +151,7 @@ fn check_wake_ups(state: &State) {
     }
     let counts = state.counts();
     assert!(counts.tasks_running <= state.config().tasks_running_max as usize);
-    check_places(state);
+    check_run_slots(state);
     assert!(state.dead.len() <= state.config().tasks_dead_max as usize);
     check_backlog(state);
     for (_, component) in state.components.iter() {
@@ -155,9 +160,9 @@ fn check_wake_ups(state: &State) {
     }
 }
 
-/// Runs hold no more places than there are, except for runs that are being stopped. In a waiting run and its
-/// children, nothing is running.
-fn check_places(state: &State) {
+/// Checks that `maxConcurrentWorkflows` is respected, not counting runs that are being stopped. Also checks
+/// that suspended runs and their children execute nothing.
+fn check_run_slots(state: &State) {
     let goes_on = |run: &RunId| state.runs.get(run).is_some_and(|run| !run.is_winding_down());
     assert!(state.runs_at_work().filter(goes_on).count() <= state.config().runs_active_max as usize);
     for (id, run) in state.runs.iter().filter(|(_, run)| run.status == RunStatus::Waiting) {
@@ -186,33 +191,33 @@ fn check_backlog(state: &State) {
 
 /// Stops all faults and carries out all effects, so that all work can end.
 fn finish(rng: &mut Rng, replicas: &mut Replicas) {
-    for run in replicas.kept.runs.iter().map(|(id, _)| *id).collect::<Vec<_>>() {
+    for run in replicas.stable.runs.iter().map(|(id, _)| *id).collect::<Vec<_>>() {
         replicas.apply(Command::ResumeRun { run }.into());
     }
-    for command in finishing(&replicas.kept) {
+    for command in finishing(&replicas.stable) {
         replicas.apply(command.into());
     }
     for round in 0..100_000 {
-        if replicas.kept.runs.is_empty() && replicas.kept.tasks.is_empty() {
+        if replicas.stable.runs.is_empty() && replicas.stable.tasks.is_empty() {
             return;
         }
-        let hand = random_effect_result(rng, &replicas.kept).filter(|_| round % 8 < 6);
-        let command = hand.unwrap_or_else(|| {
-            let runs: Vec<RunId> = replicas.kept.runs.iter().map(|(id, _)| *id).collect();
-            match replicas.kept.next_due() {
+        let result = random_effect_result(rng, &replicas.stable).filter(|_| round % 8 < 6);
+        let command = result.unwrap_or_else(|| {
+            let runs: Vec<RunId> = replicas.stable.runs.iter().map(|(id, _)| *id).collect();
+            match replicas.stable.next_due() {
                 Some(due) if rng.chance(50) => {
                     replicas.clock = due.max(replicas.clock);
                     Command::AdvanceTime
                 }
                 _ => {
                     let run = rng.pick(&runs).unwrap_or(run_id(0));
-                    random_outside(rng, &replicas.kept, run)
+                    random_outside(rng, &replicas.stable, run)
                 }
             }
         });
         replicas.apply(command.into());
     }
-    panic!("work does not end: {}", rows(&replicas.kept));
+    panic!("work does not end: {}", rows(&replicas.stable));
 }
 
 fn history(seed: u64) -> (usize, usize) {
@@ -239,11 +244,11 @@ fn history(seed: u64) -> (usize, usize) {
             replicas.clock = Timestamp(replicas.clock.0.saturating_sub(rng.below(5_000)));
         }
         let next = 1_000 + 10 * place as u128;
-        let hand = if rng.chance(45) { random_effect_result(&mut rng, &replicas.kept) } else { None };
-        let command = hand.unwrap_or_else(|| random_command(&mut rng, &replicas.kept, next));
+        let result = if rng.chance(45) { random_effect_result(&mut rng, &replicas.stable) } else { None };
+        let command = result.unwrap_or_else(|| random_command(&mut rng, &replicas.stable, next));
         let key = IdempotencyKey([rng.below(40) as u8; 16]);
         let idempotency = rng.chance(10).then(|| Idempotency { key, request: rng.below(3) });
-        let stale = is_stale(&replicas.kept, &command);
+        let stale = is_stale(&replicas.stable, &command);
         let outcome = replicas.apply(Proposal { command, idempotency });
         assert!(!stale || outcome.replayed || outcome.result.is_err(), "an older token changes nothing");
         refused += usize::from(outcome.result.is_err());
@@ -274,9 +279,9 @@ fn is_stale(state: &State, command: &Command) -> bool {
     }
 }
 
-struct Announce(u64);
+struct SeedReporter(u64);
 
-impl Drop for Announce {
+impl Drop for SeedReporter {
     fn drop(&mut self) {
         if std::thread::panicking() {
             println!("failed at SEED={}", self.0);
@@ -285,7 +290,7 @@ impl Drop for Announce {
 }
 
 #[test]
-fn random_histories_keep_every_promise() {
+fn random_histories_preserve_all_invariants() {
     let number = |name: &str| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seeds = match number("SEED") {
         Some(seed) => seed..seed + 1,
@@ -293,12 +298,12 @@ fn random_histories_keep_every_promise() {
     };
     let (mut commands, mut refused) = (0, 0);
     for seed in seeds.clone() {
-        let announce = Announce(seed);
+        let reporter = SeedReporter(seed);
         let (applied, rejected) = history(seed);
         commands += applied;
         refused += rejected;
-        drop(announce);
+        drop(reporter);
     }
     println!("{} histories, {commands} commands, {refused} refused", seeds.end - seeds.start);
-    assert!(refused > 0 && refused < commands / 2, "refusals are exercised, and are not all there is");
+    assert!(refused > 0 && refused < commands / 2, "some commands are rejected, but fewer than half");
 }

@@ -1,4 +1,4 @@
-//! Runs that only wait: they take no place, and the clock of a default time limit stops.
+//! Suspended runs release their run slots, and the clock of their default time limit stops.
 
 use crate::tests::{calls::calls, *};
 
@@ -26,8 +26,8 @@ impl Cluster {
         self.ok(Command::DecideApproval { run, step, approved: true, by, comment: None, output });
     }
 
-    /// Number of runs that hold a place, that wait for one, and that need none.
-    fn places(&self) -> (usize, usize, usize) {
+    /// Returns the numbers of executing, queued and suspended runs.
+    fn run_counts(&self) -> (usize, usize, usize) {
         let counts = self.state.counts();
         (counts.runs_active - counts.runs_waiting, counts.runs_queued, counts.runs_waiting)
     }
@@ -39,17 +39,17 @@ impl Cluster {
 
 #[test]
 fn open_approvals_do_not_stop_other_runs() {
-    let places = |rules| {
+    let run_counts = |rules| {
         let mut cluster = Cluster::under(rules);
         cluster.connect(ANN, 10, vec![]);
         for id in 1..=50 {
             cluster.start_run(id, approved_work());
         }
         cluster.start_run(51, vec![step("work", &[], does("a"))]);
-        (cluster.shown(51), cluster.places())
+        (cluster.shown(51), cluster.run_counts())
     };
-    assert_eq!(places(Rules::V1), ("running", (1, 0, 50)));
-    assert_eq!(places(Rules::V0), ("queued", (10, 41, 0)));
+    assert_eq!(run_counts(Rules::V1), ("running", (1, 0, 50)));
+    assert_eq!(run_counts(Rules::V0), ("queued", (10, 41, 0)));
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn woken_runs_continue_in_order_and_before_new_runs() {
     for id in 1..=5 {
         cluster.approve(run_id(id), 0);
     }
-    assert_eq!(cluster.places(), (2, 6, 0));
+    assert_eq!(cluster.run_counts(), (2, 6, 0));
     assert_eq!(
         [1, 5, 6, 7, 8].map(|id| cluster.shown(id)),
         ["queued", "queued", "running", "running", "queued"]
@@ -78,7 +78,7 @@ fn woken_runs_continue_in_order_and_before_new_runs() {
     for id in [7, 1, 2, 3, 4, 5] {
         let task = if id == 7 { step_task(7, 0) } else { step_task(id, 1) };
         cluster.complete(task, "1");
-        assert!(cluster.places().0 <= 2);
+        assert!(cluster.run_counts().0 <= 2);
     }
     cluster.complete(step_task(8, 0), "1");
     assert!(cluster.state.runs.is_empty());
@@ -104,7 +104,7 @@ fn a_run_that_waits_holds_its_concurrency_group() {
 }
 
 #[test]
-fn a_run_keeps_its_place_while_any_of_its_steps_is_at_work() {
+fn a_run_keeps_its_slot_while_any_step_is_running() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_active_max = 1);
     cluster.connect(ANN, 10, vec![]);
@@ -118,11 +118,11 @@ fn a_run_keeps_its_place_while_any_of_its_steps_is_at_work() {
     cluster.complete(step_task(1, 2), "1");
     assert_eq!((cluster.shown(1), cluster.shown(2)), ("waiting", "running"));
     cluster.approve(run_id(1), 0);
-    assert_eq!(cluster.run(1).status, RunStatus::Completed, "an end needs no place");
+    assert_eq!(cluster.run(1).status, RunStatus::Completed, "a run needs no slot to end");
 }
 
 #[test]
-fn a_run_waits_with_its_items_and_with_the_workflow_it_has_called() {
+fn a_run_is_suspended_while_its_children_wait() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_active_max = 1);
     cluster.connect(ANN, 10, vec![]);
@@ -135,25 +135,25 @@ fn a_run_waits_with_its_items_and_with_the_workflow_it_has_called() {
     let other = definition(8, approved_work());
     cluster.start(2, whole);
     cluster.evaluated(2, 0, Evaluation::Child(Box::new(ChildStart { body: Some(other), ..*start })));
-    assert_eq!((cluster.shown(1), cluster.shown(2), cluster.places()), ("waiting", "waiting", (0, 0, 2)));
+    assert_eq!((cluster.shown(1), cluster.shown(2), cluster.run_counts()), ("waiting", "waiting", (0, 0, 2)));
 
     let child = cluster.children(2)[0];
     cluster.approve(child, 0);
-    assert_eq!((cluster.shown(2), cluster.places()), ("running", (1, 0, 1)));
+    assert_eq!((cluster.shown(2), cluster.run_counts()), ("running", (1, 0, 1)));
     let items = cluster.children(1);
     cluster.approve(items[0], 0);
     assert_eq!(cluster.shown(1), "queued", "the other run uses the only slot");
     assert_eq!(cluster.state.runs.get(&items[0]).map(|run| run.steps[1].status), Some(StepStatus::Pending));
     cluster.complete(TaskId::Step(child, 1), "1");
     cluster.complete(step_task(2, 1), "1");
-    assert_eq!((cluster.shown(1), cluster.places()), ("running", (1, 0, 0)));
+    assert_eq!((cluster.shown(1), cluster.run_counts()), ("running", (1, 0, 0)));
     cluster.complete(TaskId::Step(items[0], 1), "1");
     assert_eq!(cluster.children(1).len(), 2, "the next item asks for its approval");
-    assert_eq!((cluster.shown(1), cluster.places()), ("waiting", (0, 0, 1)));
+    assert_eq!((cluster.shown(1), cluster.run_counts()), ("waiting", (0, 0, 1)));
 }
 
 #[test]
-fn callers_that_wait_for_a_busy_group_hold_no_place() {
+fn callers_that_wait_for_a_busy_group_hold_no_run_slot() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_active_max = 2);
     cluster.connect(ANN, 10, vec![]);
@@ -165,7 +165,7 @@ fn callers_that_wait_for_a_busy_group_hold_no_place() {
         cluster.start(id, whole);
         cluster.evaluated(id, 0, Evaluation::Child(Box::new(ChildStart { body, ..*start })));
     }
-    assert_eq!(cluster.places(), (0, 0, 4), "one deployment waits for its approval, three for that one");
+    assert_eq!(cluster.run_counts(), (0, 0, 4), "three deployments wait behind the unapproved first");
     let first = cluster.children(1)[0];
     cluster.approve(first, 0);
     cluster.complete(TaskId::Step(first, 1), "1");
@@ -198,13 +198,13 @@ fn a_timeout_resolves_a_deadlock_of_concurrency_groups() {
             cluster.evaluated(2, 0, Evaluation::Child(start));
         }
     }
-    assert_eq!(cluster.places(), (0, 0, 2), "the runs wait for each other");
+    assert_eq!(cluster.run_counts(), (0, 0, 2), "the runs wait for each other");
     cluster.pass(HOUR);
     assert_eq!([1, 2].map(|id| cluster.shown(id)), ["timed_out", "running"], "the other run continues");
 }
 
 #[test]
-fn a_paused_run_gives_its_place_to_others_and_goes_on_when_it_has_one_again() {
+fn a_paused_run_releases_its_slot_and_queues_on_resume() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_active_max = 1);
     cluster.connect(ANN, 10, vec![]);
@@ -249,7 +249,7 @@ fn a_run_that_waits_can_be_paused_and_cancelled_like_any_other() {
 }
 
 #[test]
-fn the_default_time_limit_stands_while_a_run_waits() {
+fn waiting_does_not_count_towards_the_default_time_limit() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     cluster.ok(create_run(1, &without_timeout(1, approved_work())));
@@ -258,7 +258,7 @@ fn the_default_time_limit_stands_while_a_run_waits() {
     cluster.pass(HOUR - Duration::from_millis(1));
     assert_eq!(cluster.steps(1), ["completed", "running"]);
     cluster.pass(Duration::from_millis(1));
-    assert!(cluster.run(1).timing_out, "the limit is one hour at work");
+    assert!(cluster.run(1).timing_out, "the limit is one hour of execution");
 
     for (rules, definition) in
         [(Rules::V0, without_timeout(1, approved_work())), (Rules::V1, definition(1, approved_work()))]
@@ -266,7 +266,7 @@ fn the_default_time_limit_stands_while_a_run_waits() {
         let mut cluster = Cluster::under(rules);
         cluster.ok(create_run(1, &definition));
         cluster.pass(HOUR);
-        assert_eq!(cluster.run(1).status, RunStatus::TimedOut, "a given time limit counts everything");
+        assert_eq!(cluster.run(1).status, RunStatus::TimedOut, "an explicit time limit includes waiting");
     }
 }
 
@@ -292,7 +292,7 @@ fn work_before_and_after_a_wait_counts_together() {
 }
 
 #[test]
-fn no_time_limit_counts_a_pause() {
+fn a_pause_does_not_count_towards_the_run_timeout() {
     for definition in [definition(1, approved_work()), without_timeout(1, approved_work())] {
         let mut cluster = Cluster::new();
         cluster.ok(create_run(1, &definition));
@@ -310,7 +310,7 @@ fn no_time_limit_counts_a_pause() {
 }
 
 #[test]
-fn newer_rules_free_the_places_of_runs_that_wait_already() {
+fn upgrading_the_rules_frees_the_slots_of_waiting_runs() {
     let mut cluster = Cluster::under(Rules::V0);
     cluster.connect(ANN, 10, vec![]);
     for id in 1..=10 {
@@ -318,15 +318,15 @@ fn newer_rules_free_the_places_of_runs_that_wait_already() {
     }
     cluster.start_run(11, vec![step("work", &[], does("a"))]);
     cluster.ok(Command::PauseRun { run: run_id(10) });
-    assert_eq!((cluster.shown(11), cluster.places()), ("queued", (10, 1, 0)));
+    assert_eq!((cluster.shown(11), cluster.run_counts()), ("queued", (10, 1, 0)));
     cluster.ok(Command::RaiseRules { to: Rules::V1 });
-    assert_eq!((cluster.shown(11), cluster.places()), ("running", (1, 0, 10)));
+    assert_eq!((cluster.shown(11), cluster.run_counts()), ("running", (1, 0, 10)));
     cluster.pass(WEEKEND);
     assert_eq!((cluster.shown(1), cluster.shown(10)), ("waiting", "paused"));
 }
 
 #[test]
-fn steps_that_may_run_at_once_again_start_in_a_run_that_waits() {
+fn enabling_parallel_execution_wakes_a_waiting_run() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
     cluster.configure(|config| config.switches.parallel_steps = false);

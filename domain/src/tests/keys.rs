@@ -111,7 +111,7 @@ fn excess_deleted_keys_are_removed_and_versions_never_repeat() {
 }
 
 #[test]
-fn a_snapshot_brings_a_forgotten_key_back() {
+fn a_snapshot_restores_an_evicted_key() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.keys_deleted_max = 0);
     cluster.set("a", "1");
@@ -136,7 +136,7 @@ fn a_key_that_came_and_went_between_snapshots_leaves_nothing() {
 }
 
 #[test]
-fn a_restored_version_is_a_new_one() {
+fn restoring_a_version_creates_a_new_version() {
     let mut cluster = Cluster::new();
     cluster.set("a", "1");
     cluster.set("a", "2");
@@ -158,14 +158,14 @@ fn a_snapshot_copies_on_write() {
     cluster.set("k7", "2");
     cluster.set("k7", "3");
     cluster.set("new", "1");
-    assert_eq!(cluster.state.saved.len(), 2, "once each");
+    assert_eq!(cluster.state.saved.len(), 2, "each key is saved once");
     assert_eq!(cluster.restore(first, None, false), Answer::Count(2));
     assert_eq!((cluster.value("k7"), cluster.value("new")), (Some("1"), None));
     assert_eq!(cluster.restore(first, None, false), Answer::Count(0), "the keys already have these values");
 }
 
 #[test]
-fn a_restore_may_be_of_a_part_and_may_keep_what_is_new() {
+fn a_restore_can_select_a_prefix_and_keep_new_keys() {
     let mut cluster = Cluster::new();
     cluster.set("app.a", "1");
     cluster.set("b", "1");
@@ -229,7 +229,7 @@ fn automatic_snapshots_make_room_and_named_ones_stay() {
 }
 
 /// Runs a step that makes a snapshot.
-fn cuts(cluster: &mut Cluster, run: u128, name: &str) -> RunStatus {
+fn run_snapshot_step(cluster: &mut Cluster, run: u128, name: &str) -> RunStatus {
     let kind = StepKind::State {
         writes: vec![],
         templated: false,
@@ -249,7 +249,7 @@ fn snapshots_of_steps_never_reach_the_limit() {
         let mut cluster = Cluster::under(rules);
         cluster.configure(|config| (config.snapshots_kept, config.snapshots_max) = (2, 5));
         cluster.snapshot(1, false);
-        (2..20).filter(|run| cuts(&mut cluster, *run, "nightly") == RunStatus::Completed).count()
+        (2..20).filter(|run| run_snapshot_step(&mut cluster, *run, "nightly") == RunStatus::Completed).count()
     };
     assert_eq!(nights(Rules::V1), 18);
     assert_eq!(nights(Rules::V0), 4);
@@ -261,19 +261,19 @@ fn the_step_with_the_most_snapshots_loses_its_oldest() {
     cluster.configure(|config| (config.snapshots_kept, config.snapshots_max) = (2, 5));
     let own = cluster.snapshot(1, false);
     for run in 2..6 {
-        assert_eq!(cuts(&mut cluster, run, "nightly"), RunStatus::Completed);
+        assert_eq!(run_snapshot_step(&mut cluster, run, "nightly"), RunStatus::Completed);
     }
     cluster.ok(Command::RaiseRules { to: Rules::V1 });
     for run in 6..10 {
         assert_eq!(
-            cuts(&mut cluster, run, "nightly"),
+            run_snapshot_step(&mut cluster, run, "nightly"),
             RunStatus::Completed,
             "older snapshots of steps are deleted"
         );
     }
-    assert_eq!(cuts(&mut cluster, 10, "weekly"), RunStatus::Completed);
-    assert_eq!(cuts(&mut cluster, 11, "nightly"), RunStatus::Completed);
-    assert_eq!(cuts(&mut cluster, 12, "weekly"), RunStatus::Completed);
+    assert_eq!(run_snapshot_step(&mut cluster, 10, "weekly"), RunStatus::Completed);
+    assert_eq!(run_snapshot_step(&mut cluster, 11, "nightly"), RunStatus::Completed);
+    assert_eq!(run_snapshot_step(&mut cluster, 12, "weekly"), RunStatus::Completed);
     let second = cluster.snapshot(20, false);
     let third = cluster.snapshot(21, false);
     for snapshot in [own, second, third] {

@@ -21,14 +21,14 @@ fn send(ids: impl Iterator<Item = u128>) -> Command {
 
 impl Cluster {
     /// Unacknowledged messages of the component, with their tokens.
-    fn with(&self) -> Vec<(u128, Token)> {
+    fn in_flight(&self) -> Vec<(u128, Token)> {
         let all = self.state.messages.iter().map(|(_, message)| message);
-        let with = all.filter_map(|row| Some((row.id.0.as_u128(), row.delivery.as_ref()?.token)));
-        with.collect()
+        let in_flight = all.filter_map(|row| Some((row.id.0.as_u128(), row.delivery.as_ref()?.token)));
+        in_flight.collect()
     }
 
-    fn with_ids(&self) -> Vec<u128> {
-        self.with().into_iter().map(|(id, _)| id).collect()
+    fn in_flight_ids(&self) -> Vec<u128> {
+        self.in_flight().into_iter().map(|(id, _)| id).collect()
     }
 
     fn acknowledge(&mut self, id: u128, token: Token) -> Result<Answer, Rejection> {
@@ -54,12 +54,12 @@ fn messages_are_delivered_in_order_within_a_window() {
     let mut cluster = Cluster::new();
     cluster.ok(registration(ANN, 1));
     cluster.ok(send(1..=100));
-    assert_eq!(cluster.with(), []);
+    assert_eq!(cluster.in_flight(), []);
     cluster.connect(ANN, 1, vec![]);
-    assert_eq!(cluster.with_ids(), (1..=64).collect::<Vec<u128>>());
-    let first = cluster.with()[0];
+    assert_eq!(cluster.in_flight_ids(), (1..=64).collect::<Vec<u128>>());
+    let first = cluster.in_flight()[0];
     assert_eq!(cluster.acknowledge(first.0, first.1), Ok(Answer::Done));
-    assert_eq!(cluster.with_ids(), (2..=65).collect::<Vec<u128>>());
+    assert_eq!(cluster.in_flight_ids(), (2..=65).collect::<Vec<u128>>());
     assert_eq!(
         cluster.acknowledge(first.0, first.1),
         Err(Rejection::MessageUnknown { message: MessageId(Uuid::from_u128(1)) })
@@ -71,17 +71,17 @@ fn a_returned_message_is_redelivered_in_order_after_a_delay() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(send(1..=3));
-    let with = cluster.with();
-    cluster.return_messages(2, with[1].1);
-    assert_eq!(cluster.with_ids(), [1], "later messages return to the queue, too");
-    assert!(matches!(cluster.acknowledge(3, with[2].1), Err(Rejection::StaleDelivery { .. })));
+    let in_flight = cluster.in_flight();
+    cluster.return_messages(2, in_flight[1].1);
+    assert_eq!(cluster.in_flight_ids(), [1], "later messages return to the queue, too");
+    assert!(matches!(cluster.acknowledge(3, in_flight[2].1), Err(Rejection::StaleDelivery { .. })));
     cluster.pass(Duration::from_millis(999));
-    assert_eq!(cluster.with_ids(), [1]);
+    assert_eq!(cluster.in_flight_ids(), [1]);
     cluster.pass(Duration::from_millis(1));
-    let again = cluster.with();
-    assert_eq!(cluster.with_ids(), [1, 2], "only the failed message is delivered again");
+    let again = cluster.in_flight();
+    assert_eq!(cluster.in_flight_ids(), [1, 2], "only the failed message is delivered again");
     cluster.acknowledge(2, again[1].1).expect("the component has the message");
-    assert_eq!(cluster.with_ids(), [1, 3]);
+    assert_eq!(cluster.in_flight_ids(), [1, 3]);
     let deliveries: Vec<u32> = cluster.state.messages.iter().map(|(_, row)| row.deliveries).collect();
     assert_eq!(deliveries, [1, 1], "only the failed delivery is counted");
 }
@@ -92,15 +92,15 @@ fn a_message_that_always_fails_becomes_a_dead_letter() {
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(send(1..=2));
     for _ in 0..5 {
-        let with = cluster.with();
-        cluster.return_messages(1, with[0].1);
+        let in_flight = cluster.in_flight();
+        cluster.return_messages(1, in_flight[0].1);
         cluster.pass(Duration::from_secs(1));
     }
-    assert_eq!((cluster.dead(), cluster.with_ids()), (vec![(1, "BUSY")], vec![2]));
+    assert_eq!((cluster.dead(), cluster.in_flight_ids()), (vec![(1, "BUSY")], vec![2]));
     let requeue = MessageCommand::Requeue(DeadMessages::All);
     assert_eq!(cluster.ok(Command::Message(requeue)), Answer::Count(1));
     assert_eq!(
-        (cluster.dead(), cluster.with_ids()),
+        (cluster.dead(), cluster.in_flight_ids()),
         (vec![], vec![2, 1]),
         "a requeued message is the last of its queue"
     );
@@ -111,10 +111,10 @@ fn a_new_session_receives_unacknowledged_messages() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(send(1..=2));
-    let before = cluster.with();
+    let before = cluster.in_flight();
     cluster.connect(ANN, 1, vec![]);
-    let after = cluster.with();
-    assert_eq!(cluster.with_ids(), [1]);
+    let after = cluster.in_flight();
+    assert_eq!(cluster.in_flight_ids(), [1]);
     assert!(before[0].1 < after[0].1);
     assert!(matches!(cluster.acknowledge(1, before[0].1), Err(Rejection::StaleDelivery { .. })));
     for _ in 0..4 {
@@ -125,7 +125,7 @@ fn a_new_session_receives_unacknowledged_messages() {
         [(1, "CONNECTION_BROKE")],
         "the message may be the cause of the broken connection"
     );
-    assert_eq!(cluster.with_ids(), [2]);
+    assert_eq!(cluster.in_flight_ids(), [2]);
 }
 
 #[test]
@@ -134,14 +134,14 @@ fn the_first_message_has_an_acknowledgement_deadline() {
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(send(1..=2));
     cluster.pass(Duration::from_secs(20));
-    let first = cluster.with()[0];
+    let first = cluster.in_flight()[0];
     cluster.acknowledge(first.0, first.1).expect("the component has the message");
     cluster.pass(Duration::from_secs(29));
-    assert_eq!(cluster.with_ids(), [2], "the deadline starts when the message is the first");
+    assert_eq!(cluster.in_flight_ids(), [2], "the deadline starts when the message is the first");
     cluster.pass(Duration::from_secs(1));
-    assert_eq!(cluster.with(), []);
+    assert_eq!(cluster.in_flight(), []);
     cluster.pass(Duration::from_secs(1));
-    assert_eq!(cluster.with_ids(), [2]);
+    assert_eq!(cluster.in_flight_ids(), [2]);
 }
 
 #[test]
@@ -192,13 +192,13 @@ fn a_failed_message_is_redelivered_alone() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     cluster.ok(send(1..=3));
-    let with = cluster.with();
-    cluster.return_messages(1, with[0].1);
+    let in_flight = cluster.in_flight();
+    cluster.return_messages(1, in_flight[0].1);
     cluster.pass(Duration::from_secs(1));
-    assert_eq!(cluster.with_ids(), [1], "the message is delivered alone");
-    let again = cluster.with()[0];
+    assert_eq!(cluster.in_flight_ids(), [1], "the message is delivered alone");
+    let again = cluster.in_flight()[0];
     cluster.acknowledge(again.0, again.1).expect("the component has the message");
-    assert_eq!(cluster.with_ids(), [2, 3]);
+    assert_eq!(cluster.in_flight_ids(), [2, 3]);
 }
 
 #[test]
@@ -208,7 +208,11 @@ fn a_component_that_drains_gets_no_more_messages() {
     cluster.ok(send(1..=1));
     cluster.ok(Command::DrainComponent { component: ann(), within: None });
     cluster.ok(send(2..=2));
-    assert_eq!(cluster.with_ids(), [1]);
+    assert_eq!(cluster.in_flight_ids(), [1]);
     cluster.connect(ANN, 1, vec![]);
-    assert_eq!(cluster.with_ids(), [1], "a new connection ends it; the first may be what broke the old one");
+    assert_eq!(
+        cluster.in_flight_ids(),
+        [1],
+        "a new connection ends the drain, and the failed message is redelivered alone"
+    );
 }

@@ -1,5 +1,5 @@
-//! Tests of the rules: examples for single rules, and random histories from a seed. Shared by all of them: a
-//! cluster that consists of one state, with short forms of commands.
+//! Tests of the rules, both as single examples and as seeded random histories. This file has the shared
+//! fixture, a cluster with a single state, and shorthands for commands.
 
 mod attempts;
 mod backlog;
@@ -12,7 +12,6 @@ mod deletions;
 mod failures;
 mod following;
 mod gates;
-mod gathered;
 mod groups;
 mod handlers;
 mod histories;
@@ -31,6 +30,7 @@ mod schedules;
 mod store;
 mod tasks;
 mod timeouts;
+mod truncation;
 mod waits;
 mod workflows;
 
@@ -165,8 +165,8 @@ pub(super) fn registration(name: &str, slots: u32) -> Command {
     }))
 }
 
-/// Commands that let all work of a random history end: schedules start no more runs, no action is paused, and
-/// some component has room for every task.
+/// Returns the commands that let a random history finish. They pause all schedules, resume all actions, and
+/// connect a worker with enough slots.
 pub(super) fn finishing(state: &State) -> Vec<Command> {
     let pause = |schedule: &ScheduleId| Command::PauseSchedule { schedule: schedule.clone() };
     let mut commands: Vec<Command> = state.schedules.iter().map(|(id, _)| pause(id)).collect();

@@ -1,5 +1,5 @@
-//! Simple models that random histories are compared with: copies of all keys for snapshots, and lists for
-//! queues.
+//! Reference models for random histories. A snapshot is modelled as a full copy of the keys, and a message
+//! queue as a list.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -27,9 +27,9 @@ fn values(state: &State) -> Values {
 
 impl Models {
     /// Adds new events to the models, and compares the models with the state after these events.
-    pub(super) fn watch(&mut self, facts: &[Arc<Recorded>], state: &State) {
-        for (place, fact) in facts.iter().enumerate() {
-            match &fact.event {
+    pub(super) fn watch(&mut self, events: &[Arc<Recorded>], state: &State) {
+        for (place, recorded) in events.iter().enumerate() {
+            match &recorded.event {
                 Event::StateChanged(change) => {
                     assert_eq!(change.old, self.values.get(&change.key).cloned(), "of {}", change.key);
                     match &change.value {
@@ -37,12 +37,12 @@ impl Models {
                         None => self.values.remove(&change.key),
                     };
                 }
-                Event::Snapshot(event) => self.snapshot(event, &facts[place + 1..], fact.at),
+                Event::Snapshot(event) => self.snapshot(event, &events[place + 1..], recorded.at),
                 Event::Message(event) => self.message(event),
                 _ => {}
             }
         }
-        if !facts.is_empty() {
+        if !events.is_empty() {
             assert_eq!(values(state), self.values);
             self.check_queues(state);
         }
@@ -74,8 +74,8 @@ impl Models {
         }
     }
 
-    /// Keys with the prefix have the snapshot's values, and other keys have their previous ones. Values that
-    /// had expired by then may be missing.
+    /// Checks that keys with the prefix have the snapshot's values and that all other keys are unchanged.
+    /// Values that expired before the restore may be missing.
     fn check_restored(&self, restore: &RestoreSnapshot, after: &Values, _: Timestamp) {
         let then = &self.snapshots[&restore.snapshot];
         let wanted =
@@ -135,7 +135,7 @@ impl Models {
         }
     }
 
-    /// Every sent message is acknowledged, in its queue, or on the dead-letter list; delivered messages come
+    /// Every sent message is acknowledged, in its queue, or on the dead-letter list. Delivered messages come
     /// before waiting ones.
     fn check_queues(&self, state: &State) {
         let queued: BTreeSet<MessageId> = self.queues.values().flatten().map(|(id, _)| *id).collect();

@@ -1,5 +1,5 @@
-//! Parts of random histories: dice, definitions, commands, and simulated actors that carry out effects
-//! correctly or with faults.
+//! Generates the commands of random histories, and simulates actors that carry out effects correctly or with
+//! faults.
 
 use alloc::format;
 
@@ -71,7 +71,7 @@ pub(super) fn random_command(rng: &mut Rng, state: &State, next: u128) -> Comman
             version: "1".into(),
             capabilities: if rng.chance(60) { vec!["a".into(), "b".into()] } else { vec!["a".into()] },
             labels: Labels::new(),
-            // Never fewer slots than before, because running attempts could then exceed the limit.
+            // The number of slots never shrinks, because the running attempts could then exceed it.
             slots: state
                 .components
                 .get(&name.parse().expect("a legal name"))
@@ -230,7 +230,7 @@ fn random_schedule(rng: &mut Rng, next: u128) -> Command {
     }
 }
 
-/// An id that an earlier command of this history may have used: live, just ended or deleted.
+/// Picks an id that an earlier command may have used. Its row may be live, recently ended or deleted.
 fn used_id(rng: &mut Rng, next: u128) -> u128 {
     let earlier = u64::try_from((next - 1_000) / 10).expect("a short history");
     1_000 + 10 * u128::from(rng.below(earlier + 1))

@@ -175,7 +175,7 @@ pub(super) fn random_evaluation(rng: &mut Rng, state: &State, id: RunId, point: 
 fn random_call(rng: &mut Rng, state: &State, run: &Run) -> Evaluation {
     let number = u128::from(rng.below(30)) << 64 | u128::from(rng.below(1_000));
     let definition = random_definition_of(rng, number, 2);
-    // Only children of top-level runs join this group, so no run waits in it for its own parent.
+    // Only children of top-level runs join this group, so a child is never queued behind its own parent.
     let group = (run.parent.is_none() && rng.chance(40)).then(|| Group {
         name: "child".into(),
         limit: 1,
@@ -199,7 +199,7 @@ fn random_call(rng: &mut Rng, state: &State, run: &Run) -> Evaluation {
     Evaluation::ContinuedChild(Box::new(ContinuedChild { start, earlier, carried, kept: vec![] }))
 }
 
-/// A signal to a run, or a decision on something that one of its steps waits for.
+/// Generates a signal, an event or an approval decision.
 pub(super) fn random_outside(rng: &mut Rng, state: &State, run: RunId) -> Command {
     let by = rng.pick(&["amy", "bob"]).expect("the list is not empty").into();
     let approvals: Vec<(RunId, StepIx)> = state.approvals((run_id(0), 0), 1_000);
@@ -226,7 +226,7 @@ pub(super) fn random_outside(rng: &mut Rng, state: &State, run: RunId) -> Comman
     }
 }
 
-/// The first signal or decision that a step waits for.
+/// Returns the signal, event or approval that unblocks the first waiting step.
 pub(super) fn awaited_from_outside(state: &State) -> Option<Command> {
     state.runs.iter().find_map(|(id, run)| {
         (0..).zip(&run.steps).find_map(|(place, step)| {

@@ -78,7 +78,8 @@ pub(super) fn random_message(rng: &mut Rng, state: &State, next: u128) -> Comman
     })
 }
 
-/// A component's answer to the messages that it has: mostly in order, sometimes for an outdated delivery.
+/// Acknowledges or returns an in-flight message. This mostly happens in order, and sometimes with a stale
+/// token.
 pub(super) fn random_answer(rng: &mut Rng, state: &State, component: &ComponentId) -> Command {
     let with: Vec<&QueuedMessage> = state
         .messages

@@ -39,7 +39,7 @@ fn retry_delays_grow_up_to_the_maximum() {
 }
 
 #[test]
-fn only_the_codes_of_on_are_tried_again() {
+fn only_the_listed_failure_codes_are_retried() {
     let policy = |on: &[&str], non_retryable: &[&str]| Retry {
         on: on.iter().map(|code| Text::from(*code)).collect(),
         non_retryable: non_retryable.iter().map(|code| Text::from(*code)).collect(),
@@ -61,7 +61,7 @@ fn only_the_codes_of_on_are_tried_again() {
 }
 
 #[test]
-fn on_holds_for_time_outs_and_not_for_lost_attempts() {
+fn the_retry_filter_applies_to_timeouts_but_not_to_lost_attempts() {
     let on = |code: &str| Retry { on: vec![code.into()], ..retry() };
     let mut cluster = running(on("FLAKY"));
     cluster.pass(Duration::from_secs(300));
@@ -127,7 +127,11 @@ fn a_failed_step_keeps_what_its_last_attempt_yielded() {
             cluster.pass(Duration::from_secs(60));
         }
         assert_eq!((cluster.steps(1), cluster.run(1).status), (vec!["failed"], RunStatus::Failed));
-        assert_eq!(cluster.run(1).outputs, Some(Json::null()), "a run yields what completed");
+        assert_eq!(
+            cluster.run(1).outputs,
+            Some(Json::null()),
+            "only completed steps provide the run's output"
+        );
         cluster.run(1).steps[0].output.clone()
     };
     assert_eq!(left(Rules::V1, "{\"server\":\"s2\"}"), Some("{\"server\":\"s2\"}".into()));

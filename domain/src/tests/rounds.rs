@@ -1,4 +1,4 @@
-//! Runs in rounds: which steps did their work, in which order, and which at the same time.
+//! Executes runs in rounds, to observe the order of steps and which steps run in parallel.
 
 use alloc::string::String;
 
@@ -36,8 +36,8 @@ pub(super) fn rounds(rules: Rules, steps: Vec<StepDef>, bad: &[&str]) -> (Cluste
 }
 
 impl Cluster {
-    /// Ends all running tasks, then those that follow, until none is left. Steps in `bad` fail; as
-    /// conditions, they are false.
+    /// Ends all running tasks, round by round, until none is left. Tasks named in `bad` fail, and conditions
+    /// named in `bad` are false.
     pub(super) fn carry_out(&mut self, bad: &[&str]) -> Vec<String> {
         let mut rounds = Vec::new();
         loop {
@@ -67,13 +67,14 @@ impl Cluster {
     }
 
     fn def(&self, run: RunId, place: StepIx) -> &StepDef {
-        let run = self.state.runs.get(&run).expect("it lives");
-        let definition = self.state.definitions.get(&run.definition).expect("a live run has it");
+        let run = self.state.runs.get(&run).expect("the run is live");
+        let definition =
+            self.state.definitions.get(&run.definition).expect("a live run's definition is in memory");
         &definition.block(run.block)[usize::from(place)]
     }
 
     fn id_of(&self, task: TaskId) -> String {
-        let (run, place) = task.step().expect("only steps are at work");
+        let (run, place) = task.step().expect("all tasks belong to steps");
         self.def(run, place).id.to_string()
     }
 

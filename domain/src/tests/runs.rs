@@ -81,7 +81,7 @@ fn a_false_condition_may_go_to_a_later_step() {
 }
 
 #[test]
-fn a_step_gone_to_waits_for_what_else_it_needs_and_for_other_conditions() {
+fn a_goto_target_still_respects_its_other_dependencies() {
     let goes = StepKind::Condition { expression: "x".into(), on_false: OnFalse::Goto(3) };
     let gates = StepKind::Condition { expression: "y".into(), on_false: OnFalse::Skip };
     let mut cluster = Cluster::new();
@@ -201,7 +201,7 @@ fn the_limit_of_active_runs_holds_and_priority_goes_first() {
 }
 
 #[test]
-fn a_paused_run_keeps_its_place_and_starts_nothing() {
+fn a_paused_run_starts_no_attempts() {
     let mut cluster = Cluster::new();
     cluster.start_run(1, three());
     cluster.ok(Command::PauseRun { run: run_id(1) });
@@ -335,7 +335,7 @@ fn outputs_are_evaluated_before_the_run_ends() {
 }
 
 #[test]
-fn steps_run_one_at_a_time_where_nothing_runs_at_once_and_go_on_when_that_ends() {
+fn steps_run_serially_while_parallel_execution_is_off() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 4, vec![]);
     cluster.configure(|config| config.switches.parallel_steps = false);

@@ -1,4 +1,4 @@
-//! Schedules. Each instant is handled at most once and never early, whichever leader computes it (P14).
+//! Schedules. Each occurrence is handled at most once and never early, whichever leader computes it (P14).
 
 extern crate std;
 
@@ -41,7 +41,7 @@ fn set(spec: ScheduleSpec) -> Command {
     Command::SetSchedule { spec: Box::new(spec), expect: Expect::Any }
 }
 
-/// The plan that a leader proposes for a schedule with one instant every minute.
+/// The plan that a leader proposes for a schedule with one occurrence every minute.
 fn plan_of(schedule: &Schedule, now: Timestamp) -> Command {
     let mut instant = Timestamp((schedule.after.0 / MINUTE + 1) * MINUTE);
     let mut missed: Option<Missed> = None;
@@ -93,7 +93,7 @@ impl Cluster {
 }
 
 #[test]
-fn an_instant_starts_a_run_when_it_is_due_and_not_before() {
+fn an_occurrence_starts_a_run_when_it_is_due_and_not_before() {
     let mut cluster = Cluster::scheduled(minutely());
     assert_eq!(cluster.state.next_due(), Some(Timestamp(11 * MINUTE)));
     cluster.pass(Duration::from_millis(MINUTE - 1));
@@ -101,7 +101,7 @@ fn an_instant_starts_a_run_when_it_is_due_and_not_before() {
     cluster.pass(Duration::from_millis(1));
     assert_eq!(cluster.effects, [Effect::PlanSchedule { schedule: id("minutely") }]);
     assert_eq!(cluster.count("minutely"), (1, 0, 0));
-    let (_, run) = cluster.state.runs.iter().next().expect("it runs");
+    let (_, run) = cluster.state.runs.iter().next().expect("the run is live");
     assert_eq!(run.origin.by, StartedBy::Schedule(id("minutely")));
     assert_eq!(run.origin.workflow, Some(WorkflowRef { name: named("deploy"), version: 1 }));
     let trigger = r#"{"type":"cron","schedule":"minutely","scheduledAt":660000,"manual":false}"#;
@@ -112,7 +112,7 @@ fn an_instant_starts_a_run_when_it_is_due_and_not_before() {
 }
 
 #[test]
-fn a_plan_counts_only_for_what_it_was_computed_from() {
+fn an_outdated_plan_is_rejected() {
     let mut cluster = Cluster::scheduled(minutely());
     let not_awaited = Rejection::PlanNotAwaited { schedule: id("minutely") };
     let early = plan_of(cluster.schedule("minutely"), cluster.clock);
@@ -161,7 +161,7 @@ fn overlap_skips_queues_allows_or_cancels() {
 }
 
 #[test]
-fn a_queued_instant_starts_after_the_previous_run() {
+fn a_queued_occurrence_starts_after_the_previous_run() {
     let mut cluster = Cluster::scheduled(ScheduleSpec { overlap: Overlap::Queue, ..minutely() });
     cluster.minutes(3);
     cluster.ok(Command::PauseWorkflow { name: named("deploy") });
@@ -180,7 +180,7 @@ fn a_queued_instant_starts_after_the_previous_run() {
 }
 
 #[test]
-fn queued_instants_of_a_paused_workflow_are_skipped() {
+fn queued_occurrences_of_a_paused_workflow_are_skipped() {
     let mut cluster = Cluster::scheduled(ScheduleSpec { overlap: Overlap::Queue, ..minutely() });
     cluster.minutes(4);
     cluster.ok(Command::PauseWorkflow { name: named("deploy") });
@@ -194,7 +194,7 @@ fn queued_instants_of_a_paused_workflow_are_skipped() {
 }
 
 #[test]
-fn instants_of_a_downtime_have_their_turn_within_the_catch_up_time() {
+fn missed_occurrences_start_within_the_catch_up_window() {
     let mut cluster = Cluster::scheduled(ScheduleSpec { overlap: Overlap::Allow, ..minutely() });
     cluster.clock = Timestamp(40 * MINUTE + 1);
     for _ in 0..20 {
@@ -219,7 +219,7 @@ fn runs_of_a_schedule_keep_to_their_concurrency_group() {
     cluster.ok(trigger);
     assert_eq!(cluster.run(1).status, RunStatus::Queued);
 
-    // A run that both its overlap policy and its concurrency group cancel ends only once.
+    // A run ends only once, even if both the overlap policy and the concurrency group cancel it.
     let both = ScheduleSpec { overlap: Overlap::CancelRunning, ..of_group(OnConflict::CancelRunning) };
     let mut cluster = Cluster::scheduled(both);
     cluster.minutes(3);
@@ -227,7 +227,7 @@ fn runs_of_a_schedule_keep_to_their_concurrency_group() {
 }
 
 #[test]
-fn a_paused_schedule_skips_and_goes_on_with_what_comes_later() {
+fn a_resumed_schedule_does_not_catch_up_on_its_pause() {
     let mut cluster = Cluster::scheduled(minutely());
     cluster.ok(Command::PauseSchedule { schedule: id("minutely") });
     assert_eq!(cluster.state.next_due(), None);
@@ -248,7 +248,7 @@ fn a_paused_schedule_skips_and_goes_on_with_what_comes_later() {
 }
 
 #[test]
-fn the_jitter_of_an_instant_is_constant() {
+fn the_jitter_of_an_occurrence_is_constant() {
     let jitter = Duration::from_secs(30);
     let spec = ScheduleSpec { jitter, ..minutely() };
     let late: Vec<u64> =
@@ -268,7 +268,7 @@ fn with_schedules(content: u128, schedules: &[ScheduleSpec]) -> Command {
 }
 
 #[test]
-fn schedules_of_a_file_follow_it() {
+fn schedules_are_updated_with_their_workflow_file() {
     let mut cluster = Cluster::new();
     let (one, two) = (spec("deploy.one", "deploy"), spec("deploy.two", "deploy"));
     cluster.ok(with_schedules(1, &[one.clone(), two.clone()]));
@@ -279,7 +279,7 @@ fn schedules_of_a_file_follow_it() {
     assert_eq!(
         cluster.state.meta.seq - seen,
         3,
-        "a definition, a version and the schedule that is another now"
+        "one event each for the definition, the version and the changed schedule"
     );
     assert_eq!(cluster.effects, [Effect::PlanSchedule { schedule: id("deploy.two") }]);
     assert_eq!(cluster.schedule("deploy.one").next, next);
@@ -450,12 +450,12 @@ fn turns(seed: u64) -> (usize, usize) {
     let schedule = cluster.schedule("minutely");
     let over = (begun.0 / MINUTE + 1..=schedule.after.0 / MINUTE).count() as u64;
     let told = schedule.started + schedule.skipped + schedule.missed + schedule.waiting.len() as u64;
-    assert_eq!(told, over, "every instant has its turn or is counted");
+    assert_eq!(told, over, "every occurrence is accounted for");
     (runs, of.len() - runs)
 }
 
 #[test]
-fn each_instant_is_handled_once_whichever_node_leads() {
+fn each_occurrence_is_handled_once_whichever_node_leads() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seeds = number("SEED").map_or(0..300, |seed| seed..seed + 1);
     let (mut started, mut skipped) = (0, 0);

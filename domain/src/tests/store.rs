@@ -1,4 +1,4 @@
-//! A disk in the form of maps: it takes the changes of the tables, and restores a state from them.
+//! An in-memory stand-in for the disk. It stores the changes of the tables and restores a state from them.
 
 use alloc::collections::BTreeMap;
 

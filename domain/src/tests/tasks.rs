@@ -40,7 +40,7 @@ fn a_late_result_is_rejected() {
 }
 
 #[test]
-fn attempts_are_exact_and_apart() {
+fn retries_respect_the_attempt_limit_and_the_delay() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     let mut task = new_task(1, "a", &[]);
@@ -105,7 +105,7 @@ fn higher_priority_goes_first_and_nothing_starves() {
 }
 
 #[test]
-fn dependencies_hold_back_free_and_fail() {
+fn a_task_waits_for_its_dependencies_and_fails_with_them() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 4, vec![]);
     cluster.ok(create(vec![new_task(1, "a", &[]), new_task(2, "a", &[1]), new_task(3, "a", &[1, 2])]));

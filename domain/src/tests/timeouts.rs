@@ -28,7 +28,7 @@ fn a_task_does_not_start_before_its_time() {
     assert_eq!(cluster.task(1).status, TaskStatus::Blocked);
     cluster.pass(Duration::from_millis(1));
     assert_eq!(cluster.task(1).status, TaskStatus::Running);
-    assert_eq!(cluster.task(1).ready_at, at, "the task is queued at the time of its instant");
+    assert_eq!(cluster.task(1).ready_at, at, "the task is queued at its start time");
 }
 
 #[test]

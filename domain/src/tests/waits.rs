@@ -26,7 +26,7 @@ fn a_signal_ends_the_step_that_awaits_it_and_no_other() {
 }
 
 #[test]
-fn a_signal_sent_before_the_wait_counts_once_and_the_oldest_first() {
+fn early_signals_are_consumed_once_and_in_order() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
     let steps =
@@ -54,7 +54,7 @@ fn a_signal_to_a_run_reaches_its_items() {
 }
 
 #[test]
-fn signals_that_nobody_takes_are_bounded() {
+fn the_number_of_unconsumed_signals_is_limited() {
     let mut cluster = Cluster::new();
     cluster.ok(create_run(1, &only(awaits("go"))));
     for _ in 0..100 {
@@ -78,7 +78,7 @@ fn a_signal_that_does_not_come_in_time_ends_the_step() {
 }
 
 #[test]
-fn a_wait_until_a_time_ends_then_and_one_in_the_past_at_once() {
+fn a_timed_wait_ends_as_soon_as_its_time_has_passed() {
     let mut cluster = Cluster::new();
     for id in [1, 2] {
         cluster.ok(create_run(id, &only(StepKind::Until { expression: "x".into() })));
@@ -107,7 +107,7 @@ fn decide(run: u128, by: &str, approved: bool) -> Command {
 }
 
 #[test]
-fn an_approval_goes_on_and_a_rejection_fails_the_step() {
+fn an_approval_completes_the_step_and_a_rejection_fails_it() {
     let mut cluster = Cluster::new();
     for id in [1, 2] {
         cluster.ok(create_run(id, &approval(&[], OnTimeout::Reject)));
@@ -116,7 +116,7 @@ fn an_approval_goes_on_and_a_rejection_fails_the_step() {
     cluster.ok(decide(1, "ann", true));
     assert_eq!(cluster.run(1).outputs, Some("{\"approved\":true}".into()));
     cluster.ok(decide(2, "ann", false));
-    let error = cluster.run(2).error.clone().expect("it failed");
+    let error = cluster.run(2).error.clone().expect("the run has failed");
     assert_eq!((&*error.code, &*error.message), ("APPROVAL_REJECTED", "ann: no"));
     assert!(cluster.state.approvals((run_id(0), 0), 9).is_empty());
     assert_eq!(cluster.refused(decide(2, "ann", true)), Rejection::RunNotLive { run: run_id(2) });
@@ -134,7 +134,7 @@ fn only_approvers_decide() {
 }
 
 #[test]
-fn the_time_limit_of_an_approval_means_what_its_workflow_says() {
+fn an_expired_approval_follows_its_timeout_policy() {
     let mut cluster = Cluster::new();
     for (id, on_timeout) in [(1, OnTimeout::Reject), (2, OnTimeout::Approve), (3, OnTimeout::Fail)] {
         let definition =
@@ -205,7 +205,7 @@ fn a_state_step_writes_and_reads_in_the_entry_that_completes_it() {
 }
 
 #[test]
-fn a_state_step_reads_no_more_than_an_output_may_have_and_deletes_a_key_once() {
+fn a_state_step_has_a_read_limit_and_deletes_each_key_once() {
     let mut cluster = Cluster::new();
     let key = |name: &str| -> StateKey { name.parse().expect("a legal key") };
     let long = Json::from(format!("\"{}\"", "x".repeat(1 << 19)));
@@ -269,7 +269,7 @@ fn steps_that_write_one_key_at_once_write_one_after_another() {
 }
 
 #[test]
-fn an_emit_step_makes_an_event_of_the_users_own() {
+fn an_emit_step_records_a_custom_event() {
     let mut cluster = Cluster::new();
     let kind = StepKind::Emit { kind: "eval.finished".into(), data: "{\"x\":1}".into(), templated: false };
     cluster.start_run(1, vec![step("tell", &[], kind)]);
@@ -328,7 +328,7 @@ fn a_state_step_makes_a_snapshot_before_it_writes_and_deletes() {
 }
 
 #[test]
-fn signals_that_no_step_wants_do_not_hold_back_one_that_a_step_awaits() {
+fn a_full_signal_buffer_still_accepts_an_awaited_signal() {
     let mut cluster = Cluster::new();
     let mut older = Cluster::under(Rules::V0);
     for cluster in [&mut cluster, &mut older] {
@@ -344,7 +344,7 @@ fn counter() -> StateKey {
     "app.done".parse().expect("a legal key")
 }
 
-/// What the leader's evaluation of `app.done: ${{ state('app.done') + 1 }}` yields now.
+/// Evaluates `app.done: ${{ state('app.done') + 1 }}` against the current state, as the leader would.
 fn one_more(state: &State) -> Evaluation {
     let record = state.keys.get(&counter());
     let value = record.and_then(|record| record.value.as_ref()?.as_str().parse::<u32>().ok()).unwrap_or(0);
@@ -383,7 +383,7 @@ fn a_counter_counts_every_item_though_all_read_it_at_once() {
 }
 
 #[test]
-fn a_step_that_is_evaluated_when_its_run_is_paused_begins_when_that_goes_on() {
+fn a_step_evaluated_during_a_pause_starts_after_the_resume() {
     let writes = StepKind::State {
         writes: vec![(counter(), "1".into())],
         templated: true,

@@ -37,7 +37,7 @@ fn version(version: u64, made: bool) -> Answer {
 }
 
 #[test]
-fn versions_count_up_and_the_same_content_makes_none() {
+fn only_changed_content_creates_a_new_version() {
     let mut cluster = Cluster::new();
     assert_eq!(cluster.ok(applied("deploy", 1)), version(1, true));
     let seq = cluster.state.meta.seq;

@@ -1,5 +1,5 @@
-//! Index of the runs that wait to start or to continue, of those at work, and of room in concurrency groups.
-//! A top-level run is one without a parent.
+//! Tracks which runs are queued or executing, and which concurrency groups have room. A top-level run is a
+//! run without a parent. It needs one of the `maxConcurrentWorkflows` run slots to execute.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -22,21 +22,21 @@ type GroupKey = (Text, Text);
 pub(crate) struct Candidate {
     run: RunId,
     phase: Phase,
-    /// Child runs take no place of their own under `maxConcurrentWorkflows`.
+    /// Child runs do not count towards `maxConcurrentWorkflows`.
     child: bool,
     group: Option<(GroupKey, u32)>,
 }
 
-/// Whether a run needs or has a place under `maxConcurrentWorkflows`.
+/// Whether a run holds or needs a run slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// It has not started, and waits at this position.
+    /// The run has not started and is queued at this position.
     Queued(Place),
-    /// It has started, gave up its place, and waits for one again. It still counts in its concurrency group.
+    /// The run released its slot and is queued for a new one. It still counts towards its concurrency group.
     Woken(Place),
-    /// It has a place.
+    /// The run holds a slot.
     Executing,
-    /// It has started and needs no place now.
+    /// The run is waiting or paused and needs no slot.
     Suspended,
 }
 
@@ -65,10 +65,11 @@ impl Candidate {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Group {
-    /// Started runs, whether they are at work or waiting.
+    /// The runs that have started, including suspended runs.
     active: BTreeSet<RunId>,
-    /// Waiting runs with their limits; first top-level runs, then children. They are separate because a
-    /// top-level run may have to wait for a place whose owner waits for one of these children.
+    /// The queued runs with their group limits: top-level runs at index 0, child runs at index 1. A single
+    /// queue could deadlock, because a top-level run may need the run slot of a parent whose child is queued
+    /// behind it.
     waiting: [BTreeMap<(Place, RunId), u32>; 2],
 }
 
@@ -84,11 +85,11 @@ impl Group {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Admission {
-    /// Top-level runs: those with a place, those that wait for one, and those that need none now.
+    /// The top-level runs that hold a run slot. `queued` and `suspended` count the other top-level runs.
     executing: BTreeSet<RunId>,
     queued: u32,
     suspended: u32,
-    /// Top-level runs that only `maxConcurrentWorkflows` keeps from starting or continuing.
+    /// The top-level runs that can start or continue as soon as a run slot is free.
     open: BTreeSet<(Place, RunId)>,
     /// Children that can start.
     open_children: BTreeSet<(Place, RunId)>,
@@ -169,22 +170,22 @@ impl Admission {
         self.open_children.first().into_iter().chain(whole).min().map(|(_, run)| *run)
     }
 
-    /// Top-level runs that have a place.
+    /// The top-level runs that hold a run slot.
     pub(crate) fn executing(&self) -> &BTreeSet<RunId> {
         &self.executing
     }
 
-    /// Number of started top-level runs that need no place now.
+    /// The number of top-level runs that are suspended or paused.
     pub(crate) fn suspended(&self) -> u32 {
         self.suspended
     }
 
-    /// Number of top-level runs that wait for a place.
+    /// The number of top-level runs that are queued to start or continue.
     pub(crate) fn queued(&self) -> u32 {
         self.queued
     }
 
-    /// The started and the waiting runs of a group; the waiting ones are in queue order.
+    /// Returns the started runs of a group, and its queued runs in queue order.
     pub(crate) fn group(&self, workflow: &Text, name: &Text) -> (Vec<RunId>, Vec<RunId>) {
         let Some(group) = self.groups.get(&(workflow.clone(), name.clone())) else {
             return (Vec::new(), Vec::new());

@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// Settings that determine index entries together with the rows.
+/// The settings that index entries depend on.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct IndexSettings {
     pub head_start: Duration,
@@ -29,7 +29,7 @@ impl IndexSettings {
     }
 }
 
-/// Index entries of a run, except for those of its definition, parent and children.
+/// The index entries of a run. Its definition, parent and children are indexed separately.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RunEntries {
     pub candidate: Candidate,
@@ -37,14 +37,14 @@ pub(crate) struct RunEntries {
     pub approvals: Vec<(RunId, StepIx)>,
     pub event_waits: Vec<(RunId, StepIx)>,
     pub idle: IdleEntry,
-    /// Workflow name and `dedupe` value, while they keep a further run from starting.
+    /// The workflow name and `dedupe` key, as long as this run suppresses duplicates.
     pub dedupe: Option<(Text, Text)>,
 }
 
 impl RunEntries {
     pub(crate) fn of(run: &Run, settings: IndexSettings) -> RunEntries {
         let IndexSettings { head_start, rules } = settings;
-        // A run that is being cancelled or cleans up does not replace a new one.
+        // A run that is being cancelled or is cleaning up no longer suppresses duplicates.
         let value = run.dedupe.as_ref().filter(|_| rules == Rules::V0 || run.is_replaceable());
         RunEntries {
             candidate: Candidate::of(run, place(run.created_at, run.priority, head_start), rules),

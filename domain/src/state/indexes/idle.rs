@@ -1,5 +1,5 @@
-//! Index of the runs that only wait: for people, events, signals and times, or for child runs that do. It is
-//! empty under [`Rules::V0`].
+//! Tracks idle runs. A run is idle if it only waits for approvals, events, signals, timers or idle child
+//! runs. The index is empty under [`Rules::V0`].
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +16,9 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IdleEntry {
     run: RunId,
-    /// It has started something, and only waits for the result.
+    /// True if the run is only waiting, either for external input or for child runs.
     is_idle: bool,
-    /// The parent, which cannot give up its place while this run is at work.
+    /// The parent of this run, if this run is busy and so prevents the parent from being suspended.
     busy_parent: Option<RunId>,
 }
 
@@ -50,9 +50,9 @@ fn is_idle(run: &Run) -> bool {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct IdleRuns {
     idle: BTreeSet<RunId>,
-    /// Number of children at work, for each run that has any.
+    /// The number of busy children of each run. Runs without busy children have no entry.
     busy_children: BTreeMap<RunId, u32>,
-    /// Idle runs without children at work.
+    /// The idle runs that have no busy children.
     suspendable: BTreeSet<RunId>,
 }
 
@@ -89,7 +89,7 @@ impl IdleRuns {
         }
     }
 
-    /// A run in which nothing is running any more, but which still has its place.
+    /// Returns an idle run that has not been suspended yet.
     pub fn first(&self) -> Option<RunId> {
         self.suspendable.first().copied()
     }

@@ -1,5 +1,4 @@
-//! Index of the queues of durable messages: what waits, what the components have, and the next message to
-//! deliver.
+//! Tracks which durable messages are waiting or in flight, and which message to deliver next.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -21,10 +20,10 @@ pub(crate) struct Messages {
 struct Queue {
     waiting: BTreeSet<u64>,
     in_flight: BTreeSet<u64>,
-    /// Waiting messages with a delay, which also delays those behind them.
+    /// The messages that are waiting for a redelivery delay. They also block the messages behind them.
     delayed: BTreeSet<u64>,
-    /// Messages with a failed delivery. While a component has one of them, it gets no later message, so that
-    /// another failure affects no other message.
+    /// The messages that have failed before. While such a message is in flight, no later message is
+    /// delivered, so a repeated failure affects only that message.
     suspect: BTreeSet<u64>,
 }
 
@@ -70,7 +69,7 @@ impl Messages {
         self.check(&message.component, component);
     }
 
-    /// Updates whether a component, as it is now, can receive its next message.
+    /// Recomputes whether a component can receive its next message.
     pub fn check(&mut self, id: &ComponentId, component: Option<&Component>) {
         let connected = component.is_some_and(|row| row.live_session().is_some() && !row.draining);
         if connected && self.queues.get(id).is_some_and(|queue| queue.next().is_some()) {

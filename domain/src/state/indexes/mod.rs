@@ -1,5 +1,5 @@
-//! Indexes over the tables: queues, free slots and deadlines. Every entry is a function of rows. The indexes
-//! are therefore rebuilt at start, and a change of a row removes its old entries and adds new ones.
+//! Indexes over the tables: queues, free slots and deadlines. All entries are derived from rows, so the
+//! indexes can be rebuilt at startup. When a row changes, its old entries are replaced.
 
 mod admission;
 mod entries;
@@ -37,7 +37,7 @@ use crate::{
     state::{State, backlog::Backlog},
 };
 
-/// What a deadline belongs to.
+/// The owner of a deadline.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Due {
     Run(RunId),
@@ -88,12 +88,12 @@ pub(crate) struct Indexes {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Runs that wait for a place under `maxConcurrentWorkflows` or in their concurrency group.
+    /// Runs that are queued because of `maxConcurrentWorkflows` or their concurrency group.
     pub runs_queued: usize,
     /// Runs that have started and not ended.
     pub runs_active: usize,
-    /// Active runs that need no place now: they are paused, or wait for a person, an event, a signal or a
-    /// time.
+    /// Active runs that hold no run slot, because they are paused or are waiting for an approval, event,
+    /// signal or timer.
     pub runs_waiting: usize,
     pub tasks_live: usize,
     /// Tasks waiting for a component.
@@ -117,7 +117,7 @@ pub struct Counts {
 
 fn place(ready_at: Timestamp, priority: Priority, head_start: Duration) -> Place {
     let start = u64::try_from(head_start.as_millis()).unwrap_or(u64::MAX);
-    // Shifted by the highest level's head start, so that no position is below zero.
+    // Lower priorities are moved back instead of moving higher ones forward, so that no position is negative.
     ready_at.0.saturating_add(start.saturating_mul(u64::from(5 - priority.level())))
 }
 
@@ -181,7 +181,7 @@ impl Indexes {
         self.definition_users.len()
     }
 
-    /// Most changes of a run do not affect its entries.
+    /// Replaces the index entries of a run if they differ. Most changes to a run leave them the same.
     pub(crate) fn move_run(&mut self, before: &RunEntries, after: RunEntries) {
         if *before != after {
             self.leave_run(before);
@@ -215,7 +215,7 @@ impl Indexes {
         }
     }
 
-    /// `component` is the one that runs the task, if the index already contains it.
+    /// Indexes a task. `component` is the worker that runs the task, if that worker is already indexed.
     pub(crate) fn add_task(&mut self, task: &Task, component: Option<&Component>) {
         if let Some(at) = task.due_at() {
             self.due.insert((at, Due::Task(task.id)));
@@ -350,8 +350,8 @@ impl Indexes {
         self.keys_present
     }
 
-    /// The deleted key to remove next, if there are more than `max`. Keys that were deleted at log index
-    /// `rev` stay.
+    /// Returns the oldest deleted key if there are more than `max`. Keys that were deleted at log index `rev`
+    /// are exempt.
     pub(crate) fn key_to_evict(&self, max: u32, rev: u64) -> Option<&StateKey> {
         let too_many = self.keys_deleted.len() > max as usize;
         self.keys_deleted.first().filter(|(ended, _)| too_many && *ended < rev).map(|(_, key)| key)
@@ -390,8 +390,8 @@ impl Indexes {
         }
     }
 
-    /// The first task of each queue that has a free component for its action, with those components, most
-    /// free slots first.
+    /// Returns the first task of each queue, together with the available workers for its action. Workers with
+    /// more free slots come first. Queues without an available worker are omitted.
     pub(crate) fn matches<'a>(
         &'a self,
         paused: &'a BTreeSet<ActionName>,
@@ -410,17 +410,17 @@ impl Indexes {
         self.queues.iter().filter_map(|((action, ..), queue)| Some((action, queue.first()?.0)))
     }
 
-    /// A run in which nothing is running any more, but which still has its place.
+    /// Returns an idle run that has not been suspended yet.
     pub(crate) fn next_idle_run(&self) -> Option<RunId> {
         self.idle.first()
     }
 
-    /// The next run to start or to continue, if the limit allows one.
+    /// The next run to start or continue, if the concurrency limit allows it.
     pub(crate) fn next_run(&self, limit: u32) -> Option<RunId> {
         self.admission.next(limit)
     }
 
-    /// Top-level runs that hold a place under `maxConcurrentWorkflows`.
+    /// The top-level runs that count towards `maxConcurrentWorkflows`.
     pub(crate) fn runs_at_work(&self) -> impl Iterator<Item = RunId> + '_ {
         self.admission.executing().iter().copied()
     }

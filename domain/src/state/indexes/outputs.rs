@@ -6,7 +6,7 @@ use crate::model::cache::{CacheKey, CachedOutput};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Outputs {
-    /// Sorted by the log index of their entries.
+    /// The cache keys, sorted by the log index at which they were stored.
     by_age: BTreeSet<(u64, CacheKey)>,
     bytes: usize,
 }
@@ -36,7 +36,7 @@ mod tests {
     use uuid::Uuid;
 
     #[test]
-    fn the_oldest_leaves_when_there_are_too_many() {
+    fn the_oldest_output_is_evicted_from_a_full_cache() {
         let cached = |rev| {
             let (output, run) = (Json::null(), RunId(Uuid::from_u128(1)));
             CachedOutput { output, run, at: Timestamp(0), rev }

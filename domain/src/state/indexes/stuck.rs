@@ -1,4 +1,4 @@
-//! Searches for work that nothing can ever wake. The rules should never produce any.
+//! Finds stuck runs and tasks, which can never make progress. Any finding indicates a bug in the rules.
 
 use alloc::{format, string::String, vec::Vec};
 
@@ -12,7 +12,7 @@ use crate::{
     state::State,
 };
 
-/// Work that nothing can ever wake, one sentence for each finding.
+/// Returns a description of each stuck run or task.
 pub(crate) fn stuck(state: &State) -> Vec<String> {
     let mut found = Vec::new();
     for (id, run) in state.runs.iter() {
@@ -41,7 +41,6 @@ pub(crate) fn stuck(state: &State) -> Vec<String> {
     found
 }
 
-/// Whether the run waits for a place or is paused.
 fn is_queued_or_paused(run: &Run) -> bool {
     matches!(run.status, RunStatus::Queued | RunStatus::Paused | RunStatus::Woken)
 }

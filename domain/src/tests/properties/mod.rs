@@ -1,5 +1,5 @@
-//! Properties of random histories, one in each file. A second test breaks a rule on purpose, and the property
-//! must fail. `SEED=n` replays one history, and `RUNS=n` sets how many runs are made in all.
+//! Properties of random histories, one per file. Each file also has a test that injects a bug and expects the
+//! property to fail. `SEED=n` replays one history, and `RUNS=n` sets the total number of runs.
 
 extern crate std;
 
@@ -23,9 +23,9 @@ mod p14_never_early;
 mod p15_nothing_starts_after_a_stop;
 mod p16_decided_once;
 
-/// Runs for each property.
+/// The number of runs that each property is checked with.
 const RUNS: usize = 10_000;
-/// Runs in one history.
+/// The number of runs in one history.
 const RUNS_OF_ONE: usize = 40;
 
 /// An applied command with its results.
@@ -39,7 +39,7 @@ pub(super) struct AppliedCommand<'a> {
 
 /// A property that is checked over one history.
 pub(super) trait Property: Default {
-    /// Checks one command; an error describes the violation.
+    /// Checks one command. An error describes the violation.
     fn watch(&mut self, happened: &AppliedCommand<'_>) -> Result<(), String>;
 
     /// Checks the end of the history, when all work should have ended.
@@ -108,8 +108,8 @@ impl<P: Property> History<P> {
                     create_run(next, &random_definition_of(&mut self.rng, number, steps))
                 }
                 8..60 => {
-                    let hand = random_effect_result(&mut self.rng, &self.state);
-                    hand.unwrap_or(Command::AdvanceTime)
+                    let result = random_effect_result(&mut self.rng, &self.state);
+                    result.unwrap_or(Command::AdvanceTime)
                 }
                 _ => random_command(&mut self.rng, &self.state, next),
             };
@@ -131,7 +131,7 @@ impl<P: Property> History<P> {
             }
             let run = self.rng.pick(&runs).unwrap_or(run_id(0));
             let command = match (round % 8, random_effect_result(&mut self.rng, &self.state)) {
-                (0..6, Some(hand)) => hand,
+                (0..6, Some(result)) => result,
                 (6, _) => Command::ResumeRun { run },
                 _ => match (awaited_from_outside(&self.state), self.state.next_due()) {
                     (Some(command), _) if self.rng.chance(50) => command,
@@ -170,8 +170,8 @@ pub(super) fn holds<P: Property>() {
 /// Checks that the property fails within a few histories if a rule is broken, and returns the violation.
 pub(super) fn breaks<P: Property>(plant: Plant) -> String {
     for seed in 0..20 {
-        // A broken rule may also violate an assertion in the rules themselves; only a violation of the
-        // property counts.
+        // The injected bug may also trigger an assertion in the state machine. Such a panic does not count as
+        // detecting the bug.
         let history = || History::<P>::new(seed, Some(plant)).whole();
         let hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(|_| {}));

@@ -15,7 +15,8 @@ impl Property for OneEnd {
         for recorded in happened.events {
             let Some(run) = recorded.event.run() else { continue };
             match &recorded.event {
-                // The rules do not know the ids in the archive; a gateway generates each id only once.
+                // The state machine cannot detect the reuse of an archived id. In production, the gateway
+                // never generates an id twice.
                 Event::RunCreated(_) => {
                     self.ended.remove(&run);
                     self.open.insert(run);

@@ -1,5 +1,5 @@
-//! P8: work that can continue does. There is no free slot beside a task that fits, no free place beside a run
-//! that waits for one, and no work without a wake-up; all work ends.
+//! P8: no work is stuck. A task or run never waits while a suitable slot is free. Every task has a wake-up
+//! condition, and all work ends.
 
 use crate::{
     decide::assign::{admit, assign, suspend_idle},

@@ -1,5 +1,6 @@
-//! P9: no step starts before the steps that it needs have ended well, unless its `if` allows failures or it
-//! belongs to a handler. No step starts after a false condition, and no task before its dependencies.
+//! P9: a step starts only after its dependencies have succeeded, unless its `if` allows failures or it
+//! belongs to a handler. A false condition blocks the steps after it. A task starts only after its
+//! dependencies have completed.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +9,15 @@ use crate::tests::properties::*;
 #[derive(Default)]
 struct NeedsFirst {
     definitions: BTreeMap<RunId, (Arc<Definition>, BlockIx)>,
-    /// Steps that do not hold back those after them.
+    /// Steps that do not block those after them.
     passed: BTreeSet<(RunId, StepIx)>,
-    /// Steps that a condition held back.
+    /// Steps that a condition blocked.
     gated: BTreeSet<(RunId, StepIx)>,
     /// Steps that are the target of a false condition's `goto`.
     gone_to: BTreeSet<(RunId, StepIx)>,
     /// Steps that have ended.
     over: BTreeSet<(RunId, StepIx)>,
-    /// False conditions that hold back all later steps.
+    /// False conditions that block all later steps.
     gates: BTreeSet<(RunId, StepIx)>,
     /// Steps with a recorded decision.
     decided: BTreeSet<(RunId, StepIx)>,
@@ -160,7 +161,7 @@ impl Property for NeedsFirst {
 }
 
 #[test]
-fn nothing_starts_before_what_it_needs() {
+fn nothing_starts_before_its_dependencies() {
     holds::<NeedsFirst>();
 }
 

@@ -1,7 +1,8 @@
-//! P10: the events alone show that no limit is exceeded: runs at work, running attempts, slots of a
-//! component, runs of a concurrency group, items of a `foreach`. Under newer rules, waiting and paused runs
-//! take no place. If such a run is stopped, it cleans up without a place, and no other run begins in the
-//! meantime.
+//! P10: no concurrency limit is exceeded after any event. This covers executing runs, running attempts,
+//! worker slots, concurrency groups and `foreach` items.
+//!
+//! Since `Rules::V1`, suspended and paused runs hold no run slot. If such a run is stopped, its cleanup may
+//! exceed the limit, but no other run starts while the limit is exceeded.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,7 @@ struct LimitsHold {
     whole: BTreeSet<RunId>,
     /// Runs that have started.
     active: BTreeSet<RunId>,
-    /// Active runs that hold a place.
+    /// The active runs that hold a run slot.
     at_work: BTreeSet<RunId>,
     /// Name of the workflow, name of the group, and its limit.
     groups: BTreeMap<RunId, ((Text, Text), u32)>,
@@ -133,7 +134,7 @@ impl Property for LimitsHold {
 }
 
 #[test]
-fn limits_hold_after_every_single_fact() {
+fn limits_hold_after_every_event() {
     holds::<LimitsHold>();
 }
 

@@ -1,4 +1,4 @@
-//! P11: a result counts once: each task has one outcome, and none comes from the token of an older attempt.
+//! P11: each task has exactly one outcome, and a result with the token of an older attempt is never accepted.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! P12: a task has exactly the attempts that its retry policy allows. With one attempt and no lost ones
-//! allowed, there is at most one.
+//! P12: a task never has more attempts than its retry policy allows. If the policy retries neither failed nor
+//! lost attempts, the task runs at most once.
 
 use alloc::collections::BTreeMap;
 
@@ -65,14 +65,14 @@ impl Property for Exact {
 }
 
 #[test]
-fn attempts_are_as_many_as_the_policy_says() {
+fn attempts_never_exceed_the_retry_policy() {
     holds::<Exact>();
 }
 
 #[test]
 fn an_excess_attempt_is_detected() {
     let broken = breaks::<Exact>(|state, _| {
-        // A broken rule that does not count: each failed attempt is followed by another one, without end.
+        // Simulates a bug that ignores the attempt limit and retries forever.
         let failing = state.tasks.iter().find_map(|(id, task)| Some((*id, task.assignment.as_ref()?.token)));
         let Some((task, token)) = failing else { return Vec::new() };
         let failure = Failure::new("BROKEN", "again");

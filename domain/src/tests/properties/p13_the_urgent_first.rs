@@ -1,6 +1,5 @@
-//! P13: among tasks with the same requirements, none is passed over. A task that waited the whole time and
-//! has a better position (a higher priority, or the same priority and an earlier start of the wait) is
-//! assigned first.
+//! P13: tasks with the same requirements are assigned in queue order. A task's position depends on its
+//! priority and on how long it has waited.
 
 use alloc::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! P14: timers fire once and never early: delays, pauses between attempts, time limits.
+//! P14: timers fire once and never early. This covers delay steps, retry delays and time limits.
 
 use alloc::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! P15: after a pause, a cancellation or a timeout is acknowledged, no attempt of the run or its children
-//! starts, except for those of handlers. Running attempts are notified.
+//! P15: once a run is paused, cancelled or timed out, neither the run nor its children start an attempt.
+//! Handlers are exempt. Running attempts are notified.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ struct NothingStarts {
 }
 
 impl NothingStarts {
-    /// What holds back the run: its own status, or that of an ancestor.
+    /// Returns the reason why the run may not start attempts, which can be its own status or an ancestor's.
     fn held(&self, run: RunId) -> Option<String> {
         let mut at = run;
         loop {
@@ -26,7 +26,7 @@ impl NothingStarts {
             }
             match self.parents.get(&at) {
                 Some((parent, handler)) => {
-                    // A handler runs because its parent was stopped; only a pause of the parent holds it
+                    // A handler runs because its parent was stopped. Only a pause of the parent holds it
                     // back.
                     if *handler {
                         return self.paused.contains(parent).then(|| format!("{parent} is paused"));

@@ -1,4 +1,4 @@
-//! P16: a condition is decided once, and the recorded result counts, with the values on which it was decided.
+//! P16: a condition is decided only once. The recorded result and its input values are final.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -7,8 +7,8 @@ use crate::tests::properties::*;
 #[derive(Default)]
 struct DecidedOnce {
     decided: BTreeMap<(RunId, StepIx), bool>,
-    /// Steps that call workflows. They are false because of what happened in the called run, whatever their
-    /// output is.
+    /// The steps that call workflows. Their decision comes from the called run and is independent of their
+    /// output.
     calls: BTreeSet<(RunId, StepIx)>,
 }
 

@@ -1,4 +1,4 @@
-//! Combined outputs: printed text of scripts never makes them too large.
+//! The stdout and stderr of scripts are truncated, so that combined outputs stay within their size limit.
 
 use crate::tests::*;
 
