@@ -9,12 +9,15 @@ use orc_client::{
 
 use serde_json::Value;
 
-use super::{
+use crate::{
     Failure, Global, Out,
-    connect::{client, in_time},
-    output::{Column, column, spare_column, text_column, wide},
-    style, values,
-    watch::{WatchArg, shown},
+    args::values,
+    connect::{client, with_timeout},
+    output::{
+        Column, column, spare_column, style, text_column,
+        watch::{WatchArg, show_or_watch},
+        wide,
+    },
 };
 
 #[derive(Debug, Subcommand)]
@@ -28,7 +31,7 @@ pub enum ApprovalCommand {
         /// The approval's id
         id: String,
         #[command(flatten)]
-        words: Words,
+        decision: DecisionArgs,
     },
     /// Rejects a request
     #[command(after_help = "Example:\n  orc approval reject appr_01JD2…-3 --comment 'not on a Friday'")]
@@ -36,7 +39,7 @@ pub enum ApprovalCommand {
         /// The approval's id
         id: String,
         #[command(flatten)]
-        words: Words,
+        decision: DecisionArgs,
     },
 }
 
@@ -53,7 +56,7 @@ pub struct ListArgs {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct Words {
+pub struct DecisionArgs {
     /// Name of the person who decides
     #[arg(long, env = "ORC_USER", value_name = "NAME")]
     by: Option<String>,
@@ -66,71 +69,72 @@ pub struct Words {
 }
 
 #[derive(Debug, Args)]
-pub struct OfRun {
+pub struct RunDecisionArgs {
     /// Run id, a unique prefix of one, or @last
-    pub(super) run: String,
+    pub(crate) run: String,
     /// Step that waits for the decision; required only if several steps are waiting
     step: Option<String>,
     #[command(flatten)]
-    words: Words,
+    decision: DecisionArgs,
 }
 
 /// The maximum number of characters in the REQUEST column.
 const REQUEST_MAX: usize = 60;
 
 const COLUMNS: [Column<ApprovalView>; 7] = [
-    column("APPROVAL", |one, _| one.id.clone()),
-    text_column("WORKFLOW", |one, _| one.workflow.clone()),
-    column("STEP", |one, _| one.step.clone()),
-    column("SINCE", |one, out| values::time(one.since, out)),
-    spare_column("APPROVERS", |one, _| {
-        if one.approvers.is_empty() { "-".to_owned() } else { one.approvers.join(",") }
+    column("APPROVAL", |approval, _| approval.id.clone()),
+    text_column("WORKFLOW", |approval, _| approval.workflow.clone()),
+    column("STEP", |approval, _| approval.step.clone()),
+    column("SINCE", |approval, out| values::time(approval.since, out)),
+    spare_column("APPROVERS", |approval, _| {
+        if approval.approvers.is_empty() { "-".to_owned() } else { approval.approvers.join(",") }
     }),
-    text_column("REQUEST", |one, _| request(one)),
-    wide("RUN", |one, _| one.run_id.clone()),
+    text_column("REQUEST", |approval, _| request(approval)),
+    wide("RUN", |approval, _| approval.run_id.clone()),
 ];
 
 /// The prompt of the request. A request without a prompt is shown as JSON.
-fn request(one: &ApprovalView) -> String {
-    let request: Value = serde_json::from_str(one.request.get()).unwrap_or_default();
+fn request(approval: &ApprovalView) -> String {
+    let request: Value = serde_json::from_str(approval.request.get()).unwrap_or_default();
     match request["prompt"].as_str() {
         Some(prompt) => values::cut(prompt, REQUEST_MAX),
-        None => values::short_json(Some(&one.request), REQUEST_MAX),
+        None => values::short_json(Some(&approval.request), REQUEST_MAX),
     }
 }
 
-pub(super) async fn run(global: &Global, out: &Out, command: ApprovalCommand) -> Result<(), Failure> {
+pub(crate) async fn run(global: &Global, out: &Out, command: ApprovalCommand) -> Result<(), Failure> {
     let client = client(global)?;
     match command {
         ApprovalCommand::List(ListArgs { limit, cursor, watch }) => {
             let query = PageQuery { limit: Some(limit), cursor };
-            shown(global, out, watch, async |out| {
-                out.page(&client.approvals().list(&query).await?, &COLUMNS, |one| one.id.clone())
+            show_or_watch(global, out, watch, async |out| {
+                out.page(&client.approvals().list(&query).await?, &COLUMNS, |approval| approval.id.clone())
             })
             .await
         }
-        ApprovalCommand::Approve { id, words } => {
-            in_time(global, decide(out, &client, &id, (words, true))).await
+        ApprovalCommand::Approve { id, decision } => {
+            with_timeout(global, decide(out, &client, &id, decision, true)).await
         }
-        ApprovalCommand::Reject { id, words } => {
-            in_time(global, decide(out, &client, &id, (words, false))).await
+        ApprovalCommand::Reject { id, decision } => {
+            with_timeout(global, decide(out, &client, &id, decision, false)).await
         }
     }
 }
 
 /// Approves or rejects the pending approval of a run.
-pub(super) async fn of_run(
+pub(crate) async fn decide_for_run(
     out: &Out,
     client: &Client,
     view: &RunView,
-    (args, approved): (OfRun, bool),
+    args: RunDecisionArgs,
+    approved: bool,
 ) -> Result<(), Failure> {
     let named = |step: &str| args.step.as_deref().is_none_or(|wanted| wanted == step);
     let waiting = view.steps.iter().filter(|step| named(&step.id));
     let found: Vec<(&str, &str)> =
         waiting.filter_map(|step| Some((step.id.as_str(), step.approval_id.as_deref()?))).collect();
     match found.as_slice() {
-        [(_, id)] => decide(out, client, id, (args.words, approved)).await,
+        [(_, id)] => decide(out, client, id, args.decision, approved).await,
         [] => {
             Err(Failure::Conflict(format!("no step of {} awaits this decision: orc approval list", view.id)))
         }
@@ -145,11 +149,12 @@ async fn decide(
     out: &Out,
     client: &Client,
     id: &str,
-    (words, approved): (Words, bool),
+    decision: DecisionArgs,
+    approved: bool,
 ) -> Result<(), Failure> {
-    let data = words.data.as_deref().map(values::json_or_text);
-    let data = data.map(|data| orc_client::wire::raw(&data)).transpose().map_err(Failure::unreadable)?;
-    let body = Decide { by: words.by, comment: words.comment, data };
+    let data = decision.data.as_deref().map(values::json_or_text);
+    let data = data.map(|data| orc_client::wire::raw(&data)).transpose().map_err(Failure::serialization)?;
+    let body = Decide { by: decision.by, comment: decision.comment, data };
     let approvals = client.approvals();
     let decided =
         if approved { approvals.approve(id, &body).await? } else { approvals.reject(id, &body).await? };

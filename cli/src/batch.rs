@@ -9,18 +9,21 @@ use orc_client::{
     wire::{BatchAction, BatchStarted, BatchStatus, BatchView, StartBatch},
 };
 
-use super::{
+use crate::{
     Failure, Global, Out,
-    cluster::confirm,
-    connect::{client, in_time, interrupted},
-    output::{Column, column, note, wide},
+    args::values,
+    confirm::confirm,
+    connect::{client, interrupted, with_timeout},
+    output::{
+        Column, column, note, style,
+        watch::{WatchArg, show_or_watch},
+        wide,
+    },
     runs::RunActionArgs,
-    style, values,
-    watch::{WatchArg, shown},
 };
 
 /// Interval at which the state of a batch is polled.
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Subcommand)]
 pub enum BatchCommand {
@@ -61,16 +64,16 @@ pub(super) async fn run(global: &Global, out: &Out, command: BatchCommand) -> Re
     let batches = client(global)?.batches();
     match command {
         BatchCommand::List { watch } => {
-            shown(global, out, watch, async |out| {
+            show_or_watch(global, out, watch, async |out| {
                 out.page(&batches.list().await?, &COLUMNS, |batch| batch.id.clone())
             })
             .await
         }
         BatchCommand::Get { id, watch } => {
-            shown(global, out, watch, async |out| print_details(out, &batches.get(&id).await?)).await
+            show_or_watch(global, out, watch, async |out| print_details(out, &batches.get(&id).await?)).await
         }
         BatchCommand::Cancel { id } => {
-            print_details(out, &in_time(global, async { Ok(batches.cancel(&id).await?) }).await?)
+            print_details(out, &with_timeout(global, async { Ok(batches.cancel(&id).await?) }).await?)
         }
     }
 }
@@ -100,16 +103,16 @@ pub(super) async fn bulk(
 ) -> Result<(), Failure> {
     let (filter, reason) = (args.filter.to_filter(), args.reason);
     let mut batch = StartBatch { action, filter, dry_run: true, reason };
-    let found = in_time(global, async { Ok(client.batches().start(&batch).await?) }).await?;
+    let found = with_timeout(global, async { Ok(client.batches().start(&batch).await?) }).await?;
     if args.dry_run || found.matched == 0 {
-        return told(out, &found);
+        return print_match_count(out, &found);
     }
-    confirm(global, &format!("{} {} runs?", capital(batch.action.as_str()), found.matched))?;
+    confirm(global, &format!("{} {} runs?", capitalize(batch.action.as_str()), found.matched))?;
     batch.dry_run = false;
-    let started = in_time(global, async { Ok(client.batches().start(&batch).await?) }).await?;
+    let started = with_timeout(global, async { Ok(client.batches().start(&batch).await?) }).await?;
     let id = started.id.clone().ok_or_else(|| Failure::Unexpected("the batch has no id".to_owned()))?;
     let ended = tokio::select! {
-        ended = in_time(global, at_its_end(client, &id)) => ended?,
+        ended = with_timeout(global, wait_for_end(client, &id)) => ended?,
         () = interrupted() => {
             note(&format!("the batch goes on: orc batch get {id}"));
             return Err(Failure::Interrupted);
@@ -120,7 +123,7 @@ pub(super) async fn bulk(
     // the same runs again.
     let retries = batch.action == BatchAction::Retry;
     if started.more {
-        let rest = if retries { "name the rest by --since" } else { "do it again for the rest" };
+        let rest = if retries { "select the rest with --since" } else { "do it again for the rest" };
         note(&format!("more runs match than one batch takes: {rest}"));
     }
     let is_done = ended.status == BatchStatus::Completed && ended.failed == 0 && !started.more;
@@ -130,24 +133,24 @@ pub(super) async fn bulk(
     if is_done && !is_refused { Ok(()) } else { Err(Failure::NotCompleted) }
 }
 
-async fn at_its_end(client: &Client, id: &str) -> Result<BatchView, Failure> {
+async fn wait_for_end(client: &Client, id: &str) -> Result<BatchView, Failure> {
     loop {
         let batch = client.batches().get(id).await?;
         if batch.status != BatchStatus::Running {
             return Ok(batch);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-fn told(out: &Out, found: &BatchStarted) -> Result<(), Failure> {
+fn print_match_count(out: &Out, found: &BatchStarted) -> Result<(), Failure> {
     out.item(found, &found.matched.to_string(), || match found.matched {
         1 => "1 run matches".to_owned(),
         many => format!("{many}{} runs match", if found.more { " and more" } else { "" }),
     })
 }
 
-fn capital(word: &str) -> String {
+fn capitalize(word: &str) -> String {
     let mut letters = word.chars();
     letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
 }

@@ -4,7 +4,7 @@ use std::{future::Future, time::Duration};
 
 use orc_client::{Client, ClientBuilder, Error};
 
-use super::{Failure, Global};
+use crate::{Failure, Global};
 
 /// The time limit of a call, including all retries. It is long enough to outlast a leader election.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -15,7 +15,7 @@ pub(super) fn client(global: &Global) -> Result<Client, Failure> {
 }
 
 /// A client that keeps trying, for programs that may start before the cluster does.
-pub(super) fn patient_client(global: &Global) -> Result<Client, Failure> {
+pub(super) fn retrying_client(global: &Global) -> Result<Client, Failure> {
     build(global, builder(global))
 }
 
@@ -34,7 +34,7 @@ fn build(global: &Global, builder: ClientBuilder) -> Result<Client, Failure> {
 }
 
 /// Awaits `work`, and fails if `--timeout` expires first.
-pub(super) async fn in_time<T>(
+pub(super) async fn with_timeout<T>(
     global: &Global,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {

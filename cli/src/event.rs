@@ -7,13 +7,15 @@ use orc_client::{
     wire::{Event, codes},
 };
 
-use super::{
+use crate::{
     Failure, Global, Out,
-    connect::{client, in_time, interrupted},
-    output::note,
-    style::{Color, paint},
-    values,
-    watch::{WatchArg, shown},
+    args::values,
+    connect::{client, interrupted, with_timeout},
+    output::{
+        note,
+        style::{Color, paint},
+        watch::{WatchArg, show_or_watch},
+    },
 };
 use orc_workflow::definition::duration::parse_duration;
 
@@ -61,7 +63,7 @@ pub struct TailArgs {
 #[derive(Debug, Args)]
 pub struct ListArgs {
     #[command(flatten)]
-    which: TailArgs,
+    filter: TailArgs,
     /// Maximum number of events
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=500))]
     limit: u32,
@@ -75,9 +77,9 @@ pub struct ListArgs {
 pub(super) async fn run(global: &Global, out: &Out, command: EventCommand) -> Result<(), Failure> {
     let client = client(global)?;
     if let EventCommand::List(args) = command {
-        return shown(global, out, args.watch, async |out| list(out, &client, &args).await).await;
+        return show_or_watch(global, out, args.watch, async |out| list(out, &client, &args).await).await;
     }
-    in_time(global, async {
+    with_timeout(global, async {
         match command {
             EventCommand::Tail(args) => tail(out, &client, args).await,
             EventCommand::List(_) => unreachable!("`list` is handled above"),
@@ -102,12 +104,12 @@ async fn tail(out: &Out, client: &Client, args: TailArgs) -> Result<(), Failure>
 }
 
 async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure> {
-    let mut events = client.events().types(args.which.types.iter().cloned());
-    if let Some(since) = beginning(client, args.which.since.as_deref()).await? {
+    let mut events = client.events().types(args.filter.types.iter().cloned());
+    if let Some(since) = start_after(client, args.filter.since.as_deref()).await? {
         events = events.since(since);
     }
-    let goes_on = args.which.since.is_some() && !out.is_for_people();
-    let mut page = match args.oldest || goes_on {
+    let is_paging = args.filter.since.is_some() && !out.is_human_readable();
+    let mut page = match args.oldest || is_paging {
         true => events.list(args.limit).await?,
         false => events.newest(args.limit).await?,
     };
@@ -126,17 +128,18 @@ pub(super) async fn tail_component(
     global: &Global,
     out: &Out,
     client: &Client,
-    (id, args): (String, TailArgs),
+    id: String,
+    args: TailArgs,
 ) -> Result<(), Failure> {
     let events = client.events().component(id);
-    in_time(global, follow(out, client, events, args)).await
+    with_timeout(global, follow(out, client, events, args)).await
 }
 
 async fn follow(out: &Out, client: &Client, mut events: Events, args: TailArgs) -> Result<(), Failure> {
     if !args.types.is_empty() {
         events = events.types(args.types);
     }
-    if let Some(since) = beginning(client, args.since.as_deref()).await? {
+    if let Some(since) = start_after(client, args.since.as_deref()).await? {
         events = events.since(since);
     }
     let mut events = events.stream().await?;
@@ -148,7 +151,9 @@ async fn follow(out: &Out, client: &Client, mut events: Events, args: TailArgs) 
         };
         match event {
             Some(Ok(event)) => show(out, &event)?,
-            Some(Err(error @ Error::EventsReset { .. })) => note(&format!("a gap: {error}")),
+            Some(Err(error @ Error::EventsReset { .. })) => {
+                note(&format!("some events were missed: {error}"))
+            }
             Some(Err(error)) => return Err(error.into()),
             None => return Ok(()),
         }
@@ -156,7 +161,7 @@ async fn follow(out: &Out, client: &Client, mut events: Events, args: TailArgs) 
 }
 
 /// Converts `--since` to an event number. The output starts after that event.
-async fn beginning(client: &Client, since: Option<&str>) -> Result<Option<u64>, Failure> {
+async fn start_after(client: &Client, since: Option<&str>) -> Result<Option<u64>, Failure> {
     let Some(since) = since else { return Ok(None) };
     if let Ok(seq) = since.parse() {
         return Ok(Some(seq));

@@ -7,12 +7,15 @@ use orc_client::{
     wire::{Problem, ProblemError, paths},
 };
 
-use super::{
-    hints::translated,
-    output::{Format, note},
-    style::{Color, bold, paint},
+use crate::{
+    node::NodeError,
+    output::{
+        Format,
+        hints::translated,
+        note,
+        style::{Color, bold, paint},
+    },
 };
-use crate::node::NodeError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
@@ -58,7 +61,7 @@ pub enum Failure {
     Logged(Box<Failure>),
     /// The reader of stdout closed the pipe.
     #[error("stdout is closed")]
-    ReaderGone,
+    StdoutClosed,
     #[error("{0}")]
     Unexpected(String),
 }
@@ -102,7 +105,7 @@ impl Failure {
     }
 
     /// Creates the error for a value that cannot be converted to JSON.
-    pub(super) fn unreadable(error: serde_json::Error) -> Failure {
+    pub(super) fn serialization(error: serde_json::Error) -> Failure {
         Failure::Unexpected(format!("an answer has no JSON form: {error}"))
     }
 
@@ -114,7 +117,7 @@ impl Failure {
     /// Treats a closed stdout as success, so that the exit code still reflects the result of the command.
     pub(super) fn ignoring_closed_stdout(printed: Result<(), Failure>) -> Result<(), Failure> {
         match printed {
-            Err(Failure::ReaderGone) => Ok(()),
+            Err(Failure::StdoutClosed) => Ok(()),
             printed => printed,
         }
     }
@@ -131,22 +134,22 @@ impl Failure {
             Failure::Interrupted => 130,
             Failure::Node(error) => error.exit_code,
             Failure::Advised(failure, _) | Failure::Logged(failure) => return failure.exit_code(),
-            Failure::ReaderGone => 0,
+            Failure::StdoutClosed => 0,
             Failure::NotReady(_) | Failure::Worker(_) | Failure::Unexpected(_) => 1,
         })
     }
 
     /// Prints the error on stderr. With `-o json`, an error response of a node is printed unchanged.
-    pub fn tell(&self, format: Format) {
+    pub fn print(&self, format: Format) {
         match self {
             Failure::Definition
             | Failure::NotCompleted
             | Failure::Interrupted
             | Failure::Logged(_)
-            | Failure::ReaderGone => {}
+            | Failure::StdoutClosed => {}
             Failure::Call(error) => print_call_error(error, format),
             Failure::Advised(failure, advice) => {
-                failure.tell(format);
+                failure.print(format);
                 if !matches!(format, Format::Json | Format::Jsonl) {
                     hint(advice);
                 }
@@ -200,8 +203,9 @@ const REQUEST_FIELDS: [&str; 6] =
 /// Whether a node rejected a workflow or its inputs. Other validation errors, such as an invalid setting or
 /// event type, have a different exit code.
 fn is_about_a_definition(problem: &Problem) -> bool {
-    let of_the_call = problem.errors.iter().any(|error| REQUEST_FIELDS.contains(&error.pointer.as_str()));
-    !of_the_call && [paths::WORKFLOWS, paths::RUNS].iter().any(|path| problem.instance.starts_with(path))
+    let is_about_request =
+        problem.errors.iter().any(|error| REQUEST_FIELDS.contains(&error.pointer.as_str()));
+    !is_about_request && [paths::WORKFLOWS, paths::RUNS].iter().any(|path| problem.instance.starts_with(path))
 }
 
 fn print_call_error(error: &Error, format: Format) {
@@ -227,20 +231,20 @@ fn print_call_error(error: &Error, format: Format) {
 /// by commands.
 fn problem_lines(problem: &Problem) -> Vec<String> {
     let detail = if problem.detail.is_empty() { &problem.title } else { &problem.detail };
-    let place = |wrong: &ProblemError| match (wrong.line, wrong.column) {
+    let location = |error: &ProblemError| match (error.line, error.column) {
         (Some(line), Some(column)) => format!("{line}:{column}"),
-        _ => wrong.pointer.clone(),
+        _ => error.pointer.clone(),
     };
     let mut lines = match problem.errors.as_slice() {
-        [only] if only.detail == *detail && place(only).is_empty() => {
+        [only] if only.detail == *detail && location(only).is_empty() => {
             vec![headline_text(&problem.code, detail)]
         }
         [only] if only.detail == *detail => {
-            vec![headline_text(&problem.code, &format!("{detail} ({})", place(only)))]
+            vec![headline_text(&problem.code, &format!("{detail} ({})", location(only)))]
         }
         many => {
             let first = headline_text(&problem.code, detail);
-            let rest = many.iter().map(|wrong| format!("  {} {}", place(wrong), wrong.detail));
+            let rest = many.iter().map(|error| format!("  {} {}", location(error), error.detail));
             [first].into_iter().chain(rest).collect()
         }
     };
@@ -285,7 +289,7 @@ fn with_sources(error: &dyn std::error::Error) -> String {
 mod tests {
     use super::*;
 
-    fn told(errors: &[(&str, &str)]) -> Vec<String> {
+    fn printed_lines(errors: &[(&str, &str)]) -> Vec<String> {
         let error = |(pointer, detail): &(&str, &str)| ProblemError {
             pointer: (*pointer).to_owned(),
             line: None,
@@ -303,10 +307,10 @@ mod tests {
         let (first, hint) =
             ("error[VALIDATION_FAILED]: a reason has at most 4096 bytes", "hint: `orc runs list` lists runs");
         let same = "a reason has at most 4096 bytes";
-        assert_eq!(told(&[("/reason", same)]), [&format!("{first} (/reason)"), hint]);
-        assert_eq!(told(&[("", same)]), [first, hint]);
+        assert_eq!(printed_lines(&[("/reason", same)]), [&format!("{first} (/reason)"), hint]);
+        assert_eq!(printed_lines(&[("", same)]), [first, hint]);
         assert_eq!(
-            told(&[("/a", "is no text"), ("/b", "is missing")]),
+            printed_lines(&[("/a", "is no text"), ("/b", "is missing")]),
             [first, "  /a is no text", "  /b is missing", hint]
         );
     }

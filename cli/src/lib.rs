@@ -2,67 +2,44 @@
 //! cluster only through `orc_client`, except `orc server` and `orc dev`.
 
 mod approval;
-mod backup;
+mod args;
 mod batch;
 mod bench;
-mod benchmark;
 mod cluster;
 mod component;
-mod component_messages;
+mod confirm;
 mod connect;
 mod dev;
-mod dev_cluster;
 mod event;
-mod explain;
 mod failure;
-mod follow;
-mod health;
-mod hints;
-mod ids;
-mod inputs;
+mod healthcheck;
 pub mod logging;
 mod logs;
 mod node;
 mod output;
-mod progress;
-mod reading;
-#[cfg(test)]
-mod reference;
-mod repeat;
-mod run;
-mod run_text;
 mod runs;
 mod schedule;
 mod server;
 mod state;
-mod state_carry;
-mod state_snapshot;
 mod status;
-mod style;
-mod table;
 mod task;
-mod task_queue;
-mod values;
-mod watch;
 mod worker;
 mod workflow;
-mod workflow_files;
-mod workflow_kept;
 
 use clap::{
     Args, CommandFactory, Parser, Subcommand,
     builder::{FalseyValueParser, Resettable},
 };
 
-pub use backup::RestoreArgs;
+pub use args::parse;
+pub use cluster::backup::RestoreArgs;
 pub use connect::interrupted;
 pub use failure::Failure;
 use logging::LogFormat;
 pub use node::{BackupSummary, NodeError, NodeProcess, RestoredFolder};
+pub use output::style::ColorChoice;
 pub use output::{Format, Out, note};
-pub use reading::parse;
 pub use server::ServerArgs;
-pub use style::ColorChoice;
 
 /// The default address of a node.
 const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";
@@ -121,7 +98,7 @@ pub struct Global {
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub verbose: u8,
     /// Gives up after this time, with exit code 124 (30s, 5m, or a number of milliseconds)
-    #[arg(long, global = true, env = "ORC_TIMEOUT", value_parser = values::duration)]
+    #[arg(long, global = true, env = "ORC_TIMEOUT", value_parser = args::values::duration)]
     pub timeout: Option<std::time::Duration>,
     /// Skips the confirmation of destructive actions
     #[arg(short, long, global = true, env = "ORC_YES", value_parser = FalseyValueParser::new())]
@@ -137,11 +114,11 @@ pub struct Global {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Starts a cluster on this machine, in the foreground
-    Dev(dev::DevArgs),
+    Dev(dev::command::DevArgs),
     /// Runs one node of a cluster
     Server(Box<server::ServerArgs>),
     /// Starts a run of a workflow, from a file or by the name of a stored workflow
-    Run(Box<run::RunArgs>),
+    Run(Box<runs::start::RunArgs>),
     /// Lists, watches and controls runs
     #[command(subcommand)]
     Runs(runs::RunsCommand),
@@ -174,7 +151,7 @@ pub enum Command {
     #[command(subcommand, alias = "events")]
     Event(event::EventCommand),
     /// Exits with 0 if the node is ready
-    Healthcheck(health::HealthArgs),
+    Healthcheck(healthcheck::HealthArgs),
     /// Checks workflow files and manages stored workflows
     #[command(subcommand, alias = "workflows")]
     Workflow(workflow::WorkflowCommand),
@@ -182,7 +159,7 @@ pub enum Command {
     #[command(subcommand, alias = "schedules")]
     Schedule(schedule::ScheduleCommand),
     /// Measures the performance of a cluster, by default a temporary one
-    Bench(Box<bench::BenchArgs>),
+    Bench(Box<bench::command::BenchArgs>),
     /// Prints the completion script for a shell
     #[command(after_help = "Example:\n  orc completions bash > /etc/bash_completion.d/orc")]
     Completions {
@@ -206,7 +183,7 @@ pub async fn dispatch(
     }
     let out = Out::new(&global);
     match command {
-        Command::Run(args) => run::run(&global, &out, *args).await,
+        Command::Run(args) => runs::start::run(&global, &out, *args).await,
         Command::Runs(command) => runs::run(&global, &out, command).await,
         Command::Logs(args) => logs::run(&global, &out, args).await,
         Command::Batch(command) => batch::run(&global, &out, command).await,
@@ -218,14 +195,14 @@ pub async fn dispatch(
         Command::Status(args) => status::run(&global, &out, args).await,
         Command::Cluster(command) => cluster::run(&global, &out, node, command).await,
         Command::Event(command) => event::run(&global, &out, command).await,
-        Command::Healthcheck(args) => health::run(&global, &args).await,
+        Command::Healthcheck(args) => healthcheck::run(&global, &args).await,
         Command::Workflow(command) => workflow::run(&global, &out, command).await,
         Command::Schedule(command) => schedule::run(&global, &out, command).await,
-        Command::Dev(args) => dev::run(&global, args).await,
+        Command::Dev(args) => dev::command::run(&global, args).await,
         Command::Server(args) => node.serve(global.verbose, &args).await,
-        Command::Bench(args) => bench::run(&global, &out, *args).await,
+        Command::Bench(args) => bench::command::run(&global, &out, *args).await,
         Command::Completions { shell } => completions(shell),
-        Command::Options => reading::options(&out),
+        Command::Options => args::options(&out),
         Command::Version => version(&out),
     }
 }

@@ -7,12 +7,14 @@ use orc_client::{
     wire::{LogLine, LogPage, LogStream, LogsQuery},
 };
 
-use super::{
+use crate::{
     Failure, Global, Out,
-    connect::{client, in_time, interrupted},
-    ids::{self, Use},
-    output::note,
-    style::{Color, paint},
+    args::ids::{self, Access},
+    connect::{client, interrupted, with_timeout},
+    output::{
+        note,
+        style::{Color, paint},
+    },
 };
 
 /// Lines per request.
@@ -53,29 +55,29 @@ pub struct TaskLogsArgs {
     lines: LinesArgs,
 }
 
-enum Whose {
+enum LogSource {
     Run(RunHandle),
     Task(TaskHandle),
 }
 
-impl Whose {
+impl LogSource {
     async fn page(&self, query: &LogsQuery) -> Result<LogPage, Error> {
         match self {
-            Whose::Run(run) => run.logs(query).await,
-            Whose::Task(task) => task.logs(query).await,
+            LogSource::Run(run) => run.logs(query).await,
+            LogSource::Task(task) => task.logs(query).await,
         }
     }
 
     fn follow(&self, query: &LogsQuery) -> LogFollower {
         match self {
-            Whose::Run(run) => run.follow_logs(query),
-            Whose::Task(task) => task.follow_logs(query),
+            LogSource::Run(run) => run.follow_logs(query),
+            LogSource::Task(task) => task.follow_logs(query),
         }
     }
 }
 
 /// `orc logs`, which accepts the id of a run or a task.
-pub(super) async fn run(global: &Global, out: &Out, args: RunLogsArgs) -> Result<(), Failure> {
+pub(crate) async fn run(global: &Global, out: &Out, args: RunLogsArgs) -> Result<(), Failure> {
     let client = client(global)?;
     let shown = async {
         match args.id.starts_with("task_") {
@@ -83,37 +85,37 @@ pub(super) async fn run(global: &Global, out: &Out, args: RunLogsArgs) -> Result
                 let text = "--step and --failed are about runs: a task is one step at most";
                 Err(Failure::Usage(text.to_owned()))
             }
-            true => of_task(out, &client, TaskLogsArgs { id: args.id, lines: args.lines }).await,
-            false => of_run(out, &client, args).await,
+            true => show_task(out, &client, TaskLogsArgs { id: args.id, lines: args.lines }).await,
+            false => show_run(out, &client, args).await,
         }
     };
-    in_time(global, shown).await
+    with_timeout(global, shown).await
 }
 
-pub(super) async fn of_run(out: &Out, client: &Client, args: RunLogsArgs) -> Result<(), Failure> {
-    let run = client.runs().handle(ids::run(client, &args.id, Use::Look).await?);
+pub(crate) async fn show_run(out: &Out, client: &Client, args: RunLogsArgs) -> Result<(), Failure> {
+    let run = client.runs().handle(ids::run(client, &args.id, Access::Read).await?);
     let query = LogsQuery { step: args.step, failed: args.failed.then_some(true), ..LogsQuery::default() };
-    show(out, &Whose::Run(run), query, args.lines).await
+    show(out, &LogSource::Run(run), query, args.lines).await
 }
 
-pub(super) async fn of_task(out: &Out, client: &Client, args: TaskLogsArgs) -> Result<(), Failure> {
+pub(crate) async fn show_task(out: &Out, client: &Client, args: TaskLogsArgs) -> Result<(), Failure> {
     let task = client.tasks().handle(ids::task(client, &args.id).await?);
-    show(out, &Whose::Task(task), LogsQuery::default(), args.lines).await
+    show(out, &LogSource::Task(task), LogsQuery::default(), args.lines).await
 }
 
-async fn show(out: &Out, whose: &Whose, mut query: LogsQuery, args: LinesArgs) -> Result<(), Failure> {
+async fn show(out: &Out, source: &LogSource, mut query: LogsQuery, args: LinesArgs) -> Result<(), Failure> {
     (query.tail, query.q) = (args.tail, args.grep);
     if args.follow {
-        return follow(out, whose.follow(&query)).await;
+        return follow(out, source.follow(&query)).await;
     }
     query.limit = query.tail.is_none().then_some(PAGE);
-    let mut page = whose.page(&query).await?;
+    let mut page = source.page(&query).await?;
     note_missing_nodes(&page, &[]);
     if out.wants_one_document() {
         // The output must be a single document, so merge all pages.
         while page.more {
             query.from = Some(page.next);
-            let next = whose.page(&query).await?;
+            let next = source.page(&query).await?;
             page = LogPage { items: [page.items, next.items].concat(), ..next };
         }
         return out.document(&page);
@@ -124,7 +126,7 @@ async fn show(out: &Out, whose: &Whose, mut query: LogsQuery, args: LinesArgs) -
             return Ok(());
         }
         query.from = Some(page.next);
-        page = whose.page(&query).await?;
+        page = source.page(&query).await?;
     }
 }
 
@@ -143,9 +145,9 @@ async fn follow(out: &Out, mut pages: LogFollower) -> Result<(), Failure> {
 }
 
 /// Warns about each node whose log lines are missing, except for the nodes that were already `reported`.
-fn note_missing_nodes(page: &LogPage, told: &[String]) {
-    for node in page.missing.iter().filter(|node| !told.contains(node)) {
-        note(&format!("{node} does not answer: lines that it keeps are missing"));
+fn note_missing_nodes(page: &LogPage, reported: &[String]) {
+    for node in page.missing.iter().filter(|node| !reported.contains(node)) {
+        note(&format!("{node} does not answer: its log lines are missing"));
     }
 }
 
@@ -163,9 +165,9 @@ fn text(line: &LogLine) -> String {
         (Some(step), attempt) => format!("[{step} attempt {attempt}]"),
         (None, attempt) => format!("[attempt {attempt}]"),
     };
-    let said = match line.stream {
+    let message = match line.stream {
         LogStream::System => paint(Color::Yellow, &line.text),
         LogStream::Stdout | LogStream::Stderr | LogStream::Unknown(_) => line.text.clone(),
     };
-    format!("{} {}  {said}", paint(Color::Blue, &of), paint(Color::Grey, &at))
+    format!("{} {}  {message}", paint(Color::Blue, &of), paint(Color::Grey, &at))
 }

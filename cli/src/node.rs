@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use orc_client::wire::Timestamp;
 use serde::Serialize;
 
-use super::{Failure, backup::RestoreArgs, server::ServerArgs};
+use crate::{Failure, cluster::backup::RestoreArgs, server::ServerArgs};
 
 pub trait NodeProcess: Sync {
     /// Runs a node until it is stopped.

@@ -8,15 +8,16 @@ use orc_client::{
     wire::{self, NextInstants, RunStarted, ScheduleView, SchedulesQuery, SetSchedule},
 };
 
-use super::{
+use crate::{
     Failure, Global, Out,
-    cluster::confirm,
-    connect::{client, in_time},
-    ids,
-    inputs::Types,
-    output::{Column, column, spare_column, text_column, wide},
-    values,
-    watch::{WatchArg, shown},
+    args::{ids, inputs::Types, values},
+    confirm::confirm,
+    connect::{client, with_timeout},
+    output::{
+        Column, column, spare_column, text_column,
+        watch::{WatchArg, show_or_watch},
+        wide,
+    },
 };
 
 #[derive(Debug, Subcommand)]
@@ -137,27 +138,28 @@ pub(super) async fn run(global: &Global, out: &Out, command: ScheduleCommand) ->
     match command {
         ScheduleCommand::List { workflow, limit, cursor, watch } => {
             let query = SchedulesQuery { workflow, limit: Some(limit), cursor };
-            shown(global, out, watch, async |out| {
+            show_or_watch(global, out, watch, async |out| {
                 out.page(&schedules.list(&query).await?, &COLUMNS, |schedule| schedule.id.clone())
             })
             .await
         }
         ScheduleCommand::Get { id, watch } => {
-            shown(global, out, watch, async |out| print_details(out, &schedules.get(&id).await?)).await
+            show_or_watch(global, out, watch, async |out| print_details(out, &schedules.get(&id).await?))
+                .await
         }
-        command => in_time(global, on_cluster(out, &client, command)).await,
+        command => with_timeout(global, execute(out, &client, command)).await,
     }
 }
 
-async fn on_cluster(out: &Out, client: &Client, command: ScheduleCommand) -> Result<(), Failure> {
+async fn execute(out: &Out, client: &Client, command: ScheduleCommand) -> Result<(), Failure> {
     let schedules = client.schedules();
     match command {
         ScheduleCommand::List { .. } | ScheduleCommand::Get { .. } => {
             unreachable!("the caller handles these commands")
         }
         ScheduleCommand::Create(args) => create(out, client, *args).await,
-        ScheduleCommand::Pause { id } => told(out, &schedules.pause(&id).await?),
-        ScheduleCommand::Resume { id } => told(out, &schedules.resume(&id).await?),
+        ScheduleCommand::Pause { id } => print_status(out, &schedules.pause(&id).await?),
+        ScheduleCommand::Resume { id } => print_status(out, &schedules.resume(&id).await?),
         ScheduleCommand::Trigger { id } => {
             let run = schedules.trigger(&id).await?;
             ids::remember(client, run.id());
@@ -185,7 +187,7 @@ async fn create(out: &Out, client: &Client, args: CreateArgs) -> Result<(), Fail
         Types::of_stored(client, &args.workflow, &args.input_value).await?.read_all(&args.input_value);
     let inputs = match inputs.is_empty() {
         true => None,
-        false => Some(wire::raw(&inputs).map_err(Failure::unreadable)?),
+        false => Some(wire::raw(&inputs).map_err(Failure::serialization)?),
     };
     let schedule = SetSchedule {
         id: Some(args.id.clone()),
@@ -201,14 +203,14 @@ async fn create(out: &Out, client: &Client, args: CreateArgs) -> Result<(), Fail
         true => client.schedules().set(&args.id, &schedule).await?,
         false => client.schedules().create(&schedule).await?,
     };
-    told(out, &view)
+    print_status(out, &view)
 }
 
 fn print_details(out: &Out, view: &ScheduleView) -> Result<(), Failure> {
     out.item(view, &view.id, || out.table_text(std::slice::from_ref(view), &COLUMNS))
 }
 
-fn told(out: &Out, view: &ScheduleView) -> Result<(), Failure> {
+fn print_status(out: &Out, view: &ScheduleView) -> Result<(), Failure> {
     let what = if view.paused { "paused" } else { "active" };
     out.item(view, &view.id, || format!("Schedule {} of {} is {what}", view.id, view.workflow))
 }

@@ -6,11 +6,15 @@ use orc_client::{
     wire::{ClusterStatus, HealthCheck, HealthState, NodeRole, SystemStatus},
 };
 
-use super::{
-    Failure, Global, Out, cluster,
-    connect::{client, in_time},
-    style, values,
-    watch::{Frame, watch},
+use crate::{
+    Failure, Global, Out,
+    args::values,
+    cluster,
+    connect::{client, with_timeout},
+    output::{
+        style,
+        watch::{Frame, watch},
+    },
 };
 
 #[derive(Debug, Args)]
@@ -24,9 +28,9 @@ pub struct StatusArgs {
 pub(super) async fn run(global: &Global, out: &Out, args: StatusArgs) -> Result<(), Failure> {
     let client = client(global)?;
     if args.watch {
-        return in_time(global, watch(out, || frame(client.clone()))).await;
+        return with_timeout(global, watch(out, || frame(client.clone()))).await;
     }
-    in_time(global, async {
+    with_timeout(global, async {
         let status = client.status().await?;
         out.item(&status, health(&status), || text(&status))
     })
@@ -35,7 +39,7 @@ pub(super) async fn run(global: &Global, out: &Out, args: StatusArgs) -> Result<
 
 async fn frame(client: Client) -> Result<Frame, Failure> {
     let status = client.status().await?;
-    let json = serde_json::to_value(&status).map_err(Failure::unreadable)?;
+    let json = serde_json::to_value(&status).map_err(Failure::serialization)?;
     let (runs, tasks) = (&status.components.workflow_manager, &status.components.task_scheduler);
     let state = match condition(&status) {
         Condition::Degraded(why) => format!("degraded: {why}"),
@@ -105,11 +109,11 @@ fn text(status: &SystemStatus) -> String {
         "System      {word}, up {}",
         values::rough(std::time::Duration::from_millis(status.uptime))
     )];
-    let is_told = |check: &HealthCheck| check.name == NODES && condition != Condition::Error;
+    let is_in_headline = |check: &HealthCheck| check.name == NODES && condition != Condition::Error;
     let unhealthy = status.health.checks.iter().filter(|check| check.status != HealthState::Ok);
     lines.extend(
         unhealthy
-            .filter(|check| !is_told(check))
+            .filter(|check| !is_in_headline(check))
             .map(|check| format!("Unhealthy   {}: {}", check.name, check.message)),
     );
     lines.extend([

@@ -4,11 +4,11 @@ use clap::Args;
 use orc_client::Worker;
 use orc_executors::Workdir;
 
-use super::{
+use crate::{
     Failure, Global,
-    connect::{interrupted, patient_client},
+    args::values,
+    connect::{interrupted, retrying_client},
     output::note,
-    values,
 };
 
 /// Runs a worker. On SIGTERM or Ctrl-C, the worker stops accepting tasks and exits when its running tasks
@@ -60,7 +60,7 @@ pub struct WorkerArgs {
 pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure> {
     // The client keeps retrying, because the worker may start before the cluster does.
     let mut worker =
-        Worker::new(patient_client(global)?).labels(args.label).drain_timeout(args.drain_timeout);
+        Worker::new(retrying_client(global)?).labels(args.label).drain_timeout(args.drain_timeout);
     if let Some(slots) = args.slots {
         worker = worker.slots(slots);
     }
@@ -95,7 +95,9 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
         }
     }
     if actions.is_empty() {
-        return Err(Failure::Usage("a worker offers something: --allow, --exec or --agent".to_owned()));
+        return Err(Failure::Usage(
+            "a worker needs at least one action: use --allow, --exec or --agent".to_owned(),
+        ));
     }
     if !global.quiet {
         note(&format!("Worker {id} offers {} · ends on Ctrl-C", actions.join(", ")));

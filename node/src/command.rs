@@ -29,11 +29,11 @@ impl NodeProcess for Process {
     }
 
     fn verify_backup(&self, file: &Path) -> Result<BackupSummary, Failure> {
-        Ok(summary(&backup::verify(file).map_err(unusable)?))
+        Ok(summary(&backup::verify(file).map_err(backup_failure)?))
     }
 
     fn restore_backup(&self, args: &RestoreArgs) -> Result<RestoredFolder, Failure> {
-        let restored = backup::restore(&args.file, &args.data_dir, args.node_id).map_err(unusable)?;
+        let restored = backup::restore(&args.file, &args.data_dir, args.node_id).map_err(backup_failure)?;
         Ok(RestoredFolder {
             node: NodeId(restored.node_id).to_string(),
             cluster_id: restored.cluster_id.to_string(),
@@ -42,12 +42,12 @@ impl NodeProcess for Process {
     }
 }
 
-fn unusable(error: BackupError) -> Failure {
+fn backup_failure(error: BackupError) -> Failure {
     let exit_code = u8::try_from(error.exit_code()).unwrap_or(1);
     Failure::Node(NodeError { subject: "BACKUP", exit_code, error: Box::new(error) })
 }
 
-fn invalid(errors: ConfigErrors) -> Failure {
+fn config_failure(errors: ConfigErrors) -> Failure {
     Failure::Config(errors.0)
 }
 
@@ -63,7 +63,7 @@ fn summary(manifest: &BackupManifest) -> BackupSummary {
 }
 
 async fn run(verbose: u8, args: &ServerArgs) -> Result<(), Failure> {
-    let layers = layers(args).map_err(invalid)?;
+    let layers = layers(args).map_err(config_failure)?;
     let format = layers.log_format();
     logging::start("info", verbose, format);
     let ended = run_with(&layers, args).await;
@@ -74,13 +74,13 @@ async fn run(verbose: u8, args: &ServerArgs) -> Result<(), Failure> {
 }
 
 async fn run_with(layers: &Layers, args: &ServerArgs) -> Result<(), Failure> {
-    let config = ServerConfig::of_layers(layers).map_err(invalid)?;
+    let config = ServerConfig::of_layers(layers).map_err(config_failure)?;
     match config.log_format {
         LogFormat::Text => config.notes.iter().for_each(|text| note(&format!("note: {text}"))),
         LogFormat::Json => config.notes.iter().for_each(|text| tracing::info!("{text}")),
     }
     let temporary = config.ephemeral.then(|| config.data_dir.clone());
-    let secrets = Secrets::load(config.secrets_file.as_deref(), std::env::vars()).map_err(invalid)?;
+    let secrets = Secrets::load(config.secrets_file.as_deref(), std::env::vars()).map_err(config_failure)?;
     let ended = server::run(config, secrets, shutdown(args.exit_with_stdin)).await;
     if let Some(folder) = temporary {
         // If the removal fails, the operating system will eventually clean up the temporary folder.
@@ -157,7 +157,7 @@ async fn shutdown(with_stdin: bool) {
 /// Returns when stdin is closed. A dedicated thread reads stdin, because a blocking task would delay the
 /// shutdown of the runtime.
 async fn stdin_closed() {
-    let (closed, told) = tokio::sync::oneshot::channel();
+    let (closed, receiver) = tokio::sync::oneshot::channel();
     let spawned = std::thread::Builder::new().name("stdin".to_owned()).spawn(move || {
         // Discard all input. A read error is treated like the end of the input.
         std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink()).ok();
@@ -165,7 +165,7 @@ async fn stdin_closed() {
     });
     match spawned {
         // An error means that the thread has ended, so stdin is closed.
-        Ok(_) => drop(told.await),
+        Ok(_) => drop(receiver.await),
         Err(_) => std::future::pending().await,
     }
 }

@@ -21,7 +21,7 @@ use orc_gateway::{
 };
 
 /// How often the monitor wakes up to see whether the configured check interval has changed.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct Monitor {
     cluster: Cluster,
@@ -71,7 +71,7 @@ impl Monitor {
     pub async fn run(self: Arc<Self>, proposer: ProposerHandle) {
         let mut checked = Instant::now();
         loop {
-            sleep(self.cluster.config().health_interval.min(LOOK)).await;
+            sleep(self.cluster.config().health_interval.min(POLL_INTERVAL)).await;
             let config = self.cluster.config();
             if checked.elapsed() < config.health_interval {
                 continue;
@@ -125,7 +125,7 @@ impl Monitor {
         if replica.leadership().borrow().is_leader {
             found.push(checks::nodes(&replica.silent_nodes(self.limits.leader), self.limits.leader));
         }
-        self.tell(Report { checked_at: Some(self.cluster.now()), checks: found });
+        self.store_report(Report { checked_at: Some(self.cluster.now()), checks: found });
     }
 
     async fn leader(&self) -> Check {
@@ -137,7 +137,7 @@ impl Monitor {
     }
 
     /// Stores a report. Logs each failed check, and also logs when the node becomes healthy again.
-    fn tell(&self, report: Report) {
+    fn store_report(&self, report: Report) {
         let (was, is) = (self.reports.borrow().is_healthy(), report.is_healthy());
         for check in report.unhealthy() {
             warn!(check = check.name, message = check.message, "a health check failed");

@@ -30,7 +30,7 @@ pub fn run_command_line() -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            cli::Failure::Unexpected(format!("no threads to run on: {error}")).tell(format);
+            cli::Failure::Unexpected(format!("cannot start the async runtime: {error}")).print(format);
             return ExitCode::FAILURE;
         }
     };
@@ -39,7 +39,7 @@ pub fn run_command_line() -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            failure.tell(format);
+            failure.print(format);
             failure.exit_code()
         }
     }

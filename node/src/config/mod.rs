@@ -1,6 +1,5 @@
 //! The configuration of one server, from file, environment and flags.
 
-mod browsers;
 mod layer;
 mod preset;
 mod reader;

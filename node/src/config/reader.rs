@@ -1,7 +1,7 @@
 //! Parses single settings into typed values and collects the errors, so that all of them can be reported at
 //! once.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
 
 use serde_json::Value;
 
@@ -50,20 +50,21 @@ impl Reader<'_> {
         None
     }
 
-    pub(super) fn number(&mut self, key: &str, bounds: (u64, u64)) -> Option<u64> {
+    pub(super) fn number(&mut self, key: &str, bounds: RangeInclusive<u64>) -> Option<u64> {
         let (value, origin) = self.layers.get(key)?;
         let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
-        let number = number.filter(|number| (bounds.0..=bounds.1).contains(number));
+        let number = number.filter(|number| bounds.contains(number));
         if number.is_none() {
             self.errors.push(format!(
                 "{origin}: must be a whole number from {} to {}, not {value}",
-                bounds.0, bounds.1
+                bounds.start(),
+                bounds.end()
             ));
         }
         number
     }
 
-    pub(super) fn size(&mut self, key: &str, default: u64, (min, max): (&str, &str)) -> u64 {
+    pub(super) fn size(&mut self, key: &str, default: u64, min: &str, max: &str) -> u64 {
         let Some((value, origin)) = self.layers.get(key) else { return default };
         let read = match value {
             Value::String(text) => parse_size(text),

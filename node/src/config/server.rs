@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{ConfigErrors, Layers, Preset, reader::Reader};
 use orc_cli::logging::LogFormat;
 use orc_gateway::health::{RoomLimits, default_memory_max};
-use orc_gateway::settings::{Browsers, merge_cluster_config};
+use orc_gateway::settings::{Browsers, canonical_origin, host_name, merge_cluster_config};
 use orc_gateway::task_logs::LogLimits;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -109,7 +109,7 @@ impl ServerConfig {
         let preset =
             reader.word("preset", &Preset::ALL.map(|(word, _)| word)).and_then(|word| Preset::of(&word));
         let preset = preset.unwrap_or_default();
-        let node_id = reader.number("node-id", (1, u64::from(u32::MAX)));
+        let node_id = reader.number("node-id", 1..=u64::from(u32::MAX));
         if node_id.is_none() && layers.get("node-id").is_none() {
             reader.errors.push("node-id is not set: give each node its own number, --node-id 1".to_owned());
         }
@@ -124,13 +124,13 @@ impl ServerConfig {
         reader.check_advertised_address(&start, &advertise_peer);
         let (limits, raft, snapshot) = (reader.limits(), reader.raft(), reader.snapshot());
         let (task_logs, events, disk) = (reader.task_logs(), reader.events(), reader.disk());
-        let memory_max = reader.size("memory.max", default_memory_max(), ("128MiB", "1024GiB"));
+        let memory_max = reader.size("memory.max", default_memory_max(), "128MiB", "1024GiB");
         let log_format = match reader.word("log.format", &["text", "json"]).as_deref() {
             Some("json") => LogFormat::Json,
             Some(_) | None => LogFormat::Text,
         };
         let (cluster, notes) = reader.cluster(preset);
-        let rules = reader.number("rules", (0, u64::from(Rules::LATEST.number())));
+        let rules = reader.number("rules", 0..=u64::from(Rules::LATEST.number()));
         let secrets_file = reader.text("secrets-file").map(PathBuf::from);
         if !reader.errors.is_empty() {
             return Err(ConfigErrors(reader.errors));
@@ -183,15 +183,41 @@ impl Reader<'_> {
     /// Reports an error if the node advertises a loopback address but joins remote members. Those members
     /// could not reach the node.
     fn check_advertised_address(&mut self, start: &Start, advertised: &str) {
-        let is_here =
+        let is_local =
             |address: &str| address.parse::<SocketAddr>().ok().map(|address| address.ip().is_loopback());
         let Start::Join(members) = start else { return };
-        let far = members.iter().find(|member| is_here(member) == Some(false));
-        if let Some(far) = far.filter(|_| is_here(advertised) == Some(true)) {
+        let remote = members.iter().find(|member| is_local(member) == Some(false));
+        if let Some(remote) = remote.filter(|_| is_local(advertised) == Some(true)) {
             self.errors.push(format!(
-                "peer-listen is {advertised}, at which {far} cannot reach this node: name an address of this machine"
+                "peer-listen is {advertised}, at which {remote} cannot reach this node: name an address of this machine"
             ));
         }
+    }
+
+    /// Reads the settings for browser access. The host name of a request is checked if the node listens on a
+    /// loopback address or if `hosts` is set.
+    fn browsers(&mut self, listen: SocketAddr, advertise: Option<&str>) -> Browsers {
+        let origins =
+            self.parsed_list("browser-origins", canonical_origin, "an origin such as http://localhost:5173");
+        let mut hosts =
+            self.parsed_list("hosts", host_name, "a host name without port, such as orc.example.com");
+        let checked = listen.ip().to_canonical().is_loopback() || !hosts.is_empty();
+        hosts.extend(advertise.and_then(host_name));
+        Browsers { origins, hosts: checked.then_some(hosts) }
+    }
+
+    fn parsed_list(&mut self, key: &str, read: fn(&str) -> Option<String>, wanted: &str) -> Vec<String> {
+        let mut all = Vec::new();
+        for text in self.texts(key).into_iter().filter(|text| !text.is_empty()) {
+            match read(&text) {
+                Some(one) => all.push(one),
+                None => {
+                    let place = self.layers.get(key).map_or(key, |(_, place)| place);
+                    self.errors.push(format!("{place}: `{text}` is not {wanted}"));
+                }
+            }
+        }
+        all
     }
 
     fn data_dir(&mut self, preset: Preset) -> (PathBuf, bool) {
@@ -252,12 +278,12 @@ impl Reader<'_> {
     }
 
     fn limits(&mut self) -> Limits {
-        let connections = self.number("limits.connections", (1, 1_000_000)).unwrap_or(1_024);
+        let connections = self.number("limits.connections", 1..=1_000_000).unwrap_or(1_024);
         // By default, one address may use half of all connections. This is enough for a reverse proxy, yet a
         // flood from one address cannot lock out other clients.
-        let per_peer = self.number("limits.connections-per-peer", (1, connections));
+        let per_peer = self.number("limits.connections-per-peer", 1..=connections);
         let per_peer = per_peer.unwrap_or(connections.div_ceil(2));
-        let body = self.size("limits.body", 1 << 20, ("1KiB", "1GiB"));
+        let body = self.size("limits.body", 1 << 20, "1KiB", "1GiB");
         Limits {
             connections: usize::try_from(connections).unwrap_or(usize::MAX),
             connections_per_peer: usize::try_from(per_peer).unwrap_or(usize::MAX),
@@ -286,16 +312,16 @@ impl Reader<'_> {
 
     fn snapshot(&mut self) -> SnapshotPolicy {
         SnapshotPolicy {
-            every_entries: self.number("snapshot.every-entries", (10, 100_000_000)).unwrap_or(20_000),
-            keep_entries: self.number("snapshot.keep-entries", (0, 100_000_000)).unwrap_or(10_000),
+            every_entries: self.number("snapshot.every-entries", 10..=100_000_000).unwrap_or(20_000),
+            keep_entries: self.number("snapshot.keep-entries", 0..=100_000_000).unwrap_or(10_000),
         }
     }
 
     fn task_logs(&mut self) -> LogLimits {
         let default = LogLimits::default();
         LogLimits {
-            owner_bytes: self.size("task-logs.bytes-per-run", default.owner_bytes, ("256KiB", "1GiB")),
-            total_bytes: self.size("task-logs.bytes", default.total_bytes, ("1MiB", "1024GiB")),
+            owner_bytes: self.size("task-logs.bytes-per-run", default.owner_bytes, "256KiB", "1GiB"),
+            total_bytes: self.size("task-logs.bytes", default.total_bytes, "1MiB", "1024GiB"),
             age_max: self.duration("task-logs.age", default.age_max),
         }
     }
@@ -303,7 +329,7 @@ impl Reader<'_> {
     fn events(&mut self) -> EventsKept {
         let default = EventsKept::default();
         EventsKept {
-            count: self.number("events.count", (1_000, 1_000_000_000)).unwrap_or(default.count),
+            count: self.number("events.count", 1_000..=1_000_000_000).unwrap_or(default.count),
             age: self.duration_from("events.age", Duration::from_secs(60), default.age),
         }
     }
@@ -311,9 +337,9 @@ impl Reader<'_> {
     fn disk(&mut self) -> RoomLimits {
         let default = RoomLimits::default();
         let limits = RoomLimits {
-            low_percent: self.number("disk.low-percent", (0, 90)).unwrap_or(default.low_percent),
-            low_bytes: self.size("disk.low-bytes", default.low_bytes, ("0", "1024GiB")),
-            out_percent: self.number("disk.full-percent", (0, 50)).unwrap_or(default.out_percent),
+            low_percent: self.number("disk.low-percent", 0..=90).unwrap_or(default.low_percent),
+            low_bytes: self.size("disk.low-bytes", default.low_bytes, "0", "1024GiB"),
+            out_percent: self.number("disk.full-percent", 0..=50).unwrap_or(default.out_percent),
         };
         if limits.low_percent < limits.out_percent {
             self.errors.push(format!(
@@ -336,5 +362,248 @@ impl Reader<'_> {
 }
 
 #[cfg(test)]
-#[path = "server_tests.rs"]
-mod tests;
+mod tests {
+    use super::*;
+    use crate::config::{Layer, layer::KEYS};
+    use serde_json::json;
+
+    fn flags(pairs: &[(&str, &str)]) -> Layer {
+        let mut layer = Layer::default();
+        for (key, value) in pairs {
+            let value = if *value == "true" { json!(true) } else { json!(value) };
+            layer.set(key, value, &format!("--{key}"));
+        }
+        layer
+    }
+
+    fn environment(pairs: &[(&str, &str)]) -> Layer {
+        Layer::of_environment(pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
+    }
+
+    const PLAIN: [(&str, &str); 3] = [("node-id", "1"), ("data-dir", "data"), ("bootstrap", "true")];
+
+    fn configured(layers: Vec<Layer>) -> ServerConfig {
+        ServerConfig::of_layers(&Layers(layers)).unwrap_or_else(|errors| panic!("{errors}"))
+    }
+
+    fn check_errors(layers: Vec<Layer>, expected: &[&str]) {
+        let errors = ServerConfig::of_layers(&Layers(layers)).expect_err("the settings are invalid").0;
+        for part in expected {
+            assert!(errors.iter().any(|error| error.contains(part)), "{part:?} is not in {errors:#?}");
+        }
+        assert_eq!(errors.len(), expected.len(), "{errors:#?}");
+    }
+
+    #[test]
+    fn defaults_match_the_documentation() {
+        let config = configured(vec![flags(&PLAIN)]);
+        assert_eq!((config.node_id, config.start), (NodeId(1), Start::Bootstrap));
+        assert_eq!(
+            (config.listen.to_string().as_str(), config.advertise_peer.as_str()),
+            ("127.0.0.1:7420", "127.0.0.1:7520")
+        );
+        assert_eq!((config.limits.connections, config.limits.body), (1_024, 1 << 20));
+        assert_eq!((config.limits.connections_per_peer, config.limits.write_timeout.as_secs()), (512, 30));
+        let disk = RoomLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 };
+        assert_eq!(config.disk, disk);
+        let millis = [config.raft.heartbeat, config.raft.election_min, config.raft.election_max]
+            .map(|time| time.as_millis());
+        assert_eq!(millis, [100, 500, 1000]);
+        assert_eq!((config.cluster, config.ephemeral), (ClusterConfig::default(), false));
+        let LogLimits { owner_bytes, total_bytes, age_max } = config.task_logs;
+        assert_eq!((owner_bytes, total_bytes, age_max.as_secs()), (10 << 20, 1 << 30, 7 * 24 * 3600));
+        assert_eq!((config.events.count, config.events.age.as_secs()), (1_000_000, 7 * 24 * 3600));
+    }
+
+    #[test]
+    fn flags_win_over_environment_over_file_over_preset() {
+        let file = "preset = 'production'\nnode-id = 9\nlisten = '127.0.0.1:1'\n[cluster]\nmaxConcurrentTasks = 77\n[cluster.workflow]\nstepTimeout = '5m'\n[raft]\nheartbeat = '50ms'";
+        let file = Layer::of_toml(file, "orc.toml").expect("the file is valid");
+        let environment = environment(&[
+            ("ORC_LISTEN", "127.0.0.1:2"),
+            ("ORC_NODE_ID", "8"),
+            ("ORC_CLUSTER_STATE_MAX_VERSIONS", "3"),
+            ("ORC_ADDR", "http://elsewhere"),
+        ]);
+        let config = configured(vec![file, environment, flags(&PLAIN)]);
+        assert_eq!((config.node_id.0, config.listen.port()), (1, 2));
+        assert_eq!((config.cluster.runs_active_max, config.cluster.tasks_running_max), (50, 77));
+        assert_eq!((config.cluster.step_timeout, config.cluster.versions_max), (Duration::from_secs(300), 3));
+        assert_eq!((config.raft.heartbeat.as_millis(), config.cluster.health_interval.as_secs()), (50, 15));
+    }
+
+    #[test]
+    fn presets_change_the_documented_defaults() {
+        let of = |preset| configured(vec![flags(&PLAIN), flags(&[("preset", preset)])]);
+        let shown = |config: ServerConfig| {
+            let cluster = config.cluster;
+            let switches = (cluster.switches.recovery, cluster.switches.backups);
+            (cluster.runs_active_max, cluster.tasks_running_max, cluster.health_interval.as_secs(), switches)
+        };
+        assert_eq!(shown(of("development")), (10, 50, 60, (false, false)));
+        assert_eq!(shown(of("production")), (50, 200, 15, (true, true)));
+        assert_eq!(shown(of("testing")), (5, 10, 30, (true, false)));
+        let temporary = configured(vec![flags(&[("node-id", "1"), ("preset", "testing")])]);
+        assert!(temporary.ephemeral);
+    }
+
+    #[test]
+    fn join_accepts_a_list_of_peer_addresses() {
+        let join = |value: Value| {
+            let mut layer = flags(&[("node-id", "2"), ("data-dir", "d")]);
+            layer.set("join", value, "--join");
+            configured(vec![layer]).start
+        };
+        let both = Start::Join(vec!["127.0.0.1:7520".to_owned(), "orc-2:7520".to_owned()]);
+        assert_eq!(join(json!("127.0.0.1:7520,orc-2:7520")), both);
+        assert_eq!(join(json!(["127.0.0.1:7520", "orc-2:7520"])), both);
+        assert_eq!(configured(vec![flags(&PLAIN[..2])]).start, Start::Existing);
+        let far = [("node-id", "2"), ("data-dir", "d"), ("join", "10.0.0.1:7520")];
+        check_errors(vec![flags(&far)], &["at which 10.0.0.1:7520 cannot reach this node"]);
+    }
+
+    #[test]
+    fn a_wildcard_listen_address_requires_advertise() {
+        let wildcard = [("listen", "0.0.0.0:7420"), ("peer-listen", ":7520")];
+        check_errors(
+            vec![flags(&PLAIN), flags(&wildcard)],
+            &["listen is 0.0.0.0:7420", "peer-listen is 0.0.0.0:7520"],
+        );
+        let config = configured(vec![flags(&PLAIN), flags(&wildcard), flags(&[("advertise", "orc-1")])]);
+        assert_eq!(
+            (config.advertise_http.as_str(), config.advertise_peer.as_str()),
+            ("orc-1:7420", "orc-1:7520")
+        );
+    }
+
+    #[test]
+    fn host_names_are_checked_on_loopback_or_if_hosts_is_set() {
+        let hosts = |pairs: &[(&str, &str)]| configured(vec![flags(&PLAIN), flags(pairs)]).browsers.hosts;
+        assert_eq!(hosts(&[]), Some(Vec::new()));
+        assert_eq!(hosts(&[("listen", "[::1]:7420")]), Some(Vec::new()));
+        assert_eq!(hosts(&[("advertise", "Orc-1"), ("hosts", "")]), Some(vec!["orc-1".to_owned()]));
+        let public = [("listen", "0.0.0.0:7420"), ("advertise", "orc-1")];
+        assert_eq!(hosts(&public), None);
+        let both = Some(vec!["orc.example.com".to_owned(), "orc-1".to_owned()]);
+        assert_eq!(hosts(&[public[0], public[1], ("hosts", "orc.example.com.")]), both);
+    }
+
+    #[test]
+    fn origins_and_hosts_are_read_from_files_variables_and_flags() {
+        let file = "browser-origins = ['http://localhost:5173/', 'https://ci.example.com:443']";
+        let file = Layer::of_toml(file, "orc.toml").expect("the file is valid");
+        let variables =
+            environment(&[("ORC_HOSTS", "a.example.com, b.example.com"), ("ORC_BROWSER_ORIGINS", "")]);
+        let config = configured(vec![file.clone(), flags(&PLAIN)]);
+        assert_eq!(config.browsers.origins, ["http://localhost:5173", "https://ci.example.com"]);
+        let config = configured(vec![file, variables, flags(&PLAIN)]);
+        let hosts = ["a.example.com", "b.example.com"].map(str::to_owned).to_vec();
+        assert_eq!(config.browsers.origins.len(), 2, "an empty variable is ignored");
+        assert_eq!(config.browsers.hosts, Some(hosts));
+        let wrong = flags(&[("hosts", "https://a.example.com,b:1"), ("browser-origins", "*,null")]);
+        check_errors(
+            vec![flags(&PLAIN), wrong],
+            &[
+                "--hosts: `https://a.example.com` is not a host name without port",
+                "--hosts: `b:1` is not",
+                "--browser-origins: `*` is not an origin such as http://localhost:5173",
+                "--browser-origins: `null` is not",
+            ],
+        );
+    }
+
+    #[test]
+    fn disk_limits_must_be_ordered_and_can_be_off() {
+        let wrong = [("disk.low-percent", "2"), ("disk.low-bytes", "little")];
+        check_errors(
+            vec![flags(&PLAIN), flags(&wrong)],
+            &["--disk.low-bytes: must be a size", "low-percent (2) must not be below full-percent (3)"],
+        );
+        let off = [("disk.low-percent", "0"), ("disk.low-bytes", "0"), ("disk.full-percent", "0")];
+        let config = configured(vec![flags(&PLAIN), flags(&off)]);
+        assert_eq!(config.disk, RoomLimits { low_percent: 0, low_bytes: 0, out_percent: 0 });
+    }
+
+    #[test]
+    fn the_memory_limit_depends_on_the_machine_unless_it_is_set() {
+        check_errors(
+            vec![flags(&PLAIN), flags(&[("memory.max", "1MiB")])],
+            &["--memory.max: must be a size from 128MiB"],
+        );
+        let most = |layers| configured(layers).memory_max;
+        assert_eq!(most(vec![flags(&PLAIN), flags(&[("memory.max", "2GiB")])]), 2 << 30);
+        assert_eq!(most(vec![flags(&PLAIN)]), default_memory_max());
+    }
+
+    #[test]
+    fn all_errors_are_reported_together() {
+        check_errors(vec![Layer::default()], &["node-id is not set", "data-dir is not set"]);
+        let wrong = flags(&[
+            ("node-id", "0"),
+            ("data-dir", "d"),
+            ("listen", "here"),
+            ("preset", "prod"),
+            ("bootstrap", "true"),
+            ("join", "nowhere"),
+            ("limits.body", "big"),
+            ("raft.heartbeat", "1s"),
+            ("log.format", "xml"),
+            ("task-logs.bytes-per-run", "1KiB"),
+            ("events.count", "9"),
+            ("events.age", "1ms"),
+        ]);
+        check_errors(
+            vec![wrong],
+            &[
+                "--node-id: must be a whole number",
+                "--listen: `here` is not an address",
+                "--preset: `prod` is none of development, production, testing",
+                "--join: `nowhere` is not a member's peer address",
+                "bootstrap and join exclude each other",
+                "--limits.body: must be a size",
+                "raft: heartbeat",
+                "--log.format: `xml` is none of",
+                "--task-logs.bytes-per-run: must be a size from 256KiB to 1GiB",
+                "--events.count: must be a whole number",
+                "--events.age: must be at least 60 s",
+            ],
+        );
+        let cluster = Layer::of_toml("[cluster]\nmaxConcurentTasks = 1", "orc.toml")
+            .expect("the names in [cluster] are checked later");
+        check_errors(
+            vec![flags(&PLAIN), cluster],
+            &["cluster.maxConcurentTasks: unknown setting, did you mean"],
+        );
+    }
+
+    #[test]
+    fn unknown_names_in_a_file_are_refused() {
+        let errors = Layer::of_toml("nodeid = 1\n[raft]\nhartbeat = 1", "orc.toml")
+            .expect_err("both names are unknown")
+            .0;
+        assert_eq!(
+            errors,
+            [
+                "orc.toml: unknown setting `nodeid`, did you mean `node-id`?",
+                "orc.toml: unknown setting `raft.hartbeat`, did you mean `raft.heartbeat`?",
+            ]
+        );
+        assert!(Layer::of_toml("a = = 1", "orc.toml").expect_err("not TOML").0[0].starts_with("orc.toml: "));
+        assert!(Layer::default().set_pair("cluster.maxConcurrentTasks=5").is_ok());
+        assert!(
+            Layer::default().set_pair("raft.heartbeet=5").expect_err("unknown").contains("raft.heartbeat")
+        );
+    }
+
+    #[test]
+    fn every_setting_has_a_row_in_the_reference() {
+        let page = include_str!("../../../docs/reference/settings.md");
+        let tables = KEYS.iter().filter(|key| key.contains('.')).filter_map(|key| key.split('.').next());
+        let tables: Vec<&str> = tables.collect();
+        let own = KEYS.iter().filter(|key| !tables.contains(*key)).map(|key| (*key).to_owned());
+        let of_cluster = orc_gateway::settings::CLUSTER_SETTINGS.iter().map(|setting| setting.path());
+        let missing: Vec<String> =
+            own.chain(of_cluster).filter(|key| !page.contains(&format!("`{key}`"))).collect();
+        assert_eq!(missing, [""; 0], "docs/reference/settings.md");
+    }
+}

@@ -16,8 +16,8 @@ use orc_gateway::replica::Cluster;
 /// How often to check whether a backup is due.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a failed backup.
-const PAUSE: Duration = Duration::from_secs(60);
-const ENDING: &str = "backup";
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+const EXTENSION: &str = "backup";
 
 /// The folder for the backups of a node.
 pub fn folder(data: &Path) -> PathBuf {
@@ -25,48 +25,52 @@ pub fn folder(data: &Path) -> PathBuf {
 }
 
 /// Removes unfinished backups left behind by a crash, because they may be filling up the disk.
-pub async fn tidy(data: &Path, node: NodeId) {
+pub async fn remove_unfinished(data: &Path, node: NodeId) {
     if let Err(error) = backup::remove_unfinished(&folder(data), node.0).await {
         tracing::warn!(%error, "the files of an unfinished backup could not be deleted");
     }
 }
 
 /// Writes a backup into `folder` whenever the newest one is older than the interval, until the node stops.
-pub async fn make(cluster: Cluster, folder: PathBuf, room: watch::Receiver<Room>) {
-    let own = backup::name_begins(cluster.replica().cluster());
+pub async fn run(cluster: Cluster, folder: PathBuf, room: watch::Receiver<Room>) {
+    let prefix = backup::name_begins(cluster.replica().cluster());
     loop {
         sleep(INTERVAL).await;
         let config = cluster.config();
         if !config.switches.backups {
             continue;
         }
-        let (kept, room) = (config.backups_kept as usize, *room.borrow());
-        if let Err(error) = look(&cluster, (&folder, &own), (config.backup_interval, kept), room).await {
+        let (count_max, room) = (config.backups_kept as usize, *room.borrow());
+        if let Err(error) =
+            back_up_if_due(&cluster, &folder, &prefix, config.backup_interval, count_max, room).await
+        {
             tracing::error!(folder = %folder.display(), %error, "the scheduled backup failed");
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
 
-async fn look(
+async fn back_up_if_due(
     cluster: &Cluster,
-    place: (&Path, &str),
-    (interval, kept): (Duration, usize),
+    folder: &Path,
+    prefix: &str,
+    interval: Duration,
+    count_max: usize,
     room: Room,
 ) -> io::Result<()> {
     // Deleting old backups first may free the space that the new one needs.
-    delete_old(place, kept).await?;
-    if !is_due(place, interval).await? {
+    delete_old(folder, prefix, count_max).await?;
+    if !is_due(folder, prefix, interval).await? {
         return Ok(());
     }
-    back_up(cluster.replica(), place.0, room).await?;
-    delete_old(place, kept).await
+    back_up(cluster.replica(), folder, room).await?;
+    delete_old(folder, prefix, count_max).await
 }
 
 /// Whether a new backup is due. If the clock was set back, the newest backup may be dated in the future. Its
 /// age is then unknown, so a new backup is due.
-async fn is_due(place: (&Path, &str), interval: Duration) -> io::Result<bool> {
-    let Some(newest) = backups(place).await?.pop() else { return Ok(true) };
+async fn is_due(folder: &Path, prefix: &str, interval: Duration) -> io::Result<bool> {
+    let Some(newest) = backups(folder, prefix).await?.pop() else { return Ok(true) };
     let age = SystemTime::now().duration_since(fs::metadata(newest).await?.modified()?);
     Ok(age.map_or(true, |age| age >= interval))
 }
@@ -84,15 +88,15 @@ async fn back_up(replica: &Replica, folder: &Path, room: Room) -> io::Result<()>
 /// are deleted only after the new backup is complete.
 fn fits(size: u64, room: Room) -> io::Result<()> {
     if room.free < room.low.saturating_add(size) {
-        let message = format!("{room}, too little for one of {size} bytes more");
+        let message = format!("{room}, too little for another backup of {size} bytes");
         return Err(io::Error::new(io::ErrorKind::StorageFull, message));
     }
     Ok(())
 }
 
-async fn delete_old(place: (&Path, &str), kept: usize) -> io::Result<()> {
-    let all = backups(place).await?;
-    for old in &all[..all.len().saturating_sub(kept)] {
+async fn delete_old(folder: &Path, prefix: &str, count_max: usize) -> io::Result<()> {
+    let all = backups(folder, prefix).await?;
+    for old in &all[..all.len().saturating_sub(count_max)] {
         fs::remove_file(old).await?;
     }
     Ok(())
@@ -100,7 +104,7 @@ async fn delete_old(place: (&Path, &str), kept: usize) -> io::Result<()> {
 
 /// Lists the backups whose names start with `prefix`, oldest first. Sorting them by name orders them by log
 /// index.
-async fn backups((folder, own): (&Path, &str)) -> io::Result<Vec<PathBuf>> {
+async fn backups(folder: &Path, prefix: &str) -> io::Result<Vec<PathBuf>> {
     let mut entries = match fs::read_dir(folder).await {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -109,8 +113,8 @@ async fn backups((folder, own): (&Path, &str)) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     while let Some(entry) = entries.next_entry().await? {
         let path = entry.path();
-        let is_own = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(own));
-        if is_own && path.extension().is_some_and(|ending| ending == ENDING) {
+        let is_own = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix));
+        if is_own && path.extension().is_some_and(|ending| ending == EXTENSION) {
             found.push(path);
         }
     }
@@ -126,23 +130,23 @@ mod tests {
     async fn a_backup_is_due_when_there_is_none_or_the_newest_is_old() {
         let folder = tempfile::tempdir().expect("a folder");
         let none = folder.path().join("none");
-        assert!(is_due((&none, "orc-a-"), Duration::from_secs(60)).await.expect("the folder can be read"));
+        assert!(is_due(&none, "orc-a-", Duration::from_secs(60)).await.expect("the folder can be read"));
         std::fs::write(folder.path().join("orc-a-01.backup"), "").expect("written");
         let minute = Duration::from_secs(60);
-        assert!(!is_due((folder.path(), "orc-a-"), minute).await.expect("the folder can be read"));
-        assert!(is_due((folder.path(), "orc-a-"), Duration::ZERO).await.expect("the folder can be read"));
+        assert!(!is_due(folder.path(), "orc-a-", minute).await.expect("the folder can be read"));
+        assert!(is_due(folder.path(), "orc-a-", Duration::ZERO).await.expect("the folder can be read"));
         assert!(
-            is_due((folder.path(), "orc-b-"), minute).await.expect("the folder can be read"),
-            "another cluster's"
+            is_due(folder.path(), "orc-b-", minute).await.expect("the folder can be read"),
+            "backups of another cluster do not count"
         );
         std::fs::write(folder.path().join("orc-a-02.backup"), "").expect("written");
-        delete_old((folder.path(), "orc-a-"), 1).await.expect("the older backup is deleted");
-        let left = backups((folder.path(), "orc-a-")).await.expect("the folder can be read");
+        delete_old(folder.path(), "orc-a-", 1).await.expect("the older backup is deleted");
+        let left = backups(folder.path(), "orc-a-").await.expect("the folder can be read");
         assert_eq!(left, [folder.path().join("orc-a-02.backup")]);
     }
 
     #[test]
-    fn a_backup_that_would_leave_little_room_is_not_begun() {
+    fn a_backup_does_not_start_if_disk_space_is_low() {
         let room = |free| Room { free, total: 1000, low: 100, out: 30 };
         assert!(fits(100, room(200)).is_ok());
         assert!(fits(100, room(199)).is_err());

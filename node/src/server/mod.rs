@@ -2,9 +2,9 @@
 //! reverse order.
 
 mod backups;
+mod bootstrap;
 mod error;
-mod files;
-mod founding;
+mod file_limit;
 mod replica_adapter;
 mod retention;
 mod snapshots;
@@ -47,7 +47,7 @@ use replica_adapter::ReplicaAdapter;
 /// How long a stopping node waits for pending requests.
 const DRAIN_WITHIN: Duration = Duration::from_secs(20);
 /// How often to check whether the node is ready.
-const READY_LOOK: Duration = Duration::from_millis(20);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs a node until `shutdown` completes, then stops it gracefully.
 pub async fn run(
@@ -56,14 +56,14 @@ pub async fn run(
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServerError> {
     let mut shutdown = std::pin::pin!(shutdown);
-    files::allow(config.limits.connections);
+    file_limit::raise(config.limits.connections);
     // Bind the socket first. If the address is in use, the node then fails before it writes to disk.
     let address = config.listen;
     let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
-    let http_addr = reached_at(&config, socket.local_addr().unwrap_or(address));
-    backups::tidy(&config.data_dir, config.node_id).await;
+    let http_addr = advertised_address(&config, socket.local_addr().unwrap_or(address));
+    backups::remove_unfinished(&config.data_dir, config.node_id).await;
     let room = follow_room(config.data_dir.clone(), config.disk).await;
-    has_room(&config, *room.borrow())?;
+    check_disk_space(&config, *room.borrow())?;
     let starting = Replica::start(replica_options(&config, http_addr));
     let replica = tokio::select! {
         started = starting => started.map_err(ServerError::Replica)?,
@@ -71,10 +71,10 @@ pub async fn run(
         () = &mut shutdown => return Ok(()),
     };
     let logs = open_logs(&config).await?;
-    let mut node = Node::start(&config, secrets, replica, (socket, room), logs)?;
+    let mut node = Node::start(&config, secrets, replica, socket, room, logs)?;
     announce(&config, &node);
     let ended = tokio::select! {
-        ended = node.live(&config) => ended,
+        ended = node.serve(&config) => ended,
         () = &mut shutdown => Ok(()),
     };
     node.stop().await;
@@ -82,7 +82,7 @@ pub async fn run(
 }
 
 /// Fails if the disk is full, because the next write would terminate the process.
-fn has_room(config: &ServerConfig, room: Room) -> Result<(), ServerError> {
+fn check_disk_space(config: &ServerConfig, room: Room) -> Result<(), ServerError> {
     match room.stage() {
         Stage::Plenty | Stage::Low => Ok(()),
         Stage::Out => Err(ServerError::DiskFull { folder: config.data_dir.clone(), room }),
@@ -99,7 +99,7 @@ async fn open_logs(config: &ServerConfig) -> Result<Arc<LogStore>, ServerError> 
 
 /// Returns the HTTP address to advertise. A configured port of 0 is replaced by the port that was actually
 /// bound.
-fn reached_at(config: &ServerConfig, bound: SocketAddr) -> String {
+fn advertised_address(config: &ServerConfig, bound: SocketAddr) -> String {
     match config.advertise_http.strip_suffix(":0") {
         Some(host) => format!("{host}:{}", bound.port()),
         None => config.advertise_http.clone(),
@@ -160,7 +160,7 @@ struct Node {
     room: watch::Receiver<Room>,
     address: SocketAddr,
     http: JoinHandle<()>,
-    helpers: Vec<JoinHandle<()>>,
+    background_tasks: Vec<JoinHandle<()>>,
 }
 
 impl Node {
@@ -168,7 +168,8 @@ impl Node {
         config: &ServerConfig,
         secrets: Secrets,
         replica: Replica,
-        (socket, room): (TcpListener, watch::Receiver<Room>),
+        socket: TcpListener,
+        room: watch::Receiver<Room>,
         logs: Arc<LogStore>,
     ) -> Result<Node, ServerError> {
         let address = socket.local_addr().unwrap_or(config.listen);
@@ -188,7 +189,7 @@ impl Node {
             header_timeout: config.limits.header_timeout,
             write_timeout: config.limits.write_timeout,
         };
-        let helpers = vec![
+        let mut background_tasks = vec![
             tokio::spawn(follow_events(gateway.clone(), gateway.cluster.events())),
             tokio::spawn(metrics.clone().follow_leadership(replica.leadership())),
             tokio::spawn(metrics.clone().follow_events(gateway.cluster.clone(), gateway.cluster.events())),
@@ -212,14 +213,15 @@ impl Node {
             memory,
             rules: config.rules,
         });
-        let mut helpers = helpers;
-        helpers.push(tokio::spawn(retention::enforce(gateway.cluster.clone(), handles.proposer.clone())));
+        background_tasks
+            .push(tokio::spawn(retention::enforce(gateway.cluster.clone(), handles.proposer.clone())));
         let folder = backups::folder(&config.data_dir);
-        helpers.push(tokio::spawn(backups::make(gateway.cluster.clone(), folder, room.clone())));
-        helpers.push(tokio::spawn(snapshots::make(gateway.cluster.clone(), handles.proposer.clone())));
-        helpers.push(tokio::spawn(follow_triggers(gateway.clone())));
-        helpers.push(tokio::spawn(monitor.clone().run(handles.proposer.clone())));
-        Ok(Node { gateway, handles, monitor, room, address, http, helpers })
+        background_tasks.push(tokio::spawn(backups::run(gateway.cluster.clone(), folder, room.clone())));
+        background_tasks
+            .push(tokio::spawn(snapshots::run(gateway.cluster.clone(), handles.proposer.clone())));
+        background_tasks.push(tokio::spawn(follow_triggers(gateway.clone())));
+        background_tasks.push(tokio::spawn(monitor.clone().run(handles.proposer.clone())));
+        Ok(Node { gateway, handles, monitor, room, address, http, background_tasks })
     }
 
     /// Waits until the node has caught up, and then starts accepting requests. A new cluster is set up before
@@ -228,14 +230,14 @@ impl Node {
         let replica = self.gateway.cluster.replica();
         while let Err(reason) = replica.ready() {
             tracing::trace!(%reason, "not ready yet");
-            sleep(READY_LOOK).await;
+            sleep(READY_POLL_INTERVAL).await;
         }
         if config.start == Start::Bootstrap {
-            founding::set_up(&self.gateway.cluster, &self.handles.proposer, config).await?;
+            bootstrap::set_up(&self.gateway.cluster, &self.handles.proposer, config).await?;
         }
         if ![ClusterConfig::default(), (*self.gateway.cluster.config()).clone()].contains(&config.cluster) {
             warn!(
-                "the cluster keeps its own settings: those of --preset and --set cluster.* are for founding one; \
+                "the cluster keeps its own settings: --preset and --set cluster.* apply only to a new cluster; \
                  `orc cluster config --set` changes them"
             );
         }
@@ -246,16 +248,16 @@ impl Node {
     }
 
     /// Starts accepting requests, and returns only on a fatal error.
-    async fn live(&mut self, config: &ServerConfig) -> Result<(), ServerError> {
+    async fn serve(&mut self, config: &ServerConfig) -> Result<(), ServerError> {
         self.become_ready(config).await?;
-        self.out_of_room(config).await
+        self.wait_for_full_disk(config).await
     }
 
     /// Completes when the disk is full.
-    async fn out_of_room(&mut self, config: &ServerConfig) -> Result<(), ServerError> {
+    async fn wait_for_full_disk(&mut self, config: &ServerConfig) -> Result<(), ServerError> {
         loop {
             match self.room.changed().await {
-                Ok(()) => has_room(config, *self.room.borrow_and_update())?,
+                Ok(()) => check_disk_space(config, *self.room.borrow_and_update())?,
                 Err(_) => std::future::pending().await,
             }
         }
@@ -263,7 +265,7 @@ impl Node {
 
     /// Refuses new work, ends sessions, transfers leadership, completes pending requests, then stops.
     async fn stop(self) {
-        let Node { gateway, handles, http, helpers, .. } = self;
+        let Node { gateway, handles, http, background_tasks, .. } = self;
         info!("shutting down");
         gateway.enter(Phase::Draining);
         handles.shutdown().await;
@@ -273,7 +275,7 @@ impl Node {
         if drained.is_err() {
             warn!("requests were still in progress: closing their connections");
         }
-        helpers.iter().for_each(JoinHandle::abort);
+        background_tasks.iter().for_each(JoinHandle::abort);
         gateway.logs.flush().await;
         info!("stopped");
     }

@@ -31,7 +31,7 @@ struct SearchProgress {
 }
 
 impl SearchProgress {
-    fn nowhere() -> SearchProgress {
+    fn new() -> SearchProgress {
         SearchProgress {
             runs: RetentionCursor::default(),
             tasks: RetentionCursor::default(),
@@ -42,14 +42,14 @@ impl SearchProgress {
 
 /// Deletes expired runs and tasks until the node stops.
 pub async fn enforce(cluster: Cluster, proposer: ProposerHandle) {
-    let mut looked = SearchProgress::nowhere();
+    let mut progress = SearchProgress::new();
     loop {
         if !cluster.leadership().is_leader {
-            looked = SearchProgress::nowhere();
+            progress = SearchProgress::new();
             sleep(INTERVAL).await;
             continue;
         }
-        let found = match overdue(&cluster, &mut looked).await {
+        let found = match overdue(&cluster, &mut progress).await {
             Ok(found) => found,
             Err(ReadError::Stopped) => return,
             Err(error) => {
@@ -64,7 +64,7 @@ pub async fn enforce(cluster: Cluster, proposer: ProposerHandle) {
         for delete in found {
             if let Err(error) = proposer.propose(Command::DeleteEnded(delete)).await {
                 debug!(%error, "runs and tasks whose retention time is over will be deleted later");
-                looked = SearchProgress::nowhere();
+                progress = SearchProgress::new();
                 sleep(INTERVAL).await;
                 break;
             }
@@ -74,12 +74,12 @@ pub async fn enforce(cluster: Cluster, proposer: ProposerHandle) {
 
 /// Returns the commands that delete the next batch of expired rows. The list is empty if no rows have
 /// expired.
-async fn overdue(cluster: &Cluster, looked: &mut SearchProgress) -> Result<Vec<DeleteEnded>, ReadError> {
+async fn overdue(cluster: &Cluster, progress: &mut SearchProgress) -> Result<Vec<DeleteEnded>, ReadError> {
     let reader = cluster.replica().reader();
     // Flush earlier deletions to disk first, so that the row counts are correct.
     reader.flush().await?;
-    if looked.since.elapsed() > RESTART_AFTER {
-        *looked = SearchProgress::nowhere();
+    if progress.since.elapsed() > RESTART_AFTER {
+        *progress = SearchProgress::new();
     }
     let (config, now) = (cluster.config(), cluster.now());
     let since = |kept_for: Duration| {
@@ -95,11 +95,11 @@ async fn overdue(cluster: &Cluster, looked: &mut SearchProgress) -> Result<Vec<D
     );
     let (mut runs, mut tasks);
     let limit = DeleteEnded::MAX / 2;
-    (runs, looked.runs) = reader.overdue_runs(kept_runs, take(&mut looked.runs), limit).await?;
+    (runs, progress.runs) = reader.overdue_runs(kept_runs, take(&mut progress.runs), limit).await?;
     // Leave out live runs, because the whole command is rejected if it includes even one.
     runs.retain(|run| reader.run(run).is_none());
     loop {
-        (tasks, looked.tasks) = reader.overdue_tasks(kept_tasks, take(&mut looked.tasks), limit).await?;
+        (tasks, progress.tasks) = reader.overdue_tasks(kept_tasks, take(&mut progress.tasks), limit).await?;
         let found = tasks.len();
         tasks.retain(|task| reader.task(task).is_none() && reader.dead(task).is_none());
         if found == 0 || !tasks.is_empty() {

@@ -14,7 +14,7 @@ use orc_gateway::replica::Cluster;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Makes a snapshot whenever the last one is older than the interval, until the node stops.
-pub async fn make(cluster: Cluster, proposer: ProposerHandle) {
+pub async fn run(cluster: Cluster, proposer: ProposerHandle) {
     let mut leads_since: Option<Timestamp> = None;
     loop {
         sleep(INTERVAL).await;

@@ -1,0 +1,256 @@
+//! Resolves the ids given on the command line: full ids, unique prefixes, and `@last`. `@last` is the newest
+//! run that this user started from this machine. Its id is stored in a small file.
+
+use std::path::{Path, PathBuf};
+
+use orc_client::{
+    Client,
+    wire::{RunSummary, RunsQuery, TasksQuery, Timestamp, codes},
+};
+use orc_domain::RunId;
+use serde::{Deserialize, Serialize};
+
+use super::values;
+use crate::{
+    Failure, Global,
+    confirm::confirm,
+    output::{note, style},
+};
+
+const LAST: &str = "@last";
+/// The length of an id without `run_` or `task_`.
+const ID_LENGTH: usize = 26;
+/// Maximum number of runs that are searched for a prefix.
+const SEARCHED_IDS_MAX: u32 = 500;
+/// The last timestamp whose year has four digits, in milliseconds.
+const TIME_MAX: u64 = 253_402_300_799_999;
+/// The maximum number of clusters whose last run is remembered.
+const REMEMBERED_RUNS_MAX: usize = 20;
+
+/// Whether the command reads or changes the run. A command that only reads may guess which run `@last` means.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Access<'a> {
+    Read,
+    /// The user must confirm a guessed run, because another user may have started it.
+    Change(&'a Global),
+}
+
+/// Returns the full id of a run.
+pub(crate) async fn run(client: &Client, word: &str, access: Access<'_>) -> Result<String, Failure> {
+    if word == LAST {
+        return last(client, access).await;
+    }
+    let Some((since, until)) = time_range(word, "run_") else { return Ok(word.to_owned()) };
+    let query = RunsQuery { limit: Some(SEARCHED_IDS_MAX), since, until, ..RunsQuery::default() };
+    let page = client.runs().list(&query).await?;
+    unique_match(word, "run_", page.items.into_iter().map(|run| run.id))
+}
+
+/// Returns the full id of a task.
+pub(crate) async fn task(client: &Client, word: &str) -> Result<String, Failure> {
+    let Some((since, until)) = time_range(word, "task_") else { return Ok(word.to_owned()) };
+    let query = TasksQuery { limit: Some(SEARCHED_IDS_MAX), since, until, ..TasksQuery::default() };
+    let page = client.tasks().list(&query).await?;
+    unique_match(word, "task_", page.items.into_iter().map(|task| task.id))
+}
+
+/// Returns the only id with this prefix, or an error if there are several.
+fn unique_match(word: &str, kind: &str, ids: impl Iterator<Item = String>) -> Result<String, Failure> {
+    let wanted = format!("{kind}{}", letters(word, kind));
+    let mut found: Vec<String> = ids.filter(|id| id.starts_with(&wanted)).collect();
+    match found.len() {
+        1 => Ok(found.remove(0)),
+        // Pass the unknown id on, so that the server reports the error.
+        0 => Ok(word.to_owned()),
+        many => {
+            let what = if kind == "run_" { "runs" } else { "tasks" };
+            Err(Failure::Usage(format!("{many} {what} begin with {word}: {}, {}, …", found[0], found[1])))
+        }
+    }
+}
+
+fn letters(word: &str, kind: &str) -> String {
+    let word = word.to_ascii_uppercase();
+    word.strip_prefix(&kind.to_ascii_uppercase()).unwrap_or(&word).to_owned()
+}
+
+/// Returns the time range in which ids with this prefix were created. This works because ids start with a
+/// timestamp. Returns `None` for a complete id.
+fn time_range(word: &str, kind: &str) -> Option<(Option<String>, Option<String>)> {
+    let letters = letters(word, kind);
+    if letters.len() >= ID_LENGTH {
+        return None;
+    }
+    let time = |rest: &str| {
+        let id: RunId = format!("run_{letters}{}", rest.repeat(ID_LENGTH - letters.len())).parse().ok()?;
+        u64::try_from(id.0.as_u128() >> 80).ok().filter(|at| *at < TIME_MAX)
+    };
+    // An invalid prefix gives an unbounded range. The search then finds no matching id.
+    let since = time("0").map(|at| Timestamp(at).to_string());
+    let until = time("Z").map(|at| Timestamp(at + 1).to_string());
+    Some((since, until))
+}
+
+/// Resolves `@last` to the newest run started from this machine. If there is no such run, it falls back to
+/// the newest run in the cluster and informs the user.
+async fn last(client: &Client, access: Access<'_>) -> Result<String, Failure> {
+    let own = LastRuns::read().run_at(client.nodes());
+    if let Some(id) = &own {
+        match client.runs().get(id).await {
+            Ok(_) => return Ok(id.clone()),
+            Err(error) if error.code() == codes::NOT_FOUND => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let page = client.runs().list(&RunsQuery { limit: Some(1), ..RunsQuery::default() }).await?;
+    let Some(newest) = page.items.into_iter().next() else {
+        return Err(Failure::NotFound("there is no run yet".to_owned()));
+    };
+    let why = match own {
+        Some(id) => format!("{id}, the last run started from this machine, is gone"),
+        None => "no run was started from this machine".to_owned(),
+    };
+    let fallback = describe(&newest);
+    match access {
+        Access::Read => note(&format!("{why}: {LAST} is {fallback}")),
+        Access::Change(global) => confirm(global, &format!("{why}. Do you mean {fallback}?"))?,
+    }
+    Ok(newest.id)
+}
+
+fn describe(run: &RunSummary) -> String {
+    let status = style::status(run.status.as_str());
+    format!("{} of {}, started by {}, {status}", run.id, run.workflow, run.started_by)
+}
+
+/// Stores the run for `@last`.
+pub(crate) fn remember(client: &Client, run: &str) {
+    let mut remembered = LastRuns::read();
+    remembered.add(client.nodes(), run);
+    if let Some(file) = file()
+        && let Err(error) = remembered.write(&file)
+    {
+        tracing::debug!(file = %file.display(), %error, "`@last` will not know this run");
+    }
+}
+
+/// The last run that was started on each cluster, newest first.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct LastRuns {
+    runs: Vec<LastRun>,
+}
+
+/// A run, and the addresses of the cluster that it was started on.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct LastRun {
+    run: String,
+    nodes: Vec<String>,
+    at: u64,
+}
+
+impl LastRuns {
+    /// Reads the file. A missing or invalid file counts as empty.
+    fn read() -> LastRuns {
+        let text = file().and_then(|file| std::fs::read_to_string(file).ok());
+        text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+    }
+
+    /// Writes to a temporary file first, because other commands may read the file at the same time.
+    fn write(&self, file: &Path) -> std::io::Result<()> {
+        let folder = file.parent().unwrap_or(Path::new("."));
+        std::fs::create_dir_all(folder)?;
+        let part = folder.join(format!(".last-runs.{}", std::process::id()));
+        std::fs::write(&part, serde_json::to_vec_pretty(self)?)?;
+        std::fs::rename(&part, file).inspect_err(|_| drop(std::fs::remove_file(&part)))
+    }
+
+    /// Returns the last run of the cluster that shares at least one address with `nodes`.
+    fn run_at(&self, nodes: &[String]) -> Option<String> {
+        self.runs.iter().find(|started| started.is_at(nodes)).map(|started| started.run.clone())
+    }
+
+    fn add(&mut self, nodes: &[String], run: &str) {
+        self.runs.retain(|started| !started.is_at(nodes));
+        let nodes = nodes.iter().map(|node| address(node)).collect();
+        self.runs.insert(0, LastRun { run: run.to_owned(), nodes, at: values::now_ms() });
+        self.runs.truncate(REMEMBERED_RUNS_MAX);
+    }
+}
+
+impl LastRun {
+    fn is_at(&self, nodes: &[String]) -> bool {
+        nodes.iter().any(|node| self.nodes.contains(&address(node)))
+    }
+}
+
+/// Normalizes an address.
+fn address(node: &str) -> String {
+    node.trim_start_matches("http://").to_ascii_lowercase().replace("localhost", "127.0.0.1")
+}
+
+/// Returns `$XDG_STATE_HOME/orc/last-runs.json`, which defaults to `~/.local/state/orc/last-runs.json`.
+fn file() -> Option<PathBuf> {
+    let folder = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let states = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")))?;
+    Some(states.join("orc/last-runs.json"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes(list: &str) -> Vec<String> {
+        list.split(' ').map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn each_cluster_has_a_last_run_of_its_own() {
+        let mut remembered = LastRuns::default();
+        remembered.add(&nodes("http://a:1 http://b:1"), "run_1");
+        remembered.add(&nodes("http://localhost:7420"), "run_2");
+        remembered.add(&nodes("http://b:1 http://c:1"), "run_3");
+        assert_eq!(
+            remembered.run_at(&nodes("http://B:1")).as_deref(),
+            Some("run_3"),
+            "any address of the cluster is enough"
+        );
+        assert_eq!(remembered.run_at(&nodes("http://127.0.0.1:7420")).as_deref(), Some("run_2"));
+        assert_eq!(remembered.run_at(&nodes("http://d:1")), None);
+        for port in 0..50 {
+            remembered.add(&[format!("http://e:{port}")], "run_4");
+        }
+        assert_eq!(remembered.runs.len(), REMEMBERED_RUNS_MAX);
+    }
+
+    #[test]
+    fn the_last_run_can_be_written_and_read() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("orc/last-runs.json");
+        let mut remembered = LastRuns::default();
+        remembered.add(&nodes("http://a:1"), "run_1");
+        remembered.write(&file).expect("the file can be written");
+        let text = std::fs::read_to_string(&file).expect("the file exists");
+        assert_eq!(serde_json::from_str::<LastRuns>(&text).expect("the file is valid JSON"), remembered);
+    }
+
+    #[test]
+    fn an_id_prefix_limits_the_search_to_its_time() {
+        let id = "run_06EX3V8K2M4A1B2C3D4E5F6G7H";
+        let at: RunId = id.parse().expect("an id");
+        let at = u64::try_from(at.0.as_u128() >> 80).expect("a time");
+        let text = |at: u64| Some(Timestamp(at).to_string());
+        assert_eq!(
+            time_range(&id[..14], "run_"),
+            Some((text(at), text(at + 1))),
+            "ten letters are a millisecond"
+        );
+        assert_eq!(time_range(&id[4..18].to_lowercase(), "run_"), Some((text(at), text(at + 1))));
+        let (since, until) = time_range("run_06EX", "run_").expect("the id is a prefix");
+        assert!(since < text(at) && until > text(at));
+        assert_eq!(time_range(id, "run_"), None);
+        let ids = || [id, "run_06EX3V8K2M4Z00000000000000"].map(str::to_owned).into_iter();
+        assert_eq!(unique_match("06ex3v8k2m4a", "run_", ids()).expect("one"), id);
+        assert!(unique_match("run_06EX3V8K2M4", "run_", ids()).is_err());
+        assert_eq!(unique_match("run_7", "run_", ids()).expect("an unknown id is passed on"), "run_7");
+    }
+}

@@ -1,0 +1,182 @@
+//! Workload W3: 256-byte values in 10,000 keys. Measures writes, linearizable reads, or the time until a
+//! write's event arrives at another node.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use orc_client::{
+    Change, Client, Error,
+    wire::{self, Raw},
+};
+
+use super::{
+    BenchError, Options,
+    environment::Environment,
+    load::{load, open_loop},
+    recorder::Recorder,
+    report::RoundResult,
+};
+
+pub(super) const KEYS: u64 = 10_000;
+/// The step from one key index to the next. It is prime, so every key is used once before any key repeats.
+const STRIDE: u64 = 7_919;
+/// Including its quotes, a value is 256 bytes of JSON.
+const VALUE_LENGTH: usize = 254;
+/// The number of digits that [`value_of`] puts at the start of a value.
+const NUMBER_LENGTH: usize = 20;
+/// Number of watched keys.
+const WATCHED: u64 = 100;
+/// How long to wait for the remaining events after the last write is acknowledged.
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The number of concurrent writes that create the keys.
+const FILL_AT_ONCE: usize = 64;
+
+/// The index of the key for an operation.
+pub(super) fn key_index(number: u64) -> u64 {
+    number.wrapping_mul(STRIDE) % KEYS
+}
+
+pub(super) fn key(index: u64) -> String {
+    format!("bench.{index}")
+}
+
+/// A unique value that contains `number`.
+pub(super) fn value_of(number: u64) -> String {
+    format!("{number:0NUMBER_LENGTH$}{:v<1$}", "", VALUE_LENGTH - NUMBER_LENGTH)
+}
+
+/// Extracts the number from a value that [`value_of`] created.
+pub(super) fn number_of(value: &Raw) -> Option<u64> {
+    value.get().get(1..=NUMBER_LENGTH)?.parse().ok()
+}
+
+pub(super) async fn measure_put(
+    environment: &Environment,
+    options: &Options,
+) -> Result<RoundResult, BenchError> {
+    let (clients, value) = (environment.clients(), value());
+    let recorder = Recorder::starting(options);
+    load(options, &recorder, move |index, number| {
+        let set = clients[index % clients.len()].state().set(key(key_index(number)), &value);
+        async move { set.await.map(|_| ()) }
+    })
+    .await;
+    recorder.measured()
+}
+
+pub(super) async fn measure_get(
+    environment: &Environment,
+    options: &Options,
+) -> Result<RoundResult, BenchError> {
+    let clients = environment.clients();
+    let recorder = Recorder::starting(options);
+    load(options, &recorder, move |index, number| {
+        let client = clients[index % clients.len()].clone();
+        async move {
+            let key = key(key_index(number));
+            let found = client.state().get(&key).await?;
+            found.map(|_| ()).ok_or_else(|| Error::Usage(format!("{key} was written and is not there")))
+        }
+    })
+    .await;
+    recorder.measured()
+}
+
+/// Writes every key once.
+pub(super) async fn fill(environment: &Environment) -> Result<(), BenchError> {
+    let (clients, value) = (environment.clients(), value());
+    let writes = (0..KEYS).zip(clients.iter().cycle()).map(|(index, client)| {
+        let set = client.state().set(key(index), &value);
+        async move { set.await.map(|_| ()) }
+    });
+    stream::iter(writes).buffer_unordered(FILL_AT_ONCE).try_collect::<()>().await?;
+    Ok(())
+}
+
+/// Measures the time from the scheduled start of a write until its event arrives at another node.
+pub(super) async fn measure_watch(
+    environment: &Environment,
+    options: &Options,
+    rate: u32,
+) -> Result<RoundResult, BenchError> {
+    let writer = environment.clients()[0].clone();
+    let reader = Client::builder().nodes(environment.urls_from(1)).build()?;
+    let mut changes = reader.state().watch("bench.watched.*").await?;
+    let recorder = Recorder::starting(options);
+    let begun = Instant::now();
+    let (seen, written) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+    let (recorded, count) = (recorder.clone(), seen.clone());
+    let reading = async move {
+        while let Some(change) = changes.next().await {
+            let intended =
+                change.as_ref().ok().and_then(nanos).map(|nanos| begun + Duration::from_nanos(nanos));
+            recorded.ended(intended.unwrap_or(begun), &change);
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    };
+    let writing = open_loop(rate, recorder.until(), |number, intended| {
+        let nanos = u64::try_from(intended.saturating_duration_since(begun).as_nanos()).unwrap_or(u64::MAX);
+        let set = writer.state().set(format!("bench.watched.{}", number % WATCHED), value_of(nanos));
+        let (recorder, written) = (recorder.clone(), written.clone());
+        async move {
+            match set.await {
+                Ok(_) => drop(written.fetch_add(1, Ordering::Relaxed)),
+                Err(error) => recorder.failed(1, &error),
+            }
+        }
+    });
+    let missing = || written.load(Ordering::Relaxed).saturating_sub(seen.load(Ordering::Relaxed));
+    let all_seen = async {
+        writing.await;
+        let deadline = Instant::now() + EVENTS_TIMEOUT;
+        while missing() > 0 && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        () = all_seen => {}
+        () = reading => return Err(BenchError::Missing("the stream of events ended".to_owned())),
+    }
+    if missing() > 0 {
+        recorder.failed(missing(), &format!("no event within {EVENTS_TIMEOUT:?}"));
+    }
+    recorder.measured()
+}
+
+fn nanos(change: &Change) -> Option<u64> {
+    number_of(change.change.new_value.as_ref()?)
+}
+
+/// Builds the value to write. It is serialized only once, because every request sends the same value.
+fn value() -> Raw {
+    wire::raw(&"v".repeat(VALUE_LENGTH)).expect("text has a JSON form")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_have_256_bytes_and_contain_their_number() {
+        for number in [0, 1, 123_456_789, u64::MAX] {
+            let raw = wire::raw(&value_of(number)).expect("text has a JSON form");
+            assert_eq!((raw.get().len(), number_of(&raw)), (256, Some(number)));
+        }
+        assert_eq!(value().get().len(), 256);
+        assert_eq!(number_of(&value()), None);
+    }
+
+    #[test]
+    fn every_key_is_used() {
+        let mut indexes: Vec<u64> = (0..KEYS).map(key_index).collect();
+        indexes.sort_unstable();
+        indexes.dedup();
+        assert_eq!(indexes.len() as u64, KEYS);
+    }
+}

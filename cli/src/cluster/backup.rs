@@ -1,0 +1,184 @@
+//! `orc cluster backup` writes the state of a node to a file. `orc cluster restore` creates the data folder
+//! of a new cluster from such a file, and works offline.
+
+use std::{
+    fs::File as StdFile,
+    io::IsTerminal,
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use indicatif::{HumanBytes, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use orc_client::{Cluster, Download};
+use serde::Serialize;
+use tokio::{fs::File, io::AsyncWriteExt};
+
+use crate::{
+    BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder, confirm::confirm, connect::interrupted,
+    output::note,
+};
+
+#[derive(Debug, Args)]
+pub struct BackupArgs {
+    /// File to write
+    file: PathBuf,
+    /// Backs up the node's local state, even if the node lags behind or the cluster has no leader
+    #[arg(long)]
+    stale: bool,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct RestoreArgs {
+    /// File written by `orc cluster backup`
+    pub file: PathBuf,
+    /// Data folder to create; an existing folder must be empty
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: PathBuf,
+    /// Number of the node that will use the data folder
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=u64::from(u32::MAX)))]
+    pub node_id: u64,
+}
+
+/// The JSON output of `orc cluster backup`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct BackupOutput<'a> {
+    file: &'a Path,
+    bytes: u64,
+    #[serde(flatten)]
+    summary: BackupSummary,
+}
+
+/// The JSON output of `orc cluster restore`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RestoreOutput<'a> {
+    data_dir: &'a Path,
+    node: String,
+    new_cluster_id: String,
+    #[serde(flatten)]
+    summary: BackupSummary,
+}
+
+pub(crate) async fn backup(
+    global: &Global,
+    out: &Out,
+    cluster: &Cluster,
+    node: &'static dyn NodeProcess,
+    args: &BackupArgs,
+) -> Result<(), Failure> {
+    let file = &args.file;
+    if file.is_dir() {
+        return Err(Failure::Usage(format!("{} is a folder: name the file to write", file.display())));
+    }
+    if file.exists() {
+        confirm(global, &format!("{} already exists. Replace it?", file.display()))?;
+    }
+    let summary = tokio::select! {
+        written = write(global, out, cluster, node, args) => written?,
+        () = interrupted() => {
+            note("interrupted: no file was written");
+            return Err(Failure::Interrupted);
+        }
+    };
+    let bytes = file.metadata().map_err(|error| Failure::file(file, &error))?.len();
+    let text = format!(
+        "{}: rev {} of cluster {} · {} · state hash {}",
+        file.display(),
+        summary.rev,
+        summary.cluster_id,
+        HumanBytes(bytes),
+        summary.state_hash
+    );
+    let rev = summary.rev.to_string();
+    out.item(&BackupOutput { file, bytes, summary }, &rev, || text)
+}
+
+/// Downloads the backup to a temporary file. The target file is replaced only after the download is complete
+/// and its checksums are verified.
+async fn write(
+    global: &Global,
+    out: &Out,
+    cluster: &Cluster,
+    node: &'static dyn NodeProcess,
+    args: &BackupArgs,
+) -> Result<BackupSummary, Failure> {
+    let mut backup = if args.stale { cluster.backup_stale().await? } else { cluster.backup().await? };
+    let part = PartialFile::beside(&args.file);
+    let file_error = |error: std::io::Error| Failure::file(&part.0, &error);
+    let mut to = File::create_new(&part.0).await.map_err(file_error)?;
+    out.hint(&format!("rev {}, {}", backup.rev(), HumanBytes(backup.size())));
+    let bar = bar(global, &backup);
+    while let Some(piece) = backup.next_piece().await? {
+        to.write_all(&piece).await.map_err(file_error)?;
+        bar.set_position(backup.received());
+    }
+    bar.finish_and_clear();
+    to.sync_all().await.map_err(file_error)?;
+    let path = part.0.clone();
+    let backup = blocking(move || node.verify_backup(&path)).await??;
+    tokio::fs::rename(&part.0, &args.file).await.map_err(|error| Failure::file(&args.file, &error))?;
+    // Also sync the folder, so that the new name survives a power failure.
+    let folder = args.file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let synced = StdFile::open(folder).and_then(|folder| folder.sync_all());
+    synced.map_err(|error| Failure::file(folder, &error))?;
+    Ok(backup)
+}
+
+/// Creates the progress bar, which is hidden if stderr is not a terminal.
+fn bar(global: &Global, backup: &Download) -> ProgressBar {
+    if global.quiet || !std::io::stderr().is_terminal() {
+        return ProgressBar::hidden();
+    }
+    let bar = ProgressBar::with_draw_target(Some(backup.size()), ProgressDrawTarget::stderr());
+    let style =
+        ProgressStyle::with_template("{bar:30} {bytes} of {total_bytes}, {bytes_per_sec}, {eta} left");
+    bar.set_style(style.expect("the template is valid"));
+    bar
+}
+
+/// A temporary file that is deleted on drop unless it was renamed.
+struct PartialFile(PathBuf);
+
+impl PartialFile {
+    fn beside(file: &Path) -> PartialFile {
+        let mut name = file.file_name().unwrap_or_default().to_owned();
+        name.push(format!(".{}.part", std::process::id()));
+        PartialFile(file.with_file_name(name))
+    }
+}
+
+impl Drop for PartialFile {
+    fn drop(&mut self) {
+        // An error means that the file was renamed or never created.
+        std::fs::remove_file(&self.0).ok();
+    }
+}
+
+/// Creates a data folder from a backup.
+pub(crate) async fn restore(
+    out: &Out,
+    node: &'static dyn NodeProcess,
+    args: &RestoreArgs,
+) -> Result<(), Failure> {
+    let RestoreArgs { data_dir, node_id, .. } = args;
+    let wanted = args.clone();
+    let RestoredFolder { node, cluster_id, backup: summary } =
+        blocking(move || node.restore_backup(&wanted)).await??;
+    let text = format!(
+        "{}: cluster {cluster_id} of {node}, from rev {} of cluster {} · state hash {}",
+        data_dir.display(),
+        summary.rev,
+        summary.cluster_id,
+        summary.state_hash
+    );
+    let output = RestoreOutput { data_dir, node, new_cluster_id: cluster_id.clone(), summary };
+    out.item(&output, &cluster_id, || text)?;
+    out.hint(&format!("start it: orc server --node-id {node_id} --data-dir {}", data_dir.display()));
+    out.hint("other nodes join it with new numbers and empty folders: orc server … --join HOST:PORT");
+    Ok(())
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Failure::Unexpected(error.to_string()))
+}

@@ -1,0 +1,304 @@
+//! `orc cluster`: shows the nodes, changes membership and leadership, creates snapshots and backups, and
+//! shows and changes the cluster settings.
+
+pub(crate) mod backup;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use orc_client::{
+    Client, Cluster,
+    wire::{AddNode, ClusterNode, ClusterStatus, Membership, NodeRole},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    Failure, Global, NodeProcess, Out,
+    args::values,
+    confirm::confirm,
+    connect::{client, with_timeout},
+    output::{
+        Column, column, spare_column, style, text_column,
+        watch::{Frame, watch},
+        wide,
+    },
+};
+use backup::{BackupArgs, RestoreArgs};
+
+#[derive(Debug, Subcommand)]
+pub enum ClusterCommand {
+    /// Shows the nodes, their progress, and the hash of their state
+    #[command(after_help = "Examples:\n  orc cluster status -w\n  orc cluster status -o wide")]
+    Status {
+        /// Keeps updating the output
+        #[arg(short, long)]
+        watch: bool,
+    },
+    /// Prints the command that starts a new node and joins it to the cluster
+    #[command(
+        after_help = "Examples:\n  orc cluster add\n  orc cluster add node-4 --peer 10.0.0.4:7520 --http 10.0.0.4:7420"
+    )]
+    Add(AddArgs),
+    /// Promotes a learner to a voter
+    #[command(after_help = "Example:\n  orc cluster promote node-4")]
+    Promote {
+        /// The node, such as node-4
+        id: String,
+    },
+    /// Removes a node permanently
+    #[command(visible_alias = "rm", after_help = "Example:\n  orc cluster remove node-4 --yes")]
+    Remove {
+        /// The node, such as node-4
+        id: String,
+    },
+    /// Transfers the leadership to another node and waits for the transfer to complete
+    #[command(
+        after_help = "Examples:\n  orc cluster transfer-leader\n  orc cluster transfer-leader --to node-2"
+    )]
+    TransferLeader {
+        /// The new leader, such as node-2 [default: the voter with the longest log]
+        #[arg(long, value_name = "NODE")]
+        to: Option<String>,
+    },
+    /// Completes an upgrade once every node runs the new version. Afterwards, nodes with older versions
+    /// cannot join
+    #[command(after_help = "Example:\n  orc cluster upgrade")]
+    Upgrade,
+    /// Creates a snapshot of a node's state
+    #[command(after_help = "Example:\n  orc cluster snapshot --addr http://127.0.0.1:7421")]
+    Snapshot,
+    /// Writes the state of a node to a file
+    #[command(
+        after_help = "Examples:\n  orc cluster backup orc.backup\n  orc cluster backup orc.backup --stale --addr http://127.0.0.1:7421"
+    )]
+    Backup(BackupArgs),
+    /// Creates the data folder of a new cluster from a backup, without contacting any node
+    #[command(
+        after_help = "Example:\n  orc cluster restore orc.backup --data-dir /var/lib/orc-new\n  orc server --node-id 1 --data-dir /var/lib/orc-new"
+    )]
+    Restore(RestoreArgs),
+    /// Shows the cluster settings, or changes them
+    #[command(
+        after_help = "Examples:\n  orc cluster config\n  orc cluster config --set maxConcurrentTasks=200 --set state.maxVersions=20\n  echo '{\"maxConcurrentTasks\": 200}' | orc cluster config -"
+    )]
+    Config {
+        /// JSON file with the settings to change; - is stdin
+        file: Option<PathBuf>,
+        /// Setting to change, by its dotted name; overrides the file
+        #[arg(long = "set", value_name = "NAME=VALUE", value_parser = values::pair)]
+        settings: Vec<(String, String)>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub struct AddArgs {
+    /// The node, such as node-4 [default: the next number]
+    id: Option<String>,
+    /// Address at which other nodes will reach the new node
+    #[arg(long, value_name = "HOST:PORT")]
+    peer: Option<String>,
+    /// Address at which clients will reach the new node
+    #[arg(long, value_name = "HOST:PORT")]
+    http: Option<String>,
+}
+
+const COLUMNS: [Column<ClusterNode>; 11] = [
+    column("NODE", |node, _| node.id.clone()),
+    column("ROLE", |node, _| style::status(node.role.as_str())),
+    spare_column("LAST LOG", |node, _| values::or_dash(node.last_log)),
+    column("COMMIT", |node, _| values::or_dash(node.committed)),
+    column("APPLIED", |node, _| values::or_dash(node.applied)),
+    column("LAG", |node, _| values::or_dash(node.lag)),
+    spare_column("SNAPSHOT", |node, _| values::or_dash(node.snapshot)),
+    text_column("STATE HASH", |node, _| values::or_dash(node.state_hash.as_ref())),
+    spare_column("UPTIME", |node, _| values::millis(node.uptime_ms)),
+    column("HTTP", |node, _| node.http_addr.clone()),
+    wide("PEER", |node, _| node.peer_addr.clone()),
+];
+
+pub(crate) async fn run(
+    global: &Global,
+    out: &Out,
+    node: &'static dyn NodeProcess,
+    command: ClusterCommand,
+) -> Result<(), Failure> {
+    if let ClusterCommand::Restore(args) = &command {
+        // A restore needs no cluster. It ignores `--timeout`, because a partly restored folder would be
+        // useless.
+        return backup::restore(out, node, args).await;
+    }
+    let client = client(global)?;
+    if matches!(command, ClusterCommand::Status { watch: true }) {
+        return with_timeout(global, watch(out, || frame(client.clone(), out.clone()))).await;
+    }
+    if let ClusterCommand::Remove { id } = &command {
+        confirm(global, &format!("Remove {id} for good? Its number cannot be used again."))?;
+    }
+    with_timeout(global, execute(global, out, &client, node, command)).await
+}
+
+async fn execute(
+    global: &Global,
+    out: &Out,
+    client: &Client,
+    node: &'static dyn NodeProcess,
+    command: ClusterCommand,
+) -> Result<(), Failure> {
+    let cluster = client.cluster();
+    match command {
+        ClusterCommand::Status { .. } => {
+            let status = cluster.status().await?;
+            let leader = status.leader.clone().unwrap_or_default();
+            out.item(&status, &leader, || text(out, &status))
+        }
+        ClusterCommand::Add(args) => add(out, &cluster, args).await,
+        ClusterCommand::Promote { id } => print_membership(out, &cluster.promote(&id).await?),
+        ClusterCommand::Remove { id } => print_membership(out, &cluster.remove_node(&id).await?),
+        ClusterCommand::TransferLeader { to } => {
+            let done = cluster.transfer_leadership(to.as_deref()).await?;
+            out.item(&done, &done.leader, || format!("{} leads now", done.leader))
+        }
+        ClusterCommand::Upgrade => {
+            let raised = cluster.upgrade().await?;
+            out.item(&raised, &raised.rules.to_string(), || {
+                format!("Rules of version {} decide now", raised.rules)
+            })
+        }
+        ClusterCommand::Snapshot => {
+            let made = cluster.snapshot().await?;
+            out.item(&made, &made.snapshot.to_string(), || {
+                format!("A snapshot at log index {}", made.snapshot)
+            })
+        }
+        ClusterCommand::Backup(args) => backup::backup(global, out, &cluster, node, &args).await,
+        ClusterCommand::Restore(args) => backup::restore(out, node, &args).await,
+        ClusterCommand::Config { file: None, settings } if settings.is_empty() => {
+            out.document(&cluster.config().await?)
+        }
+        ClusterCommand::Config { file, settings } => {
+            let changes = changes(file.as_deref(), &settings)?;
+            out.document(&cluster.set_config(&changes).await?)
+        }
+    }
+}
+
+/// Prints the command that starts a new node. Only the new node can request to join, because the request must
+/// contain the identity stored in its data folder.
+async fn add(out: &Out, cluster: &Cluster, args: AddArgs) -> Result<(), Failure> {
+    let status = cluster.status().await?;
+    let id = match &args.id {
+        Some(id) => id.clone(),
+        None => {
+            let numbers =
+                status.nodes.iter().filter_map(|node| node.id.strip_prefix("node-")?.parse::<u64>().ok());
+            format!("node-{}", numbers.max().unwrap_or(0) + 1)
+        }
+    };
+    let number = id.strip_prefix("node-").unwrap_or(&id);
+    if number.parse::<u64>().is_err() {
+        return Err(Failure::Usage(format!("`{id}` is not a node id such as node-4")));
+    }
+    let id = format!("node-{number}");
+    if status.nodes.iter().any(|node| node.id == id) {
+        let (peer_addr, http_addr) = (args.peer.unwrap_or_default(), args.http.unwrap_or_default());
+        out.hint(&format!("{id} is a member already"));
+        return print_membership(out, &cluster.add_node(&AddNode { id, peer_addr, http_addr }).await?);
+    }
+    let members =
+        status.nodes.iter().filter(|node| node.role != NodeRole::Down && !node.peer_addr.is_empty());
+    let members: Vec<&str> = members.map(|node| node.peer_addr.as_str()).collect();
+    let command = format!(
+        "orc server --node-id {number} --data-dir DIR --listen {} --peer-listen {} --join {}",
+        args.http.as_deref().unwrap_or("HOST:7420"),
+        args.peer.as_deref().unwrap_or("HOST:7520"),
+        if members.is_empty() { "HOST:PORT".to_owned() } else { members.join(",") },
+    );
+    out.item(&json!({ "id": id, "command": command }), &command, || command.clone())?;
+    out.hint("run this on the new machine, with its address for HOST and a new folder for DIR; the number of a node that was removed is refused");
+    Ok(())
+}
+
+/// Merges the settings of the file and the flags; flags win.
+fn changes(file: Option<&Path>, settings: &[(String, String)]) -> Result<Value, Failure> {
+    let mut changes = match file {
+        None => json!({}),
+        Some(file) => {
+            let text = values::read_text(file)?;
+            serde_json::from_str(&text)
+                .map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?
+        }
+    };
+    if !changes.is_object() {
+        return Err(Failure::Usage("the settings must be a JSON object".to_owned()));
+    }
+    for (name, value) in settings {
+        // Every setting has a declared type, so `1.50` is read as a number here.
+        let value = serde_json::from_str(value).unwrap_or_else(|_| Value::from(value.as_str()));
+        match name.split_once('.') {
+            Some((group, name)) if changes[group].is_object() => changes[group][name] = value,
+            Some((group, name)) => changes[group] = json!({ name: value }),
+            None => changes[name.as_str()] = value,
+        }
+    }
+    Ok(changes)
+}
+
+async fn frame(client: Client, out: Out) -> Result<Frame, Failure> {
+    let status = client.cluster().status().await?;
+    let json = serde_json::to_value(&status).map_err(Failure::serialization)?;
+    let roles: Vec<String> = status.nodes.iter().map(|node| format!("{} {}", node.id, node.role)).collect();
+    let line = format!("term {} · {}", status.term, roles.join(" · "));
+    Ok(Frame { full: text(&out, &status), line, json })
+}
+
+fn text(out: &Out, status: &ClusterStatus) -> String {
+    let table = out.table_text(&status.nodes, &COLUMNS);
+    let (voters, up) = voters(status);
+    let spare = up.saturating_sub(voters / 2 + 1);
+    let last = match (up > voters / 2, spare) {
+        (false, _) => "No majority is up: nothing can be changed.".to_owned(),
+        (true, 0) => "Cannot lose another node.".to_owned(),
+        (true, 1) => "Can lose 1 more node.".to_owned(),
+        (true, more) => format!("Can lose {more} more nodes."),
+    };
+    format!("{}\n{table}\n{last}\n{}", headline(status), rules(status))
+}
+
+/// Describes the active version of the rules. If a newer version is available, the text says how to upgrade.
+fn rules(status: &ClusterStatus) -> String {
+    let decides = format!("Rules of version {} decide", status.rules);
+    if status.rules_known <= status.rules {
+        return format!("{decides}.");
+    }
+    format!(
+        "{decides}; version {} is available. Once every node runs the new program: orc cluster upgrade",
+        status.rules_known
+    )
+}
+
+/// The state of the cluster in one line.
+pub(crate) fn headline(status: &ClusterStatus) -> String {
+    let (voters, up) = voters(status);
+    let leader = status.leader.as_deref().unwrap_or("none");
+    let by =
+        if status.seen_by.is_empty() { String::new() } else { format!(" · seen by {}", status.seen_by) };
+    format!(
+        "Cluster     {up}/{voters} voters up, {} needed · leader {leader} (term {}){by}",
+        voters / 2 + 1,
+        status.term
+    )
+}
+
+/// The number of voters, and how many of them respond.
+fn voters(status: &ClusterStatus) -> (usize, usize) {
+    let voters: Vec<_> = status.nodes.iter().filter(|node| node.role != NodeRole::Learner).collect();
+    (voters.len(), voters.iter().filter(|node| node.role != NodeRole::Down).count())
+}
+
+fn print_membership(out: &Out, membership: &Membership) -> Result<(), Failure> {
+    out.item(membership, &membership.voters.join("\n"), || {
+        let learners =
+            if membership.learners.is_empty() { "none".to_owned() } else { membership.learners.join(", ") };
+        format!("Voters {} · learners {learners}", membership.voters.join(", "))
+    })
+}

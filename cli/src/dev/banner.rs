@@ -1,0 +1,68 @@
+//! The output of `orc dev`. The process id and addresses of each node go to stdout, and everything else goes
+//! to stderr.
+
+use std::{io::Write, process::ExitStatus, time::Duration};
+
+use orc_client::wire::ClusterStatus;
+
+use super::{
+    DevOptions,
+    plan::{NodePlan, Plan},
+};
+
+/// Prints a line in a format that programs can read.
+pub(super) fn node_started(node: &NodePlan, pid: u32) {
+    let line = format!("node-{} pid {pid} {} peer {}", node.number, node.http_url(), node.peer_address());
+    // If stdout is closed, the cluster keeps running without output.
+    writeln!(std::io::stdout().lock(), "{line}").ok();
+}
+
+pub(super) fn node_ended(node: &NodePlan, ended: ExitStatus, pause: Duration) {
+    print_line(&format!(
+        " node-{} ended ({ended}), starts again in {:.0} s",
+        node.number,
+        pause.as_secs_f64()
+    ));
+}
+
+/// Shows the cluster's addresses. `status` is `None` if the cluster did not form in time.
+pub(super) fn show(plan: &Plan, options: &DevOptions, status: Option<&ClusterStatus>) {
+    let leader = match status {
+        Some(status) => format!("{} leader (term {})", status.leader.as_deref().unwrap_or("no"), status.term),
+        None => "no leader yet".to_owned(),
+    };
+    let retention = if plan.is_persistent() { "kept; --ephemeral to drop" } else { "dropped at the end" };
+    print_line(&format!(
+        " orc {} · dev · {leader} · data {} ({retention})",
+        env!("CARGO_PKG_VERSION"),
+        plan.folder.display()
+    ));
+    plan.notes.iter().for_each(|note| print_line(&format!("   Note       {note}")));
+    let urls: Vec<String> = plan.nodes.iter().map(|node| format!("{}/api/v1", node.http_url())).collect();
+    print_line(&format!("   API        {}", urls.join("  ")));
+    let first = plan.nodes.first().map(NodePlan::http_url).unwrap_or_default();
+    print_line(&format!(
+        "   Metrics    {first}/metrics      Logs {}",
+        plan.folder.join("node-*.log").display()
+    ));
+    if options.worker_slots == 0 {
+        print_line("   Worker     none: start one with `orc worker`");
+    } else {
+        print_line(&format!(
+            "   Worker     built-in, {} slots: {}",
+            options.worker_slots,
+            orc_executors::BUILTIN.join(", ")
+        ));
+    }
+    let addr = match plan.nodes.first() {
+        Some(node) if node.http_port != 7420 => format!(" --addr {first}"),
+        Some(_) | None => String::new(),
+    };
+    let example = "orc run examples/data-processing.yaml --watch";
+    print_line(&format!(" Try: orc status -w{addr}   ·   {example}{addr}   ·   Ctrl-C ends it"));
+}
+
+fn print_line(line: &str) {
+    // If stderr is closed, the cluster keeps running without output.
+    writeln!(anstream::stderr().lock(), "{line}").ok();
+}

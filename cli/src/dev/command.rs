@@ -1,0 +1,89 @@
+//! The command line of `orc dev`: converts its flags to the options of a local cluster.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use super::{DevError, DevOptions};
+use crate::{Failure, Global, args::values, connect::interrupted};
+
+/// Starts a cluster on this machine, in the foreground: one process per node, and a worker with the built-in
+/// actions.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Examples:\n  orc dev\n  orc dev --nodes 3 --workdir .\n  orc dev --nodes 3 --ephemeral --port 8420"
+)]
+pub struct DevArgs {
+    /// Number of nodes
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
+    nodes: u16,
+    /// HTTP port of the first node; each node's peer port is its HTTP port plus 100
+    #[arg(long, default_value_t = 7420, value_parser = clap::value_parser!(u16).range(1..=65_000))]
+    port: u16,
+    /// Deletes all data when the cluster stops
+    #[arg(long, conflicts_with = "data_dir")]
+    ephemeral: bool,
+    /// Folder for the nodes' data [default: ~/.local/share/orc/dev]
+    #[arg(long, value_name = "DIR", env = "ORC_DEV_DATA_DIR")]
+    data_dir: Option<PathBuf>,
+    /// Maximum number of concurrent tasks of the built-in worker
+    #[arg(long, default_value_t = 4, value_name = "N")]
+    worker_slots: u32,
+    /// Working directory of scripts and agents, such as . [default: a new folder for each]
+    #[arg(long, value_name = "FOLDER")]
+    workdir: Option<PathBuf>,
+    /// Does not start the built-in worker
+    #[arg(long)]
+    no_worker: bool,
+    /// Delay before a crashed node is restarted. To see a failover, choose a delay that is longer than an
+    /// election
+    #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "2s")]
+    restart_delay: std::time::Duration,
+    /// Preset of settings: development, production or testing
+    #[arg(long)]
+    preset: Option<String>,
+    /// Host names that requests may use, besides the nodes' addresses and localhost
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    hosts: Vec<String>,
+    /// Additional web origins that may call the nodes, such as http://localhost:5173
+    #[arg(long, value_name = "ORIGIN", value_delimiter = ',')]
+    browser_origins: Vec<String>,
+    /// Sets any setting of the configuration file
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+}
+
+pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
+    let mut server_flags = Vec::new();
+    if let Some(preset) = args.preset {
+        server_flags.extend(["--preset".to_owned(), preset]);
+    }
+    for (flag, list) in [("--hosts", args.hosts), ("--browser-origins", args.browser_origins)] {
+        if !list.is_empty() {
+            server_flags.extend([flag.to_owned(), list.join(",")]);
+        }
+    }
+    for pair in args.set {
+        server_flags.extend(["--set".to_owned(), pair]);
+    }
+    let options = DevOptions {
+        nodes: args.nodes,
+        port: args.port,
+        data_dir: if args.ephemeral {
+            None
+        } else {
+            Some(args.data_dir.unwrap_or_else(super::default_data_dir))
+        },
+        workdir: args.workdir,
+        worker_slots: if args.no_worker { 0 } else { args.worker_slots },
+        server_flags,
+        restart_delay: args.restart_delay,
+        verbose: global.verbose > 0,
+    };
+    super::run(options, interrupted()).await.map_err(|error| match error {
+        DevError::Plan(message) => Failure::Usage(message),
+        DevError::Folder { .. } | DevError::Program(_) | DevError::Node { .. } => {
+            Failure::Unexpected(error.to_string())
+        }
+    })
+}

@@ -1,0 +1,137 @@
+//! Formats the output of `explain`, which says why a run or task is waiting or how it ended. Also formats
+//! lists of attempts.
+
+use orc_client::wire::{AttemptView, ErrorBody, Explanation};
+
+use super::{hints::translated, style};
+use crate::{Out, args::values};
+
+/// Formats an explanation, with its causes indented below it.
+pub(crate) fn text(out: &Out, explanation: &Explanation) -> String {
+    let mut lines = Vec::new();
+    write(out, explanation, 0, &mut lines);
+    lines.join("\n")
+}
+
+fn write(out: &Out, explanation: &Explanation, depth: usize, lines: &mut Vec<String>) {
+    let indent = "  ".repeat(depth);
+    let name =
+        if explanation.name == explanation.id { String::new() } else { format!("  {}", explanation.name) };
+    lines.push(format!(
+        "{indent}{}{name}  {}",
+        style::bold(&explanation.id),
+        style::status(&explanation.status)
+    ));
+    let summary = summary(explanation);
+    let summary = summary.lines().enumerate().map(|(number, line)| match number {
+        0 => format!("{indent}  {line}"),
+        _ => format!("{indent}    {line}").trim_end().to_owned(),
+    });
+    lines.extend(summary);
+    lines.extend(
+        attempts(out, &explanation.history, explanation.error.as_ref())
+            .into_iter()
+            .map(|line| format!("{indent}  {line}")),
+    );
+    // If a cause has the same advice, print the advice only under the cause.
+    let is_unique =
+        |advice: &&String| !explanation.because.iter().any(|cause| cause.unblock.contains(advice));
+    lines.extend(
+        explanation
+            .unblock
+            .iter()
+            .filter(is_unique)
+            .map(|advice| format!("{indent}  → {}", translated(advice))),
+    );
+    for cause in &explanation.because {
+        write(out, cause, depth + 1, lines);
+    }
+}
+
+/// Returns the summary of an explanation. The error is left out if one of the causes already shows it.
+fn summary(explanation: &Explanation) -> &str {
+    let Some(error) = &explanation.error else { return &explanation.summary };
+    let shows_error =
+        |cause: &Explanation| cause.error.as_ref().is_some_and(|cause_error| is_from(error, cause_error));
+    if !explanation.because.iter().any(shows_error) {
+        return &explanation.summary;
+    }
+    explanation
+        .summary
+        .strip_suffix(&format!(": {}: {}", error.code, error.message))
+        .unwrap_or(&explanation.summary)
+}
+
+/// Whether an error repeats the error of a cause, possibly with a prefix.
+fn is_from(error: &ErrorBody, cause_error: &ErrorBody) -> bool {
+    !cause_error.message.is_empty() && error.message.ends_with(&cause_error.message)
+}
+
+/// Formats one line per finished attempt. If an attempt's error equals the already `printed` error, only its
+/// code is shown.
+pub(crate) fn attempts(out: &Out, history: &[AttemptView], printed: Option<&ErrorBody>) -> Vec<String> {
+    let line = |attempt: &AttemptView| {
+        let took = attempt.ended_at.0.saturating_sub(attempt.started_at.0);
+        let how = match &attempt.error {
+            Some(error) if printed.is_some_and(|printed| printed.message == error.message) => {
+                error.code.clone()
+            }
+            Some(error) => format!("{}: {}", error.code, error.message.lines().next().unwrap_or_default()),
+            None => "completed".to_owned(),
+        };
+        format!(
+            "attempt on {} {} for {}: {how}",
+            attempt.component,
+            values::time(Some(attempt.started_at), out),
+            values::millis(Some(took))
+        )
+    };
+    history.iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orc_client::wire::Timestamp;
+
+    fn failed(id: &str, error: &ErrorBody, because: Vec<Explanation>) -> Explanation {
+        Explanation {
+            id: id.to_owned(),
+            name: id.to_owned(),
+            status: "failed".to_owned(),
+            summary: format!("it failed: {}: {}", error.code, error.message),
+            waiting_for: None,
+            error: Some(error.clone()),
+            unblock: vec!["PUT /api/v1/cluster/config raises maxConcurrentTasks".to_owned()],
+            history: Vec::new(),
+            because,
+        }
+    }
+
+    #[test]
+    fn error_output_is_printed_once_and_indented() {
+        let error = ErrorBody::new("EXIT_1", "the script ended with 1:\nassert 1 == 2\n  in test.py");
+        let attempt = AttemptView {
+            component: "w-1".to_owned(),
+            token: 1,
+            started_at: Timestamp(0),
+            ended_at: Timestamp(2_000),
+            error: Some(error.clone()),
+            lost: false,
+        };
+        let step = Explanation { history: vec![attempt], ..failed("test", &error, Vec::new()) };
+        let mut out = Out::plain();
+        out.utc = true;
+        let shown = text(&out, &failed("run_1", &error, vec![step]));
+        let shown = anstream::adapter::strip_str(&shown).to_string();
+        let expected = "run_1  ✕ failed
+  it failed
+  test  ✕ failed
+    it failed: EXIT_1: the script ended with 1:
+      assert 1 == 2
+        in test.py
+    attempt on w-1 1970-01-01T00:00:00.000Z for 2.0s: EXIT_1
+    → `orc cluster config --set maxConcurrentTasks=NUMBER` raises it";
+        assert_eq!(shown, expected);
+    }
+}

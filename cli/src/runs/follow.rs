@@ -1,0 +1,107 @@
+//! Follows a run until it ends, even if a node fails. The run is read again after each of its events, and
+//! also at regular intervals.
+
+use std::{
+    future::Future,
+    time::{Duration, Instant},
+};
+
+use futures::{StreamExt, stream::BoxStream};
+use orc_client::{
+    Client, Error,
+    wire::{Event, RunView},
+};
+
+use crate::{Failure, output::note};
+
+/// Minimum interval between reads of the run.
+const READ_INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// Maximum interval between reads, in case an event is missed.
+const READ_INTERVAL_MAX: Duration = Duration::from_secs(3);
+/// Interval at which the output is redrawn, so that elapsed times advance.
+const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
+/// The command gives up if the cluster has not responded for this long.
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Calls `draw` repeatedly until the run ends. `draw` receives the latest state of the run and the age of
+/// that state.
+pub(super) async fn follow(
+    client: &Client,
+    id: &str,
+    mut draw: impl FnMut(&RunView, Duration),
+) -> Result<RunView, Failure> {
+    // Subscribe before the first read, so that no change is missed in between.
+    let mut events = subscribe(client).await;
+    let mut view = client.runs().get(id).await?;
+    let (mut read_at, mut answered_at, mut due) = (Instant::now(), Instant::now(), false);
+    loop {
+        draw(&view, read_at.elapsed());
+        if view.status.is_terminal() {
+            return Ok(view);
+        }
+        let pause = if due { READ_INTERVAL_MIN.saturating_sub(read_at.elapsed()) } else { REDRAW_INTERVAL };
+        tokio::select! {
+            event = next(&mut events) => match event {
+                Some(Ok(event)) => due |= concerns(&event, id),
+                Some(Err(Error::EventsReset { .. })) => due = true,
+                Some(Err(_)) | None => events = None,
+            },
+            () = tokio::time::sleep(pause) => {}
+        }
+        let should_read =
+            (due && read_at.elapsed() >= READ_INTERVAL_MIN) || read_at.elapsed() >= READ_INTERVAL_MAX;
+        if !should_read {
+            continue;
+        }
+        due = false;
+        match read_run(client, id).await {
+            Ok(newer) => {
+                if answered_at.elapsed() > READ_INTERVAL_MAX * 3 {
+                    note("the cluster answers again");
+                }
+                (view, answered_at) = (newer, Instant::now());
+            }
+            Err(error) if error.is_retryable() && answered_at.elapsed() < UNREACHABLE_TIMEOUT => {
+                note(&format!("waiting for the cluster, the run goes on without it: {error}"));
+            }
+            Err(error) => return Err(error.into()),
+        }
+        read_at = Instant::now();
+        if events.is_none() {
+            events = subscribe(client).await;
+        }
+    }
+}
+
+fn read_run(client: &Client, id: &str) -> impl Future<Output = Result<RunView, Error>> {
+    let (runs, id) = (client.runs(), id.to_owned());
+    async move { runs.get(&id).await }
+}
+
+type Stream = BoxStream<'static, Result<Event, Error>>;
+
+/// Subscribes to the events of runs, steps and tasks. Returns `None` on failure, and the caller falls back to
+/// polling.
+async fn subscribe(client: &Client) -> Option<Stream> {
+    client
+        .events()
+        .types(["workflow.*", "step.*", "task.*"])
+        .since_now()
+        .stream()
+        .await
+        .ok()
+        .map(StreamExt::boxed)
+}
+
+async fn next(events: &mut Option<Stream>) -> Option<Result<Event, Error>> {
+    match events {
+        Some(events) => events.next().await,
+        None => std::future::pending().await,
+    }
+}
+
+fn concerns(event: &Event, run: &str) -> bool {
+    event.subject == run
+        || event.subject.contains(run.trim_start_matches("run_"))
+        || event.data.get().contains(run)
+}

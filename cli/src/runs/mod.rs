@@ -1,0 +1,383 @@
+//! `orc runs`: lists, shows, watches and controls runs.
+
+mod details;
+mod follow;
+mod progress;
+mod retry;
+pub(crate) mod start;
+
+use clap::{Args, Subcommand};
+use orc_client::{
+    Client, RunHandle, RunStatus,
+    wire::{BatchAction, ItemView, ItemsQuery, RunChanged, RunFilter, RunSummary, RunView, RunsQuery},
+};
+
+use crate::{
+    Failure, Global, Out,
+    approval::{self, RunDecisionArgs},
+    args::{
+        ids::{self, Access},
+        values,
+    },
+    batch::bulk,
+    confirm::confirm,
+    connect::{client, with_timeout},
+    logs::{self, RunLogsArgs},
+    output::{
+        Column, column, explain, ids_column, optional_column, spare_column, style, text_column,
+        watch::{WatchArg, show_or_watch},
+        wide,
+    },
+};
+use details::{Items, run_text};
+use retry::{RerunArgs, RetryArgs};
+use start::watch_run;
+
+#[derive(Debug, Subcommand)]
+pub enum RunsCommand {
+    /// Lists runs, newest first
+    #[command(
+        visible_alias = "ls",
+        after_help = "Examples:\n  orc runs list\n  orc runs ls --status failed,timed_out --since 24h --label team:ml --limit 5 -o json\n  orc runs ls --workflow nightly --sort=-endedAt --all -q"
+    )]
+    List(ListArgs),
+    /// Shows a run with its steps
+    #[command(after_help = "Examples:\n  orc runs get @last\n  orc runs get run_01JD2 -o yaml")]
+    Get {
+        /// Run id, a unique prefix of one, or @last (the newest run that you started on this machine)
+        id: String,
+        #[command(flatten)]
+        watch: WatchArg,
+    },
+    /// Watches a run until it ends
+    #[command(after_help = "Example:\n  orc runs watch @last")]
+    Watch {
+        /// Run id, a unique prefix of one, or @last
+        id: String,
+        /// Exits with 0 even if the run fails
+        #[arg(long)]
+        no_exit_status: bool,
+    },
+    /// Shows the logs of a run's tasks, from all nodes
+    #[command(
+        after_help = "Examples:\n  orc runs logs @last -f\n  orc runs logs run_01JD2 --step train --tail 50\n  orc runs logs run_01JD2 --failed -o jsonl\n  orc runs logs @last -q   (the lines alone)"
+    )]
+    Logs(RunLogsArgs),
+    /// Explains why a run waits or how it ended
+    #[command(after_help = "Example:\n  orc runs explain @last")]
+    Explain {
+        /// Run id, a unique prefix of one, or @last
+        id: String,
+    },
+    /// Cancels a run, or all runs that match filters
+    #[command(
+        after_help = "Examples:\n  orc runs cancel @last --reason 'wrong inputs'\n  orc runs cancel --workflow nightly --all-matching --dry-run"
+    )]
+    Cancel(RunActionArgs),
+    /// Pauses runs, so that they start no new steps
+    #[command(
+        after_help = "Examples:\n  orc runs pause @last\n  orc runs pause --label team:ml --all-matching --yes"
+    )]
+    Pause(RunActionArgs),
+    /// Resumes paused runs
+    #[command(
+        after_help = "Examples:\n  orc runs resume @last\n  orc runs resume --label team:ml --all-matching --yes"
+    )]
+    Resume(RunActionArgs),
+    /// Deletes ended runs permanently
+    #[command(
+        visible_alias = "rm",
+        after_help = "Examples:\n  orc runs delete run_01JD2… --yes\n  orc runs delete --status failed --until 30d --all-matching --dry-run"
+    )]
+    Delete(RunActionArgs),
+    /// Ends a run and its child runs immediately, without a grace period or handlers
+    #[command(after_help = "Example:\n  orc runs terminate @last --reason 'stuck'")]
+    Terminate(RunActionArgs),
+    /// Sends a signal to a run; it is stored until a step waits for it
+    #[command(after_help = "Example:\n  orc runs signal @last deploy '{\"version\": \"1.2\"}'")]
+    Signal {
+        /// Run id, a unique prefix of one, or @last
+        id: String,
+        /// The signal's name
+        name: String,
+        /// Data of the signal: JSON, or plain text if it is not valid JSON
+        data: Option<String>,
+    },
+    /// Approves the request that a run waits for
+    #[command(after_help = "Example:\n  orc runs approve @last --comment 'go ahead'")]
+    Approve(RunDecisionArgs),
+    /// Rejects the request that a run waits for
+    #[command(after_help = "Example:\n  orc runs reject @last release --comment 'not on a Friday'")]
+    Reject(RunDecisionArgs),
+    /// Retries a run, or all matching runs. Each retry is a new run that continues from the failed steps
+    #[command(
+        after_help = "Examples:\n  orc runs retry @last\n  orc runs retry run_01JD2 --all\n  orc runs retry --status failed --since 1h --all-matching"
+    )]
+    Retry(RetryArgs),
+    /// Starts a new run that repeats an earlier one, from its start or from a step
+    #[command(
+        after_help = "Examples:\n  orc runs rerun @last -i epochs=5\n  orc runs rerun @last --from-step 'evaluate[7]'"
+    )]
+    Rerun(RerunArgs),
+}
+
+/// Filters for runs. A run must match all of them.
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+pub struct FilterArgs {
+    /// Only runs with these statuses, separated by commas
+    #[arg(long)]
+    status: Option<String>,
+    /// Only runs of these workflows, separated by commas
+    #[arg(long)]
+    workflow: Option<String>,
+    #[command(flatten)]
+    criteria: values::SearchArgs,
+}
+
+impl FilterArgs {
+    pub(crate) fn to_filter(&self) -> RunFilter {
+        RunFilter {
+            status: self.status.clone(),
+            workflow: self.workflow.clone(),
+            label: self.criteria.labels(),
+            since: self.criteria.since.clone(),
+            until: self.criteria.until.clone(),
+            q: self.criteria.search.clone(),
+        }
+    }
+}
+
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    #[command(flatten)]
+    filter: FilterArgs,
+    /// Maximum number of results per page
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=500))]
+    limit: u32,
+    /// Continues from the cursor that the previous page printed; use the same filters
+    #[arg(long)]
+    cursor: Option<String>,
+    /// Sort order: -createdAt, createdAt, -endedAt or endedAt
+    #[arg(long, value_name = "FIELD", allow_hyphen_values = true)]
+    sort: Option<String>,
+    /// Fetches all pages
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    watch: WatchArg,
+}
+
+#[derive(Debug, Args)]
+pub struct RunActionArgs {
+    /// Run id, a unique prefix of one, or @last
+    #[arg(required_unless_present = "all_matching", conflicts_with = "all_matching")]
+    id: Option<String>,
+    /// Reason for the action
+    #[arg(long)]
+    pub(crate) reason: Option<String>,
+    /// The filters for `--all-matching`.
+    #[command(flatten)]
+    pub(crate) filter: FilterArgs,
+    /// Applies the action to all runs that match the filters
+    #[arg(long)]
+    all_matching: bool,
+    /// Only prints the number of matching runs
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+impl RunActionArgs {
+    /// The id of a single run, or `None` if the filters select the runs.
+    pub(crate) fn one(&self) -> Result<Option<&str>, Failure> {
+        // Clap cannot check this rule. It ignores `requires` when the required argument conflicts with
+        // another argument that is present.
+        if self.id.is_some() && (self.dry_run || self.filter != FilterArgs::default()) {
+            let text = "filters and --dry-run go with --all-matching, or name one run: not both";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        Ok(self.id.as_deref())
+    }
+}
+
+const COLUMNS: [Column<RunSummary>; 10] = [
+    column("STATUS", |run, _| style::status(shown_status(run))),
+    ids_column("RUN", |run, _| run.id.clone()),
+    text_column("WORKFLOW", |run, _| run.workflow_version.clone().unwrap_or_else(|| run.workflow.clone())),
+    optional_column("TITLE", |run, _| run.title.clone().unwrap_or_default()),
+    spare_column("TRIGGER", |run, _| run.started_by.clone()),
+    column("STEPS", |run, _| format!("{}/{}", run.steps_done, run.steps_total)),
+    column("STARTED", |run, out| values::time(run.started_at.or(Some(run.created_at)), out)),
+    column("DURATION", |run, _| values::millis(run.duration_ms)),
+    wide("PRIORITY", |run, _| run.priority.level().to_string()),
+    wide("LABELS", |run, _| {
+        run.labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
+    }),
+];
+
+pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Result<(), Failure> {
+    let client = client(global)?;
+    match command {
+        RunsCommand::List(args) => {
+            show_or_watch(global, out, args.watch, async |out| list(out, &client, &args).await).await
+        }
+        RunsCommand::Get { id, watch } => {
+            let id = with_timeout(global, ids::run(&client, &id, Access::Read)).await?;
+            show_or_watch(global, out, watch, async |out| get(out, &client, &id).await).await
+        }
+        RunsCommand::Watch { id, no_exit_status } => {
+            let id = with_timeout(global, ids::run(&client, &id, Access::Read)).await?;
+            watch_run(global, out, &client, &id, !no_exit_status).await
+        }
+        RunsCommand::Logs(args) => with_timeout(global, logs::show_run(out, &client, args)).await,
+        RunsCommand::Explain { id } => {
+            with_timeout(global, async {
+                let id = ids::run(&client, &id, Access::Read).await?;
+                let explanation = client.runs().explain(&id).await?;
+                out.item(&explanation, &explanation.id, || explain::text(out, &explanation))
+            })
+            .await
+        }
+        RunsCommand::Cancel(args) => apply_action(global, out, &client, BatchAction::Cancel, args).await,
+        RunsCommand::Pause(args) => apply_action(global, out, &client, BatchAction::Pause, args).await,
+        RunsCommand::Resume(args) => apply_action(global, out, &client, BatchAction::Resume, args).await,
+        RunsCommand::Delete(args) => apply_action(global, out, &client, BatchAction::Delete, args).await,
+        RunsCommand::Terminate(args) => {
+            apply_action(global, out, &client, BatchAction::Terminate, args).await
+        }
+        RunsCommand::Signal { id, name, data } => {
+            let run = with_timeout(global, handle(global, &client, &id)).await?;
+            with_timeout(global, signal(out, &run, &name, data.as_deref())).await
+        }
+        RunsCommand::Approve(args) => with_timeout(global, decide(global, out, &client, args, true)).await,
+        RunsCommand::Reject(args) => with_timeout(global, decide(global, out, &client, args, false)).await,
+        RunsCommand::Retry(args) => match args.of.one()? {
+            Some(id) => {
+                let run = with_timeout(global, handle(global, &client, id)).await?;
+                with_timeout(global, retry::retry(out, &client, &run, &args)).await
+            }
+            None => bulk(global, out, &client, BatchAction::Retry, args.of).await,
+        },
+        RunsCommand::Rerun(args) => {
+            let run = with_timeout(global, handle(global, &client, &args.id)).await?;
+            with_timeout(global, retry::rerun(out, &client, &run, args)).await
+        }
+    }
+}
+
+async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure> {
+    let RunFilter { status, workflow, label, since, until, q } = args.filter.to_filter();
+    let limit = Some(if args.all { 500 } else { args.limit });
+    let (cursor, sort) = (args.cursor.clone(), args.sort.clone());
+    let mut query = RunsQuery { status, workflow, limit, cursor, label, since, until, q, sort, fields: None };
+    let mut page = client.runs().list(&query).await?;
+    while args.all && page.next_cursor.is_some() {
+        query.cursor = page.next_cursor.take();
+        let more = client.runs().list(&query).await?;
+        page.items.extend(more.items);
+        page.next_cursor = more.next_cursor;
+    }
+    out.page(&page, &COLUMNS, |run| run.id.clone())
+}
+
+async fn get(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
+    let view = client.runs().get(id).await?;
+    let items = if out.is_human_readable() { items_of(client, &view).await? } else { Items::default() };
+    out.item(&view, &view.id, || run_text(out, &view, &items))
+}
+
+/// Fetches the items of a run's `foreach` steps. If there are too many to show, running and unsuccessful
+/// items take priority.
+async fn items_of(client: &Client, view: &RunView) -> Result<Items, Failure> {
+    const SHOWN: usize = 20;
+    let (run, mut items) = (client.runs().handle(&view.id), Items::default());
+    for step in &view.steps {
+        let Some(counts) = &step.items else { continue };
+        items.total += counts.total;
+        let mut of_step: Vec<ItemView> = Vec::new();
+        let first = (counts.total as usize > SHOWN).then(|| "running,failed,timed_out,cancelled".to_owned());
+        for status in first.into_iter().map(Some).chain([None]) {
+            let query = ItemsQuery { status, limit: u32::try_from(SHOWN).ok(), cursor: None };
+            let page = run.items(&step.id, &query).await?;
+            let is_new = |item: &ItemView| !of_step.iter().any(|known| known.index == item.index);
+            let more: Vec<ItemView> = page.items.into_iter().filter(is_new).collect();
+            of_step.extend(more);
+        }
+        of_step.truncate(SHOWN);
+        of_step.sort_by_key(|item| item.index);
+        items.shown.extend(of_step.into_iter().map(|item| (step.id.clone(), item)));
+    }
+    Ok(items)
+}
+
+async fn apply_action(
+    global: &Global,
+    out: &Out,
+    client: &Client,
+    action: BatchAction,
+    args: RunActionArgs,
+) -> Result<(), Failure> {
+    let Some(id) = args.one()? else { return bulk(global, out, client, action, args).await };
+    let id = with_timeout(global, ids::run(client, id, Access::Change(global))).await?;
+    let (handle, reason) = (client.runs().handle(&id), args.reason.as_deref());
+    if action == BatchAction::Delete {
+        confirm(global, &format!("Delete {id} for good?"))?;
+        with_timeout(global, async { Ok(handle.delete().await?) }).await?;
+        return out
+            .item(&serde_json::json!({ "id": id, "deleted": true }), &id, || format!("Run {id} is deleted"));
+    }
+    let request = async {
+        match action {
+            BatchAction::Pause => Ok(handle.pause(reason).await?),
+            BatchAction::Resume => Ok(handle.resume(reason).await?),
+            BatchAction::Terminate => Ok(handle.terminate(reason).await?),
+            BatchAction::Cancel | BatchAction::Retry | BatchAction::Delete | BatchAction::Unknown(_) => {
+                Ok(handle.cancel(reason).await?)
+            }
+        }
+    };
+    let status = with_timeout(global, request).await?;
+    if action == BatchAction::Cancel && status == RunStatus::Running {
+        let advice = "its steps have ended, and its handlers run to their end; to end the run at once:";
+        out.hint(&format!("{advice} orc runs terminate {id}"));
+    }
+    print_status(out, id, status)
+}
+
+async fn signal(out: &Out, run: &RunHandle, name: &str, data: Option<&str>) -> Result<(), Failure> {
+    let data = data.map_or(serde_json::Value::Null, values::json_or_text);
+    let status = run.signal(name, &data).await?;
+    print_status(out, run.id().to_owned(), status)
+}
+
+async fn decide(
+    global: &Global,
+    out: &Out,
+    client: &Client,
+    args: RunDecisionArgs,
+    approved: bool,
+) -> Result<(), Failure> {
+    let view = handle(global, client, &args.run).await?.get().await?;
+    approval::decide_for_run(out, client, &view, args, approved).await
+}
+
+/// Resolves a run that will be changed.
+async fn handle(global: &Global, client: &Client, id: &str) -> Result<RunHandle, Failure> {
+    Ok(client.runs().handle(ids::run(client, id, Access::Change(global)).await?))
+}
+
+fn print_status(out: &Out, id: String, status: RunStatus) -> Result<(), Failure> {
+    let changed = RunChanged { id, status };
+    out.item(&changed, &changed.id, || {
+        format!("Run {} is {}", changed.id, style::status(changed.status.as_str()))
+    })
+}
+
+/// Returns the status to display. It is `gated` if a false condition ended the run, and `no worker` if no
+/// worker offers a required action.
+fn shown_status(run: &RunSummary) -> &str {
+    match run.conclusion.as_deref() {
+        Some("gated") => "gated",
+        _ if run.awaits_worker => "no worker",
+        _ => run.status.as_str(),
+    }
+}

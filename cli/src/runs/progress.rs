@@ -1,0 +1,238 @@
+//! Shows the progress of a run on stderr. On a terminal, the lines are updated in place. Otherwise, each
+//! change prints a new line.
+
+use std::{
+    collections::HashMap,
+    io::IsTerminal,
+    time::{Duration, Instant},
+};
+
+use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use orc_client::wire::{RunView, StepStatus, StepView};
+use serde_json::Value;
+
+use crate::{
+    args::values::{self, short_json},
+    output::{
+        note,
+        style::{Color, is_utf8, paint, status_style},
+    },
+};
+use orc_workflow::definition::duration::format_duration;
+
+/// Maximum number of active steps that are shown at the same time.
+const LINES_MAX: usize = 16;
+const NAME_MIN: usize = 18;
+const DETAIL_MAX: usize = 70;
+
+pub(super) struct Progress {
+    begun: Instant,
+    screen: Option<Screen>,
+    /// The last printed status and attempt of each step.
+    printed: HashMap<String, (StepStatus, u32)>,
+    printed_status: Option<String>,
+    name_width: usize,
+    quiet: bool,
+    plain: bool,
+}
+
+/// The lines that are updated in place.
+struct Screen {
+    all: MultiProgress,
+    total: ProgressBar,
+    steps: HashMap<String, ProgressBar>,
+}
+
+impl Progress {
+    /// If `quiet` is set, nothing is drawn.
+    pub(super) fn new(quiet: bool) -> Progress {
+        // `indicatif` does not use `anstream`, so decide here whether colors are allowed.
+        let plain = anstream::AutoStream::choice(&std::io::stderr()) == anstream::ColorChoice::Never;
+        let screen = (!quiet && std::io::stderr().is_terminal()).then(|| Screen::new(plain));
+        Progress {
+            begun: Instant::now(),
+            screen,
+            printed: HashMap::new(),
+            printed_status: None,
+            name_width: NAME_MIN,
+            quiet,
+            plain,
+        }
+    }
+
+    /// Draws the run. `age` is the time since its state was read.
+    pub(super) fn draw(&mut self, run: &RunView, age: Duration) {
+        if self.quiet {
+            return;
+        }
+        let longest = run.steps.iter().map(|step| title(step).chars().count()).max().unwrap_or(0);
+        self.name_width = longest.clamp(NAME_MIN, 40);
+        for step in &run.steps {
+            self.draw_step(step, age);
+        }
+        self.draw_run(run);
+    }
+
+    /// Removes the lines that are updated in place. The lines of finished steps remain.
+    pub(super) fn finish(&mut self) {
+        if let Some(screen) = self.screen.take() {
+            screen.steps.values().for_each(ProgressBar::finish_and_clear);
+            screen.total.finish_and_clear();
+        }
+    }
+
+    fn draw_step(&mut self, step: &StepView, age: Duration) {
+        let now = (step.status.clone(), step.attempts);
+        let changed = self.printed.get(&step.id) != Some(&now);
+        let line = self.line(step, age);
+        match (&mut self.screen, step.status.is_terminal(), is_active(&step.status)) {
+            (Some(screen), true, _) if changed => screen.finish_step(&step.id, &line),
+            (Some(screen), false, true) => screen.update_step(&step.id, line),
+            (Some(_), ..) => {}
+            (None, true, _) | (None, _, true) if changed => note(&line),
+            (None, ..) => {}
+        }
+        self.printed.insert(step.id.clone(), now);
+    }
+
+    fn draw_run(&mut self, run: &RunView) {
+        let done = run.steps.iter().filter(|step| step.status.is_terminal()).count();
+        let status = run.status.to_string();
+        let waits = run.waiting_for.as_ref().and_then(|waiting| waiting.detail.clone());
+        match &self.screen {
+            Some(screen) => {
+                let shown = if status == "running" { String::new() } else { format!("  {status}") };
+                let why = waits.map(|why| format!(": {why}")).unwrap_or_default();
+                screen.total.set_length(run.steps.len() as u64);
+                screen.total.set_position(done as u64);
+                screen.total.set_message(format!("{}{shown}{why}", format_duration(self.begun.elapsed())));
+            }
+            None => {
+                let is_blocked = matches!(status.as_str(), "queued" | "paused" | "waiting" | "cancelling");
+                let printed = self.printed_status.replace(status.clone());
+                if is_blocked && printed.as_deref() != Some(&status) {
+                    let why = waits.map(|why| format!(": {why}")).unwrap_or_default();
+                    note(&format!("{} run is {status}{why}", status_style(&status).glyph()));
+                }
+            }
+        }
+    }
+
+    fn line(&self, step: &StepView, age: Duration) -> String {
+        let duration = match step.duration_ms.map(Duration::from_millis) {
+            Some(duration) if step.status.is_terminal() => format_duration(duration),
+            Some(duration) => format_duration(duration + age),
+            None => String::new(),
+        };
+        let name: String = title(step).chars().take(self.name_width).collect();
+        let width = self.name_width;
+        let line = format!(
+            "{} {name:width$}  {duration:>8}   {}",
+            status_style(step.status.as_str()).glyph(),
+            detail(step)
+        );
+        let line = line.trim_end();
+        if self.plain { anstream::adapter::strip_str(line).to_string() } else { line.to_owned() }
+    }
+}
+
+impl Screen {
+    fn new(plain: bool) -> Screen {
+        let all = MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(10));
+        let total = all.add(ProgressBar::new(0));
+        let (chars, bar) = match (is_utf8(), plain) {
+            (true, false) => ("━╸━", "{bar:46.green/black.bright}"),
+            (true, true) => ("━╸ ", "{bar:46}"),
+            (false, _) => ("#>-", "[{bar:46}]"),
+        };
+        // If the template were invalid, the bar would keep its default style.
+        if let Ok(style) = ProgressStyle::with_template(&format!("{bar}  {{pos}}/{{len}}   {{msg}}")) {
+            total.set_style(style.progress_chars(chars));
+        }
+        Screen { all, total, steps: HashMap::new() }
+    }
+
+    fn update_step(&mut self, id: &str, line: String) {
+        if self.steps.len() >= LINES_MAX && !self.steps.contains_key(id) {
+            return;
+        }
+        let (all, total) = (&self.all, &self.total);
+        let bar = self.steps.entry(id.to_owned()).or_insert_with(|| {
+            let bar = all.insert_before(total, ProgressBar::new_spinner());
+            if let Ok(style) = ProgressStyle::with_template("{msg}") {
+                bar.set_style(style);
+            }
+            bar
+        });
+        bar.set_message(line);
+        bar.tick();
+    }
+
+    /// Prints the final line of a step above the lines that are updated in place.
+    fn finish_step(&mut self, id: &str, line: &str) {
+        if let Some(bar) = self.steps.remove(id) {
+            bar.finish_and_clear();
+        }
+        // If the terminal is gone, the line is lost.
+        self.all.println(line).ok();
+    }
+}
+
+fn title(step: &StepView) -> &str {
+    if step.name.is_empty() { &step.id } else { &step.name }
+}
+
+fn is_active(status: &StepStatus) -> bool {
+    use StepStatus::{Evaluating, Retrying, Running, Waiting};
+    matches!(status, Evaluating | Retrying | Running | Waiting)
+}
+
+/// The text after the name of a step: its result, its worker, or its error.
+fn detail(step: &StepView) -> String {
+    // If the step is running, its error comes from the previous attempt and is not shown.
+    if let Some(error) = step.error.as_ref().filter(|_| step.status != StepStatus::Running) {
+        return paint(Color::Red, &cut(&format!("{}: {}", error.code, error.message)));
+    }
+    if let Some(decision) = step.decision {
+        return format!("{} {decision}", if is_utf8() { "→" } else { "->" });
+    }
+    if step.status.is_terminal() {
+        return if step.status == StepStatus::Completed { result(step) } else { step.status.to_string() };
+    }
+    let mut parts = Vec::new();
+    parts.extend(step.component.as_ref().map(|component| format!("worker {component}")));
+    parts.extend((step.attempts > 1).then(|| format!("attempt {}", step.attempts)));
+    parts.extend(match &step.items {
+        Some(items) => Some(values::items(items)),
+        None => step.waiting_for.as_ref().and_then(|waiting| waiting.detail.clone()),
+    });
+    parts.extend((step.status != StepStatus::Running).then(|| step.status.to_string()));
+    cut(&parts.join(" · "))
+}
+
+/// Summarizes a step's output by its scalar values, such as `accuracy=0.91 rows=10`.
+fn result(step: &StepView) -> String {
+    let output = step.output.as_deref().and_then(|raw| serde_json::from_str::<Value>(raw.get()).ok());
+    match output {
+        Some(Value::Object(map)) => {
+            let plain = map.iter().filter(|(_, value)| {
+                value.is_number() || value.is_boolean() || value.as_str().is_some_and(|text| !text.is_empty())
+            });
+            let parts: Vec<String> = plain
+                .map(|(name, value)| {
+                    format!("{name}={}", value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+                })
+                .filter(|part| part.chars().count() <= 30 && !part.contains('\n'))
+                .take(3)
+                .collect();
+            cut(&parts.join(" "))
+        }
+        Some(_) | None => short_json(step.output.as_ref(), 40),
+    }
+}
+
+fn cut(text: &str) -> String {
+    let line = text.lines().next().unwrap_or_default();
+    let short: String = line.chars().take(DETAIL_MAX).collect();
+    if short.len() < text.trim_end().len() { format!("{short}…") } else { short }
+}

@@ -1,0 +1,89 @@
+//! `orc runs retry` and `orc runs rerun`. Both start a new run that can reuse the results of an earlier run.
+
+use clap::Args;
+use orc_client::{
+    Client, RunHandle,
+    wire::{RerunRun, RetryRun, RunStarted},
+};
+use serde_json::{Map, Value};
+
+use super::RunActionArgs;
+use crate::{
+    Failure, Out,
+    args::{ids, inputs::Types, values},
+    output::style,
+};
+
+#[derive(Debug, Args)]
+pub struct RetryArgs {
+    #[command(flatten)]
+    pub(super) of: RunActionArgs,
+    /// Reuses the results of completed steps (the default)
+    #[arg(long, conflicts_with = "all")]
+    failed_only: bool,
+    /// Runs all steps again
+    #[arg(long, conflicts_with = "all_matching")]
+    all: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct RerunArgs {
+    /// Run id, a unique prefix of one, or @last
+    pub(super) id: String,
+    /// Step to start from, or one foreach item such as `evaluate[7]`
+    #[arg(long, value_name = "STEP")]
+    from_step: Option<String>,
+    /// Overrides an input of the original run; the value is converted to its declared type
+    #[arg(short = 'i', value_name = "KEY=VALUE", value_parser = values::pair)]
+    input_value: Vec<(String, String)>,
+    /// Replaces the config of the step given by --from-step, which must be a task
+    #[arg(long, value_name = "JSON", requires = "from_step")]
+    step_input: Option<String>,
+}
+
+/// Starts a run that continues from the failed steps.
+pub(super) async fn retry(
+    out: &Out,
+    client: &Client,
+    run: &RunHandle,
+    args: &RetryArgs,
+) -> Result<(), Failure> {
+    let started = run.retry(&RetryRun { failed_only: Some(!args.all) }).await?;
+    ids::remember(client, &started.run_id);
+    print_started(out, &started)
+}
+
+/// Starts a run that repeats an earlier one.
+pub(super) async fn rerun(
+    out: &Out,
+    client: &Client,
+    run: &RunHandle,
+    args: RerunArgs,
+) -> Result<(), Failure> {
+    let raw = |value: &Value| orc_client::wire::raw(value).map_err(Failure::serialization);
+    let inputs = match args.input_value.is_empty() {
+        true => Map::new(),
+        false => {
+            Types::of_run(client, &run.get().await?, &args.input_value).await?.read_all(&args.input_value)
+        }
+    };
+    let request = RerunRun {
+        from_step: args.from_step,
+        inputs: if inputs.is_empty() { None } else { Some(raw(&Value::Object(inputs))?) },
+        step_input: args.step_input.as_deref().map(|text| raw(&values::json_or_text(text))).transpose()?,
+    };
+    let started = run.rerun(&request).await?;
+    ids::remember(client, &started.run_id);
+    print_started(out, &started)
+}
+
+fn print_started(out: &Out, started: &RunStarted) -> Result<(), Failure> {
+    out.item(started, &started.run_id, || {
+        let of = started.origin.as_ref().map(|origin| format!(", a {} of {}", origin.how, origin.run_id));
+        let duplicate_note = if started.deduplicated { ", which was active already" } else { "" };
+        let status = style::status(started.status.as_str());
+        format!("Run {} is {status}{}{duplicate_note}", started.run_id, of.unwrap_or_default())
+    })?;
+    out.hint(&format!("watch it: orc runs watch {}", started.run_id));
+    Ok(())
+}

@@ -1,0 +1,251 @@
+//! `orc run`: starts a run from a workflow file or a stored workflow, and optionally watches it until it
+//! ends. A file is validated before it is sent.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::Args;
+use orc_client::{
+    Client, RunStatus, Workflow,
+    wire::{Priority, RunStarted, RunView, WorkflowValidated, codes},
+};
+use orc_domain::Labels;
+use serde_json::{Value, json};
+
+use super::{follow::follow, progress::Progress};
+use crate::{
+    Failure, Global, Out,
+    args::{
+        ids,
+        inputs::{InputArgs, Inputs, Types},
+        suggestion, values,
+    },
+    connect::{client, interrupted, with_timeout},
+    failure::headline,
+    output::{
+        note,
+        style::{bold, status_style},
+    },
+    workflow::{
+        self,
+        stored::{is_file, name_and_version},
+    },
+};
+use orc_workflow::definition::{Compiled, duration::format_duration};
+
+/// How long to wait for a node to report which secrets exist.
+const SECRETS_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Starts a run of a workflow, from a file or by the name of a stored workflow.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Examples:\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc run pipeline.yaml --input-file inputs.json --label team=ml --priority high\n  cat pipeline.yaml | orc run - --dry-run\n  orc run nightly-eval@3 -i depth=2\n  orc run pr-pipeline --trigger-file push.json"
+)]
+pub struct RunArgs {
+    /// YAML or JSON file, - for stdin, or NAME or NAME@VERSION of a stored workflow
+    workflow: String,
+    #[command(flatten)]
+    inputs: InputArgs,
+    /// JSON file to pass as trigger.body, for testing a webhook workflow; - is stdin
+    #[arg(long, value_name = "FILE")]
+    trigger_file: Option<PathBuf>,
+    /// Watches the run until it ends
+    #[arg(short, long, conflicts_with = "detach")]
+    watch: bool,
+    /// Returns when the run is accepted (the default)
+    #[arg(short, long)]
+    detach: bool,
+    /// Label for finding the run later
+    #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::label)]
+    label: Vec<(String, String)>,
+    /// Priority: LOW, NORMAL, HIGH, CRITICAL, URGENT or 1 to 5
+    #[arg(long, value_parser = values::priority)]
+    priority: Option<Priority>,
+    /// Repeating the command with the same key does not start a second run
+    #[arg(long, value_name = "KEY")]
+    idempotency_key: Option<String>,
+    /// If an active run of the workflow has the same dedupe value, returns that run instead of starting one
+    #[arg(long, value_name = "WORD")]
+    dedupe: Option<String>,
+    /// Overrides the concurrency group that the workflow defines
+    #[arg(long, value_name = "NAME")]
+    concurrency_key: Option<String>,
+    /// Checks the file and the inputs and shows the plan, but starts nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Exits with 0 even if the watched run fails
+    #[arg(long)]
+    no_exit_status: bool,
+}
+
+pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(), Failure> {
+    let body = args.trigger_file.as_deref().map(values::read_json).transpose()?;
+    let client = client(global)?;
+    let (title, workflow, inputs, file_labels) = match is_file(&args.workflow) {
+        true => {
+            let (compiled, inputs) = compile_with_inputs(&args)?;
+            if args.dry_run {
+                workflow::show_plan(out, &compiled)?;
+                return check_secrets(&client, &compiled).await;
+            }
+            let source: Value =
+                serde_json::from_str(compiled.definition.source.as_str()).map_err(Failure::serialization)?;
+            (compiled.definition.name.to_string(), Workflow::definition(source), inputs, compiled.labels)
+        }
+        false => {
+            let (name, version) = name_and_version(&args.workflow)?;
+            if args.dry_run {
+                let message = "--dry-run is for files; orc workflow graph NAME shows a stored workflow";
+                return Err(Failure::Usage(message.to_owned()));
+            }
+            let workflow = match version {
+                Some(version) => Workflow::version(name, version),
+                None => Workflow::named(name),
+            };
+            let types = with_timeout(global, args.inputs.types_of_stored(&client, &args.workflow)).await;
+            let inputs =
+                args.inputs.read(&types.map_err(|failure| suggest_runs_command(failure, &args.workflow))?)?;
+            (args.workflow.clone(), workflow, inputs, Labels::new())
+        }
+    };
+    let mut start = client.runs().start(workflow).started_by("cli");
+    for (name, value) in inputs {
+        start = start.input(name, value);
+    }
+    let file_labels = file_labels.iter().map(|(name, value)| (name.to_string(), value.to_string()));
+    for (name, value) in file_labels.chain(args.label) {
+        start = start.label(name, value);
+    }
+    if let Some(priority) = args.priority {
+        start = start.priority(priority);
+    }
+    if let Some(key) = args.idempotency_key {
+        start = start.idempotency_key(key);
+    }
+    if let Some(word) = args.dedupe {
+        start = start.dedupe(word);
+    }
+    if let Some(name) = args.concurrency_key {
+        start = start.concurrency_key(name);
+    }
+    if let Some(body) = body {
+        start = start.trigger(json!({ "body": body }));
+    }
+    let sent = with_timeout(global, async { Ok(start.send_told().await?) }).await;
+    let (handle, started) = sent.map_err(|failure| suggest_runs_command(failure, &args.workflow))?;
+    ids::remember(&client, handle.id());
+    let duplicate_note = if started.deduplicated { ", which was active already" } else { "" };
+    if args.watch {
+        out.hint(&format!("Run {} of {title}{duplicate_note}", bold(handle.id())));
+        return watch_run(global, out, &client, handle.id(), !args.no_exit_status).await;
+    }
+    let status = handle.get().await.map_or(started.status.clone(), |view| view.status);
+    let started = RunStarted { status, ..started };
+    out.item(&started, handle.id(), || {
+        format!("Run {} of {title}{duplicate_note} is {}", handle.id(), started.status)
+    })?;
+    out.hint(&format!("watch it: orc runs watch {}", handle.id()));
+    Ok(())
+}
+
+/// Adds a suggestion if the name of an unknown workflow is a subcommand of `orc runs`, as in `orc run list`.
+fn suggest_runs_command(failure: Failure, word: &str) -> Failure {
+    let is_unknown = matches!(&failure, Failure::Call(error) if error.code() == codes::NOT_FOUND);
+    match suggestion(&["orc", "run", word].map(Into::into)).filter(|_| is_unknown) {
+        Some(command) => failure.advise(format!("did you mean `{command}`?")),
+        None => failure,
+    }
+}
+
+/// Compiles the workflow file and validates the inputs.
+fn compile_with_inputs(args: &RunArgs) -> Result<(Compiled, Inputs), Failure> {
+    let text = values::read_bytes(Path::new(&args.workflow))?;
+    let compiled = workflow::compile_or_print_errors(&args.workflow, text)?;
+    let inputs = args.inputs.read(&Types::Declared(compiled.inputs.clone()))?;
+    if let Err(errors) = compiled.inputs.resolve(&Value::Object(inputs.clone())) {
+        errors.0.iter().for_each(|error| headline("INPUT", &error.message));
+        return Err(Failure::Definition);
+    }
+    Ok((compiled, inputs))
+}
+
+/// Asks a node whether the secrets of the workflow exist, because a run without them would be rejected.
+async fn check_secrets(client: &Client, compiled: &Compiled) -> Result<(), Failure> {
+    if compiled.secrets.is_empty() {
+        return Ok(());
+    }
+    let source: Value =
+        serde_json::from_str(compiled.definition.source.as_str()).map_err(Failure::serialization)?;
+    match tokio::time::timeout(SECRETS_CHECK_TIMEOUT, client.workflows().validate(&source)).await {
+        Ok(Ok(WorkflowValidated { missing_secrets, .. })) if missing_secrets.is_empty() => Ok(()),
+        Ok(Ok(WorkflowValidated { missing_secrets, .. })) => {
+            let names = missing_secrets.join(", ");
+            Err(Failure::Conflict(format!("a run would be refused: no node has the secret {names}")))
+        }
+        Ok(Err(_)) | Err(_) => {
+            let names = compiled.secrets.join(", ");
+            note(&format!("no node was reached, so it is not known whether there is a secret {names}"));
+            Ok(())
+        }
+    }
+}
+
+/// Watches a run until it ends. The progress goes to stderr, the result to stdout.
+pub(crate) async fn watch_run(
+    global: &Global,
+    out: &Out,
+    client: &Client,
+    id: &str,
+    exit_status: bool,
+) -> Result<(), Failure> {
+    let mut progress = Progress::new(global.quiet || out.is_structured());
+    let followed = tokio::select! {
+        followed = with_timeout(global, follow(client, id, |view, age| progress.draw(view, age))) => followed,
+        () = interrupted() => Err(Failure::Interrupted),
+    };
+    progress.finish();
+    let view = match followed {
+        Ok(view) => view,
+        Err(failure) => {
+            if matches!(failure, Failure::Interrupted | Failure::Timeout(_)) {
+                note(&format!("the run goes on: orc runs watch {id}   (to end it: orc runs cancel {id})"));
+            }
+            return Err(failure);
+        }
+    };
+    Failure::ignoring_closed_stdout(out.item(&view, id, || result_text(&view)))?;
+    match view.status {
+        RunStatus::Completed => Ok(()),
+        _ if !exit_status => Ok(()),
+        _ => Err(Failure::NotCompleted),
+    }
+}
+
+/// The result of a run: its conclusion, followed by the error or the outputs.
+pub(crate) fn result_text(view: &RunView) -> String {
+    let status = view.status.as_str();
+    let mut word: String = status.replace('_', " ");
+    if let Some(first) = word.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    let conclusion = match view.conclusion.as_deref() {
+        Some(conclusion) if conclusion != status && !matches!(conclusion, "success" | "failure") => {
+            format!(" ({conclusion})")
+        }
+        Some(_) | None => String::new(),
+    };
+    let took = view
+        .duration_ms
+        .map(|millis| format!(" in {}", format_duration(std::time::Duration::from_millis(millis))));
+    let mut text = format!("{} {word}{conclusion}{}", status_style(status).glyph(), took.unwrap_or_default());
+    if let Some(error) = &view.error {
+        text.push_str(&format!("\n  {}: {}", error.code, error.message.replace('\n', "\n    ")));
+    }
+    let outputs = values::short_json(view.outputs.as_ref(), 2_000);
+    if view.status == RunStatus::Completed && !outputs.is_empty() && outputs != "{}" {
+        text.push_str(&format!("\n  outputs {outputs}"));
+    }
+    text
+}

@@ -1,0 +1,89 @@
+//! Finds and reads the workflow files given as arguments. A folder stands for all workflow files in it.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::{Failure, args::values, output::note};
+use orc_workflow::text;
+
+pub(super) struct WorkflowFile {
+    pub(super) name: String,
+    pub(super) text: Vec<u8>,
+}
+
+/// Reads all given files and folders. The files of a folder are sorted by name.
+pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<WorkflowFile>, Failure> {
+    let mut files = Vec::new();
+    for path in paths {
+        if !path.is_dir() {
+            files.push(WorkflowFile { name: path.display().to_string(), text: values::read_bytes(path)? });
+            continue;
+        }
+        let before = files.len();
+        for path in of_folder(path)? {
+            let (name, text) = (path.display().to_string(), values::read_bytes(&path)?);
+            match is_other_document(&text) {
+                true => note(&format!("{name}: left out, it has neither `name` nor `steps`")),
+                false => files.push(WorkflowFile { name, text }),
+            }
+        }
+        if files.len() == before {
+            let text = format!("{} has no workflow file: .yaml, .yml or .json", path.display());
+            return Err(Failure::Usage(text));
+        }
+    }
+    Ok(files)
+}
+
+fn of_folder(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let wrong = |error: std::io::Error| Failure::file(folder, &error);
+    let entries = std::fs::read_dir(folder).map_err(wrong)?;
+    let paths: Result<Vec<PathBuf>, _> = entries.map(|entry| entry.map(|entry| entry.path())).collect();
+    let is_document = |path: &PathBuf| {
+        let ending = path.extension().and_then(|ending| ending.to_str());
+        path.is_file() && ending.is_some_and(|ending| ["yaml", "yml", "json"].contains(&ending))
+    };
+    let mut paths: Vec<PathBuf> = paths.map_err(wrong)?.into_iter().filter(is_document).collect();
+    paths.sort();
+    Ok(paths)
+}
+
+/// Whether a YAML or JSON file holds something other than a workflow, such as inputs or settings. A file that
+/// cannot be parsed counts as a workflow, so that the compiler reports its errors.
+fn is_other_document(bytes: &[u8]) -> bool {
+    let Ok(text) = text::decode(bytes) else { return false };
+    match serde_saphyr::from_str::<Value>(&text) {
+        Ok(Value::Object(map)) => !map.contains_key("name") && !map.contains_key("steps"),
+        Ok(_) | Err(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_stands_for_its_workflow_files() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let put = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).expect("a file");
+        put("b.yaml", "name: B\nsteps: []\n");
+        put("a.json", r#"{"name": "A"}"#);
+        put("inputs.json", r#"{"version": "3.10"}"#);
+        put("wrong.yml", "steps: [");
+        put("notes.txt", "name: no");
+        std::fs::create_dir(folder.path().join("more.yaml")).expect("a folder");
+        let read_names = |paths: &[PathBuf]| -> Result<Vec<String>, Failure> {
+            let name =
+                |file: WorkflowFile| Path::new(&file.name).file_name().map(|name| name.display().to_string());
+            Ok(read(paths)?.into_iter().filter_map(name).collect())
+        };
+        let found = read_names(&[folder.path().to_owned()]).expect("the folder can be read");
+        assert_eq!(found, ["a.json", "b.yaml", "wrong.yml"]);
+        assert_eq!(
+            read_names(&[folder.path().join("notes.txt")]).expect("a named file is accepted"),
+            ["notes.txt"]
+        );
+        assert!(read_names(&[folder.path().join("more.yaml")]).is_err(), "an empty folder is a mistake");
+    }
+}

@@ -1,0 +1,322 @@
+//! `orc workflow`: defines the subcommands and implements validation and plans, which need no cluster.
+
+mod files;
+pub(crate) mod stored;
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use orc_domain::{ClusterConfig, StepKind};
+use serde_json::{Value, json};
+
+use crate::{
+    Failure, Global, Out,
+    output::{
+        column, note,
+        style::{Color, paint},
+        watch::WatchArg,
+    },
+};
+use files::WorkflowFile;
+use orc_workflow::definition::{
+    Compiled, Compiler, DefinitionErrors, SCHEMA,
+    drawing::Drawing,
+    duration::format_duration,
+    outline::{self, StepOutline},
+};
+
+/// Output format of a graph
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum GraphFormat {
+    /// Mermaid flowchart
+    Mermaid,
+    /// Graphviz DOT
+    Dot,
+    /// Plain text
+    Text,
+}
+
+impl From<GraphFormat> for Drawing {
+    fn from(format: GraphFormat) -> Drawing {
+        match format {
+            GraphFormat::Mermaid => Drawing::Mermaid,
+            GraphFormat::Dot => Drawing::Dot,
+            GraphFormat::Text => Drawing::Text,
+        }
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub enum WorkflowCommand {
+    /// Reports all errors in workflow files, with line and column
+    #[command(
+        after_help = "Examples:\n  orc workflow validate examples/*.yaml\n  orc workflow validate pipeline.yaml -o json"
+    )]
+    Validate {
+        /// Workflow files, YAML or JSON, or folders of them; - is stdin
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+    },
+    /// Stores workflows by name; a changed workflow becomes a new version
+    #[command(
+        after_help = "Examples:\n  orc workflow apply workflows/\n  orc workflow apply workflows/ --dry-run\n  orc workflow apply pipeline.yaml --if-version 3"
+    )]
+    Apply {
+        /// Workflow files, YAML or JSON, or folders of them; - is stdin
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+        /// Only if the stored workflow has this version; 0 means that it must not exist yet
+        #[arg(long)]
+        if_version: Option<u64>,
+        /// Only shows the differences from the stored workflows
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Lists workflows
+    #[command(visible_alias = "ls", after_help = "Example:\n  orc workflow list -o wide")]
+    List {
+        /// Maximum number of results per page
+        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=500))]
+        limit: u32,
+        /// Continues from the cursor that the previous page printed
+        #[arg(long)]
+        cursor: Option<String>,
+        #[command(flatten)]
+        watch: WatchArg,
+    },
+    /// Shows a workflow and its definition
+    #[command(
+        after_help = "Examples:\n  orc workflow get nightly-eval\n  orc workflow get nightly-eval@3 -o yaml"
+    )]
+    Get {
+        /// The workflow's name, or NAME@VERSION
+        name: String,
+        #[command(flatten)]
+        watch: WatchArg,
+    },
+    /// Lists the versions of a workflow, newest first
+    #[command(after_help = "Example:\n  orc workflow versions nightly-eval")]
+    Versions {
+        /// The workflow's name
+        name: String,
+        /// Maximum number of results per page
+        #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=500))]
+        limit: u32,
+        /// Continues from the cursor that the previous page printed
+        #[arg(long)]
+        cursor: Option<String>,
+        #[command(flatten)]
+        watch: WatchArg,
+    },
+    /// Shows the differences between two versions of a workflow
+    #[command(after_help = "Example:\n  orc workflow diff nightly-eval 2 3")]
+    Diff {
+        /// The workflow's name
+        name: String,
+        /// The older version
+        from: u64,
+        /// The newer version
+        to: u64,
+    },
+    /// Draws the steps of a workflow, from a file or by the name of a stored workflow
+    #[command(
+        after_help = "Examples:\n  orc workflow graph nightly-eval\n  orc workflow graph pipeline.yaml --format mermaid\n  orc workflow graph nightly-eval@2 --format dot | dot -Tsvg > graph.svg"
+    )]
+    Graph {
+        /// File, or NAME or NAME@VERSION of a stored workflow
+        workflow: String,
+        /// Output format of the graph
+        #[arg(long, value_enum, default_value_t = GraphFormat::Text)]
+        format: GraphFormat,
+    },
+    /// Pauses a workflow, so that it cannot be started by name, schedule or webhook
+    #[command(after_help = "Example:\n  orc workflow pause nightly-eval")]
+    Pause {
+        /// The workflow's name
+        name: String,
+    },
+    /// Resumes a paused workflow
+    #[command(after_help = "Example:\n  orc workflow resume nightly-eval")]
+    Resume {
+        /// The workflow's name
+        name: String,
+    },
+    /// Deletes a workflow with its versions and schedules; its runs continue
+    #[command(visible_alias = "rm", after_help = "Example:\n  orc workflow delete nightly-eval --yes")]
+    Delete {
+        /// The workflow's name
+        name: String,
+    },
+    /// Prints the JSON Schema of workflow files, for editors
+    #[command(after_help = "Example:\n  orc workflow schema > workflow.schema.json")]
+    Schema,
+}
+
+pub(crate) async fn run(global: &Global, out: &Out, command: WorkflowCommand) -> Result<(), Failure> {
+    match command {
+        WorkflowCommand::Validate { files } => validate(out, &files),
+        WorkflowCommand::Schema => Out::raw(SCHEMA.as_bytes()),
+        command => stored::run(global, out, command).await,
+    }
+}
+
+fn validate(out: &Out, files: &[PathBuf]) -> Result<(), Failure> {
+    let mut documents = Vec::new();
+    let mut valid = true;
+    for WorkflowFile { name: file, text } in files::read(files)? {
+        let result = compile(&text);
+        valid &= result.is_ok();
+        if out.is_structured() {
+            documents.push(document(&file, &result));
+            continue;
+        }
+        match result {
+            Ok(compiled) => {
+                compiled.warnings.iter().for_each(|warning| note(&format!("{file}: warning: {warning}")));
+                Failure::ignoring_closed_stdout(out.line(&format!("{file}: valid, {}", summary(&compiled))))?;
+            }
+            Err(errors) => note(&colored(&errors.render(&file))),
+        }
+    }
+    Failure::ignoring_closed_stdout(match documents.as_slice() {
+        many if !out.wants_one_document() => many.iter().try_for_each(|one| out.json_line(one)),
+        [only] => out.document(only),
+        many => out.document(&many),
+    })?;
+    if valid { Ok(()) } else { Err(Failure::Definition) }
+}
+
+/// Compiles a document. Errors are printed on stderr.
+pub(crate) fn compile_or_print_errors(file: &str, text: impl AsRef<[u8]>) -> Result<Compiled, Failure> {
+    compile(text.as_ref()).map_err(|errors| {
+        note(&colored(&errors.render(file)));
+        Failure::Definition
+    })
+}
+
+/// Shows the steps of a workflow and its warnings.
+pub(crate) fn show_plan(out: &Out, compiled: &Compiled) -> Result<(), Failure> {
+    let definition = &compiled.definition;
+    if out.is_structured() {
+        return out.document(&plan(compiled));
+    }
+    compiled.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+    out.hint(&format!("{}: {}", definition.name, summary(compiled)));
+    let (mut rows, mut outlines) = (Vec::new(), Vec::new());
+    outlines.push((None, outline::steps(definition)));
+    outlines.extend(outline::handlers(definition).into_iter().map(|(word, steps)| (Some(word), steps)));
+    for (handler, steps) in &outlines {
+        rows.extend(handler.map(|word| Row { step: word.to_owned(), ..Row::default() }));
+        add_rows(&mut rows, steps, usize::from(handler.is_some()));
+    }
+    out.table(
+        &rows,
+        &[
+            column("STEP", |row: &Row, _| row.step.clone()),
+            column("TYPE", |row, _| row.kind.to_owned()),
+            column("DOES", |row, _| row.does.clone()),
+            column("NEEDS", |row, _| row.needs.clone()),
+        ],
+    )
+}
+
+/// A row of the table: a step, or a heading for the steps below it.
+#[derive(Default)]
+struct Row {
+    step: String,
+    kind: &'static str,
+    does: String,
+    needs: String,
+}
+
+/// Adds a row for each step, followed by rows for its nested steps.
+fn add_rows(rows: &mut Vec<Row>, steps: &[StepOutline<'_>], depth: usize) {
+    let indent = "  ".repeat(depth);
+    for outline in steps {
+        let needs = if outline.needs.is_empty() { "-".to_owned() } else { outline.needs.join(", ") };
+        let step = format!("{indent}{}", outline.id);
+        rows.push(Row { step, kind: outline.kind, does: does(&outline.step.kind), needs });
+        for (word, inside) in [("each", &outline.each), ("compensate", &outline.compensate)] {
+            if !inside.is_empty() {
+                rows.push(Row { step: format!("{indent}  {word}"), ..Row::default() });
+                add_rows(rows, inside, depth + 2);
+            }
+        }
+    }
+}
+
+/// Summarizes a workflow in a few words, such as `4 steps, sequence, finally`.
+fn summary(compiled: &Compiled) -> String {
+    let definition = &compiled.definition;
+    let words = [compiled.mode.name()].into_iter().chain(outline::handlers(definition).into_keys());
+    format!("{} steps, {}", definition.steps.len(), words.collect::<Vec<_>>().join(", "))
+}
+
+fn compile(text: &[u8]) -> Result<Compiled, DefinitionErrors> {
+    Compiler::new(&ClusterConfig::default()).bytes(text)
+}
+
+fn document(file: &str, result: &Result<Compiled, DefinitionErrors>) -> Value {
+    match result {
+        Ok(compiled) => {
+            let mut document = plan(compiled);
+            document["file"] = json!(file);
+            document
+        }
+        Err(errors) => {
+            let errors: Vec<Value> = errors
+                .0
+                .iter()
+                .map(|error| {
+                    json!({"pointer": error.pointer, "line": error.line, "column": error.column, "code": error.code,
+                           "detail": error.message, "hint": error.hint})
+                })
+                .collect();
+            json!({"file": file, "valid": false, "errors": errors})
+        }
+    }
+}
+
+/// The steps and their dependencies, in the format of the API.
+pub(crate) fn graph(compiled: &Compiled) -> Value {
+    let definition = &compiled.definition;
+    json!({"name": compiled.workflow, "nodes": outline::steps(definition), "handlers": outline::handlers(definition)})
+}
+
+fn plan(compiled: &Compiled) -> Value {
+    let definition = &compiled.definition;
+    json!({"valid": true, "workflow": compiled.workflow, "name": &*definition.name, "mode": compiled.mode.name(),
+           "steps": outline::steps(definition), "handlers": outline::handlers(definition),
+           "secrets": compiled.secrets, "warnings": compiled.warnings})
+}
+
+fn does(kind: &StepKind) -> String {
+    match kind {
+        StepKind::Task { action, .. } => action.to_string(),
+        StepKind::Condition { expression, .. } => expression.to_string(),
+        StepKind::Parallel { children } => format!("{} children at once", children.len()),
+        StepKind::Delay { duration } => format_duration(*duration),
+        StepKind::Until { expression } => format!("until {expression}"),
+        StepKind::Signal { name } => format!("signal {name}"),
+        StepKind::Event { kind, .. } => format!("event {kind}"),
+        StepKind::Approval { approvers, .. } if approvers.is_empty() => "anybody's approval".to_owned(),
+        StepKind::Approval { approvers, .. } => format!("approval of {}", approvers.join(", ")),
+        StepKind::ForEach { items, parallel_max, .. } => format!("each of {items}, {parallel_max} at once"),
+        StepKind::Workflow { name, version: None, .. } => name.to_string(),
+        StepKind::Workflow { name, version: Some(version), .. } => format!("{name}@{version}"),
+        StepKind::State { writes, reads, .. } => {
+            let writes = writes.iter().map(|(key, _)| format!("set {key}"));
+            writes.chain(reads.iter().map(|key| format!("get {key}"))).collect::<Vec<_>>().join(", ")
+        }
+        StepKind::Message { request, .. } => {
+            let request: Value = serde_json::from_str(request.as_str()).unwrap_or_default();
+            let receiver = request["component"].as_str().unwrap_or("all components");
+            format!("{} to {receiver}", request["type"].as_str().unwrap_or_default())
+        }
+        StepKind::Emit { kind, .. } => kind.to_string(),
+    }
+}
+
+fn colored(text: &str) -> String {
+    text.trim_end().replace(" error: ", &format!(" {} ", paint(Color::Red, "error:")))
+}
