@@ -8,7 +8,7 @@ use std::{
 };
 
 /// A loopback address on which nothing listens.
-const NOBODY: &str = "http://127.0.0.1:1";
+const UNREACHABLE: &str = "http://127.0.0.1:1";
 
 fn orc(arguments: &[&str]) -> Output {
     orc_with_input(arguments, "")
@@ -96,20 +96,20 @@ fn an_invalid_configuration_exits_with_2_and_all_errors() {
 
 #[test]
 fn an_unreachable_cluster_exits_with_7_and_a_hint() {
-    let output = check(&["--addr", NOBODY, "--timeout", "1s", "status"], 7, "error[UNREACHABLE]");
+    let output = check(&["--addr", UNREACHABLE, "--timeout", "1s", "status"], 7, "error[UNREACHABLE]");
     assert!(String::from_utf8_lossy(&output.stderr).contains("hint: "));
     assert!(output.stdout.is_empty(), "errors do not go to stdout");
-    check(&["--addr", NOBODY, "--timeout", "1s", "runs", "ls", "-o", "json"], 7, "UNREACHABLE");
-    check(&["--addr", NOBODY, "--timeout", "1s", "state", "get", "a"], 7, "UNREACHABLE");
-    check(&["--addr", NOBODY, "--timeout", "1s", "runs", "ls", "--sort", "-endedAt"], 7, "UNREACHABLE");
-    check(&["--addr", NOBODY, "--timeout", "1s", "batch", "ls"], 7, "UNREACHABLE");
-    check(&["--addr", NOBODY, "healthcheck"], 1, "NOT_READY");
+    check(&["--addr", UNREACHABLE, "--timeout", "1s", "runs", "ls", "-o", "json"], 7, "UNREACHABLE");
+    check(&["--addr", UNREACHABLE, "--timeout", "1s", "state", "get", "a"], 7, "UNREACHABLE");
+    check(&["--addr", UNREACHABLE, "--timeout", "1s", "runs", "ls", "--sort", "-endedAt"], 7, "UNREACHABLE");
+    check(&["--addr", UNREACHABLE, "--timeout", "1s", "batch", "ls"], 7, "UNREACHABLE");
+    check(&["--addr", UNREACHABLE, "healthcheck"], 1, "NOT_READY");
 }
 
 #[test]
 fn refused_connections_fail_immediately() {
     let begun = Instant::now();
-    check(&["--addr", &format!("{NOBODY},{NOBODY}"), "runs", "ls"], 7, "error[UNREACHABLE]");
+    check(&["--addr", &format!("{UNREACHABLE},{UNREACHABLE}"), "runs", "ls"], 7, "error[UNREACHABLE]");
     assert!(
         begun.elapsed() < Duration::from_secs(5),
         "a cluster in failover would get ten: {:?}",
@@ -121,18 +121,18 @@ fn refused_connections_fail_immediately() {
 fn empty_variables_and_addresses_are_ignored() {
     let empty = [("ORC_ADDR", ""), ("ORC_OUTPUT", ""), ("ORC_TIMEOUT", ""), ("ORC_COLOR", "")];
     assert_eq!(orc_with(&["version"], "", &empty).status.code(), Some(0));
-    let told = |addr: &str| {
+    let printed = |addr: &str| {
         let output = orc_with(&["status"], "", &[("ORC_ADDR", addr)]);
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
-    let (code, _) = told(&format!("{NOBODY},"));
+    let (code, _) = printed(&format!("{UNREACHABLE},"));
     assert_eq!(code, Some(7));
-    let (code, text) = told("https://x");
+    let (code, text) = printed("https://x");
     assert!(code == Some(2) && text.contains("ORC_ADDR: https://x is no address"), "{text}");
 }
 
 #[test]
-fn options_of_all_commands_and_exit_codes_have_a_page_of_their_own() {
+fn orc_options_lists_global_options_and_exit_codes() {
     let shown = stdout(&check(&["options"], 0, ""));
     for part in ["--addr", "ORC_ADDR", "--no-headers", "Exit codes:", "  124 ", "  8 "] {
         assert!(shown.contains(part), "{part:?} is not in {shown}");
@@ -142,7 +142,7 @@ fn options_of_all_commands_and_exit_codes_have_a_page_of_their_own() {
 }
 
 #[test]
-fn a_log_of_json_has_no_other_lines() {
+fn a_json_log_contains_only_json_lines() {
     let arguments = ["server", "--log-format", "json", "--listen", "here"];
     let output = orc(&arguments);
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -159,7 +159,7 @@ fn a_log_of_json_has_no_other_lines() {
 #[test]
 fn an_invalid_workflow_exits_with_8_and_all_errors() {
     for arguments in
-        [&["workflow", "validate", "-"][..], &["run", "-", "--addr", NOBODY], &["run", "-", "--dry-run"]]
+        [&["workflow", "validate", "-"][..], &["run", "-", "--addr", UNREACHABLE], &["run", "-", "--dry-run"]]
     {
         let output = orc_with_input(arguments, BAD);
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -196,7 +196,7 @@ fn a_dry_run_shows_the_plan_and_needs_no_cluster() {
 }
 
 #[test]
-fn a_plan_shows_what_is_inside_steps_and_the_handlers() {
+fn a_plan_shows_nested_steps_and_handlers() {
     let workflow = "name: W\nsteps: [{ id: a, foreach: { items: [1] }, workflow: other@2, compensate: { run: undo } }]\n\
                     onFailure: [{ message: { component: linear, type: failed } }]\n";
     let shown = stdout(&orc_with_input(&["run", "-", "--dry-run"], workflow));
@@ -213,8 +213,8 @@ fn a_plan_shows_what_is_inside_steps_and_the_handlers() {
         "on_failure_1 message failed to linear -",
     ];
     assert_eq!(rows, expected);
-    let told = orc_with_input(&["workflow", "validate", "-", "-o", "json"], workflow);
-    let plan: serde_json::Value = serde_json::from_slice(&told.stdout).expect("one JSON document");
+    let output = orc_with_input(&["workflow", "validate", "-", "-o", "json"], workflow);
+    let plan: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON document");
     assert_eq!(plan["steps"][0]["each"][0]["type"], "workflow");
     assert_eq!(plan["handlers"]["onFailure"][0]["type"], "message");
 }

@@ -36,16 +36,16 @@ fn names(folder: &Path) -> Vec<String> {
 }
 
 /// Starts a dedicated node and writes some state keys.
-async fn lively(data: &Path) -> Node {
+async fn node_with_keys(data: &Path) -> Node {
     let mut command = server(1, Some(data));
     command.arg("--bootstrap");
     let node = start(command).await;
-    let asked = node.ask();
+    let api = node.client();
     for number in 0..50 {
         let body = json!({ "value": "x".repeat(10_000), "number": number }).to_string();
-        asked.put(&format!("/state/keys/backed.{number}"), &body).await;
+        api.put(&format!("/state/keys/backed.{number}"), &body).await;
     }
-    asked.put("/state/keys/backed.last", r#"{"value": "kept"}"#).await.ok(200);
+    api.put("/state/keys/backed.last", r#"{"value": "kept"}"#).await.ok(200);
     node
 }
 
@@ -60,15 +60,15 @@ fn noise(seed: u64, length: usize) -> String {
 }
 
 #[tokio::test]
-async fn a_backup_by_the_command_line_becomes_a_new_cluster() {
+async fn a_backup_can_be_restored_as_a_new_cluster() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
-    let node = lively(&folder.path().join("old")).await;
+    let node = node_with_keys(&folder.path().join("old")).await;
     let address = format!("http://{}", node.address);
     let file = path("orc.backup");
     let backup = ["--addr", &address, "cluster", "backup", &file, "-o", "json"];
     let written = document(&check(&backup, 0, ""));
-    let old = node.ask().read("/cluster").await.ok(200);
+    let old = node.client().read("/cluster").await.ok(200);
     assert_eq!(written["clusterId"], old["clusterId"]);
     assert_eq!(
         (&written["rev"], &written["stateHash"]),
@@ -78,7 +78,7 @@ async fn a_backup_by_the_command_line_becomes_a_new_cluster() {
     assert_eq!(names(folder.path()), ["old", "orc.backup"], "no temporary file is left");
 
     check(&backup, 2, "--yes");
-    node.ask().put("/state/keys/backed.later", r#"{"value": 1}"#).await.ok(200);
+    node.client().put("/state/keys/backed.later", r#"{"value": 1}"#).await.ok(200);
     let again = document(&check(&[&backup[..], &["--yes", "--stale"]].concat(), 0, ""));
     assert!(again["rev"].as_u64() > written["rev"].as_u64(), "{again}");
     check(&["--addr", &address, "cluster", "backup", &path("")], 2, "is a folder");
@@ -100,40 +100,40 @@ async fn a_backup_by_the_command_line_becomes_a_new_cluster() {
     assert_eq!((&made["rev"], &made["stateHash"]), (&again["rev"], &again["stateHash"]));
     drop(node);
     let new = start(server(4, Some(&folder.path().join("new")))).await;
-    let cluster = new.ask().read("/cluster").await.ok(200);
+    let cluster = new.client().read("/cluster").await.ok(200);
     assert_eq!((&cluster["clusterId"], &cluster["leader"]), (&made["newClusterId"], &json!("node-4")));
     assert_ne!(cluster["clusterId"], again["clusterId"]);
-    let kept = new.ask().read("/state/keys/backed.last").await.ok(200);
+    let kept = new.client().read("/state/keys/backed.last").await.ok(200);
     assert_eq!((&kept["value"], &kept["version"]), (&json!("kept"), &json!(1)));
-    let events = new.ask().read("/events?since=0&limit=1").await.ok(200);
+    let events = new.client().read("/events?since=0&limit=1").await.ok(200);
     assert_eq!(events["firstSeq"], 1, "the backup contains the history");
     // The backup has the old addresses; the new node must replace them.
     until(|| async {
-        let cluster = new.ask().read("/cluster").await.ok(200);
+        let cluster = new.client().read("/cluster").await.ok(200);
         cluster["nodes"][0]["httpAddr"].as_str().filter(|at| at.ends_with(&new.address)).map(drop)
     })
     .await;
-    new.ask().put("/state/keys/backed.last", r#"{"value": "goes on"}"#).await.ok(200);
+    new.client().put("/state/keys/backed.last", r#"{"value": "goes on"}"#).await.ok(200);
 }
 
 #[tokio::test]
-async fn a_backup_is_a_stream_with_its_length_and_its_rev() {
+async fn a_backup_is_streamed_with_its_length_and_revision() {
     let folder = tempfile::tempdir().expect("a folder");
-    let node = lively(&folder.path().join("data")).await;
+    let node = node_with_keys(&folder.path().join("data")).await;
     // Write more data than the buffers between the node and a reader can hold.
     for number in 0..80 {
         let body = json!({ "value": noise(number, 240_000) }).to_string();
-        node.ask().put(&format!("/state/keys/noise.{number}"), &body).await.ok(200);
+        node.client().put(&format!("/state/keys/noise.{number}"), &body).await.ok(200);
     }
-    let answer = node.ask().get("/api/v1/cluster/backup").await;
+    let answer = node.client().get("/api/v1/cluster/backup").await;
     assert_eq!(answer.status(), 200);
     let header = |name: &str| answer.headers()[name].to_str().expect("ASCII").to_owned();
     let (rev, length) = (header("orc-index"), header("content-length"));
     assert_eq!(header("content-type"), "application/octet-stream");
     assert_eq!(header("content-disposition"), format!("attachment; filename=\"orc-{rev}.backup\""));
     // While two downloads are in progress, a third is refused.
-    let second = node.ask().get("/api/v1/cluster/backup").await;
-    let third = Answer::of(node.ask().get("/api/v1/cluster/backup").await).await;
+    let second = node.client().get("/api/v1/cluster/backup").await;
+    let third = Answer::of(node.client().get("/api/v1/cluster/backup").await).await;
     third.problem(429, "LIMIT_EXCEEDED");
     assert_eq!(third.header("retry-after"), "5");
     let bytes = answer.bytes().await.expect("the whole backup arrives");
@@ -146,7 +146,7 @@ async fn a_backup_is_a_stream_with_its_length_and_its_rev() {
             .then_some(())
     })
     .await;
-    let wrong = node.ask().read("/cluster/backup?consistency=maybe").await;
+    let wrong = node.client().read("/cluster/backup?consistency=maybe").await;
     wrong.problem(400, "BAD_REQUEST");
     let client = orc_client::Client::builder().nodes([&node.address]).build().expect("a node");
     let mut backup = client.cluster().backup().await.expect("the backup starts with a request of its own");

@@ -9,7 +9,7 @@ use tokio::{
 
 use crate::{
     chromium::{self, Chromium},
-    node::{Asked, Node, server, start},
+    node::{Node, NodeClient, server, start},
 };
 
 /// Serves an empty page until the test ends; returns its port.
@@ -71,7 +71,7 @@ async fn attempt(browser: &mut Chromium, page: &str, node: &str) -> Value {
 }
 
 /// The names of the workflows that were started or stored.
-async fn effects(node: &Asked) -> Vec<String> {
+async fn effects(node: &NodeClient) -> Vec<String> {
     let mut names = Vec::new();
     for (path, field) in [("/runs", "workflow"), ("/workflows", "title")] {
         let list = node.read(path).await.ok(200);
@@ -86,14 +86,14 @@ async fn effects(node: &Asked) -> Vec<String> {
 async fn pages_of_other_sites_start_nothing_in_a_real_browser() {
     let Some(program) = chromium::find() else { return };
     let (mut browser, port, node) = (Chromium::start(program).await, serve_page().await, node(&[]).await);
-    let (asked, base) = (node.ask(), format!("http://{}", node.address));
+    let (api, base) = (node.client(), format!("http://{}", node.address));
     let (_, node_port) = node.address.rsplit_once(':').expect("a port");
 
     let seen_from_elsewhere = json!({"untyped": "sent", "text": "sent", "json": "failed", "calls": "failed",
                                      "component": "failed", "events": "failed", "read": "failed"});
     for page in [format!("http://127.0.0.1:{port}/"), format!("http://page.test:{port}/")] {
         assert_eq!(attempt(&mut browser, &page, &base).await, seen_from_elsewhere, "{page}");
-        assert_eq!(effects(&asked).await, [""; 0], "{page}");
+        assert_eq!(effects(&api).await, [""; 0], "{page}");
     }
 
     // If the page's domain resolves to the node, the browser treats requests to the node as same-origin.
@@ -104,7 +104,7 @@ async fn pages_of_other_sites_start_nothing_in_a_real_browser() {
         json!({"untyped": 403, "text": 403, "json": 403, "calls": "failed", "component": "failed",
                "events": "failed", "read": 403})
     );
-    assert_eq!(effects(&asked).await, [""; 0]);
+    assert_eq!(effects(&api).await, [""; 0]);
 
     let seen = attempt(&mut browser, &format!("{base}/api/v1/info"), &base).await;
     assert_eq!(
@@ -112,7 +112,7 @@ async fn pages_of_other_sites_start_nothing_in_a_real_browser() {
         json!({"untyped": 201, "text": 201, "json": 201, "calls": "open", "component": "open",
                "events": "open", "read": 200})
     );
-    assert_eq!(effects(&asked).await, ["Json", "Text", "Untyped"]);
+    assert_eq!(effects(&api).await, ["Json", "Text", "Untyped"]);
 }
 
 #[tokio::test]
@@ -127,5 +127,5 @@ async fn pages_of_a_listed_origin_can_use_a_node_in_a_real_browser() {
         json!({"untyped": "sent", "text": "sent", "json": 201, "calls": "open", "component": "open",
                "events": "open", "read": 200})
     );
-    assert_eq!(effects(&node.ask()).await, ["Json", "Text", "Untyped"]);
+    assert_eq!(effects(&node.client()).await, ["Json", "Text", "Untyped"]);
 }

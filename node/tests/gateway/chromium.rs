@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use tokio::{net::TcpStream, time::timeout};
 use tokio_tungstenite::{WebSocketStream, client_async, tungstenite::Message};
 
-use crate::node::PATIENCE;
+use crate::node::WAIT_TIMEOUT;
 
 const NAMES: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 /// Flags that disable the window, the GPU and background requests.
@@ -80,12 +80,12 @@ impl Chromium {
                 }
             }
         });
-        let url = timeout(PATIENCE, address)
+        let url = timeout(WAIT_TIMEOUT, address)
             .await
             .expect("the program starts in time")
             .expect("the program prints its address");
         let address = url.trim_start_matches("ws://").split('/').next().expect("an address");
-        let stream = TcpStream::connect(address).await.expect("it listens");
+        let stream = TcpStream::connect(address).await.expect("the browser listens");
         let (socket, _) = client_async(&url, stream).await.expect("a WebSocket");
         Chromium { process, socket, last_id: 0, events: Vec::new(), _profile: profile }
     }
@@ -134,7 +134,7 @@ impl Chromium {
     }
 
     async fn next(&mut self) -> Value {
-        let message = timeout(PATIENCE, self.socket.next()).await.expect("the browser answers in time");
+        let message = timeout(WAIT_TIMEOUT, self.socket.next()).await.expect("the browser answers in time");
         let message = message.expect("the browser runs").expect("a message");
         serde_json::from_str(message.to_text().expect("text")).expect("JSON")
     }

@@ -36,11 +36,11 @@ impl Exposition {
                 assert!(helped.contains(name) && ["counter", "gauge", "histogram"].contains(&kind), "{line}");
                 assert!(kind != "counter" || name.ends_with("_total"), "{line}");
                 let family = Family { kind: kind.to_owned(), samples: Vec::new() };
-                assert!(families.insert(name.to_owned(), family).is_none(), "a second time: {line}");
+                assert!(families.insert(name.to_owned(), family).is_none(), "duplicate line: {line}");
                 current = name.to_owned();
             } else {
                 let (series, value) = line.rsplit_once(' ').unwrap_or_else(|| panic!("{line}"));
-                assert!(seen.insert(series.to_owned()), "a second time: {line}");
+                assert!(seen.insert(series.to_owned()), "duplicate line: {line}");
                 let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
                 let suffix =
                     name.strip_prefix(&*current).unwrap_or_else(|| panic!("under {current}: {line}"));
@@ -52,7 +52,9 @@ impl Exposition {
                 family.samples.push(Sample { suffix: suffix.to_owned(), labels: read_labels(labels), value });
             }
         }
-        families.iter().filter(|(_, family)| family.kind == "histogram").for_each(check_histogram);
+        for (name, family) in families.iter().filter(|(_, family)| family.kind == "histogram") {
+            check_histogram(name, family);
+        }
         Exposition(families)
     }
 
@@ -104,7 +106,7 @@ fn read_labels(text: &str) -> BTreeMap<String, String> {
 }
 
 /// Buckets must not decrease, must end with infinity, and must agree with the count.
-fn check_histogram((name, family): (&String, &Family)) {
+fn check_histogram(name: &str, family: &Family) {
     let mut buckets: BTreeMap<BTreeMap<String, String>, Vec<(f64, f64)>> = BTreeMap::new();
     for sample in family.samples.iter().filter(|sample| sample.suffix == "_bucket") {
         let mut labels = sample.labels.clone();

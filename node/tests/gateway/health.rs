@@ -28,7 +28,7 @@ fn check<'a>(status: &'a Value, name: &str) -> &'a Value {
 }
 
 #[tokio::test]
-async fn every_check_has_a_number_and_a_sentence() {
+async fn every_check_has_a_measurement_and_a_message() {
     let node = shared().await;
     let status = node.read("/status").await.ok(200);
     let checks = status["health"]["checks"].as_array().expect("a list");
@@ -52,13 +52,13 @@ async fn every_check_has_a_number_and_a_sentence() {
 }
 
 #[tokio::test]
-async fn a_disk_that_cannot_be_written_makes_the_node_unready_until_it_can() {
+async fn a_node_is_not_ready_while_its_disk_is_unwritable() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut command = server(1, Some(folder.path()));
     command.args(["--bootstrap", "--set", "cluster.healthCheckInterval=100ms"]);
     let node = start(command).await;
-    let asked = node.ask();
-    let healthy = || async { asked.read("/status").await.ok(200)["healthy"] == true };
+    let api = node.client();
+    let healthy = || async { api.read("/status").await.ok(200)["healthy"] == true };
     assert!(healthy().await);
 
     // Make the disk check fail by replacing its probe file with a folder.
@@ -70,16 +70,16 @@ async fn a_disk_that_cannot_be_written_makes_the_node_unready_until_it_can() {
     })
     .await;
     until(|| async { (!healthy().await).then_some(()) }).await;
-    let status = asked.read("/status").await.ok(200);
+    let status = api.read("/status").await.ok(200);
     assert_eq!(status["health"]["unhealthyComponents"], json!(["diskLatency"]));
     let found = check(&status, "diskLatency");
     assert_eq!((&found["status"], found.get("measured")), (&json!("unhealthy"), None));
-    let answer = Answer::of(asked.get("/readyz").await).await;
+    let answer = Answer::of(api.get("/readyz").await).await;
     let problem = answer.problem(503, "NOT_READY");
     assert!(problem["detail"].as_str().is_some_and(|text| text.starts_with("diskLatency: ")), "{problem}");
 
     std::fs::remove_dir(&probe).expect("the probe exists");
-    until(|| async { (asked.get("/readyz").await.status() == 200).then_some(()) }).await;
+    until(|| async { (api.get("/readyz").await.status() == 200).then_some(()) }).await;
     assert!(healthy().await);
 }
 
@@ -89,14 +89,14 @@ async fn a_node_low_on_memory_refuses_new_work_only() {
     let mut command = server(1, Some(folder.path()));
     command.args(["--bootstrap", "--set", "memory.max=200MiB", "--set", "cluster.healthCheckInterval=100ms"]);
     let node = start(command).await;
-    let asked = node.ask();
+    let api = node.client();
     let value = json!({ "value": "v".repeat(1_000_000) }).to_string();
     let key = [("idempotency-key", "told-again")];
-    let first = || asked.call_with(Method::PUT, "/state/keys/first", &value, &key);
+    let first = || api.call_with(Method::PUT, "/state/keys/first", &value, &key);
     assert_eq!(first().await.status, 200);
     let mut refused = None;
     for number in 0..500 {
-        let answer = asked.put(&format!("/state/keys/more.{number}"), &value).await;
+        let answer = api.put(&format!("/state/keys/more.{number}"), &value).await;
         if answer.status != 200 {
             refused = Some(answer);
             break;
@@ -108,15 +108,15 @@ async fn a_node_low_on_memory_refuses_new_work_only() {
         "{problem}"
     );
     first().await.ok(200); // a repeated call gets its first answer, as it was executed
-    asked.read("/state/keys/first").await.ok(200);
-    let deleted = asked.call(Method::DELETE, "/state/keys/first", "").await;
+    api.read("/state/keys/first").await.ok(200);
+    let deleted = api.call(Method::DELETE, "/state/keys/first", "").await;
     assert!((200..300).contains(&deleted.status), "{}", deleted.text);
     // Keep writing, because the node may have freed memory in the meantime.
     until(|| async {
-        asked.put("/state/keys/again", &value).await;
-        let status = asked.read("/status").await.ok(200);
+        api.put("/state/keys/again", &value).await;
+        let status = api.read("/status").await.ok(200);
         (check(&status, "memory")["status"] == "unhealthy").then_some(())
     })
     .await;
-    assert_eq!(asked.get("/readyz").await.status(), 200, "other requests are still answered");
+    assert_eq!(api.get("/readyz").await.status(), 200, "other requests are still answered");
 }

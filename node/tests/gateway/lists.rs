@@ -7,25 +7,25 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::{
-    hands::{self, start_run},
-    node::{Answer, Asked, Node, server, shared, start, until},
+    driver::{self, start_run},
+    node::{Answer, Node, NodeClient, server, shared, start, until},
 };
 
 /// Starts a dedicated node, because these tests count all rows and change settings.
-pub async fn alone() -> Node {
+pub async fn dedicated_node() -> Node {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);
     start(command).await
 }
 
 /// Starts a run that waits for an hour.
-pub async fn run(node: &Asked, workflow: &str, labels: Value) -> String {
+pub async fn run(node: &NodeClient, workflow: &str, labels: Value) -> String {
     let definition = json!({"name": workflow, "steps": [{"id": "wait", "delay": "1h"}]});
     let body = json!({"definition": definition, "labels": labels}).to_string();
     node.post("/runs", &body).await.ok(201)["runId"].as_str().expect("an id").to_owned()
 }
 
-async fn cancelled(node: &Asked, workflow: &str, labels: Value) -> String {
+async fn cancelled(node: &NodeClient, workflow: &str, labels: Value) -> String {
     let id = run(node, workflow, labels).await;
     node.post(&format!("/runs/{id}/cancel"), "").await.ok(200);
     id
@@ -36,12 +36,12 @@ fn ids(page: &Value) -> Vec<String> {
     items.iter().map(|item| item["id"].as_str().expect("an id").to_owned()).collect()
 }
 
-async fn listed(node: &Asked, query: &str) -> Vec<String> {
+async fn listed(node: &NodeClient, query: &str) -> Vec<String> {
     ids(&node.read(&format!("/runs?{query}")).await.ok(200))
 }
 
 /// Follows the `Link` headers through all pages.
-async fn all_pages(node: &Asked, query: &str) -> Vec<String> {
+async fn all_pages(node: &NodeClient, query: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut path = format!("/runs?{query}");
     loop {
@@ -178,58 +178,58 @@ async fn an_ended_run_is_deleted_and_a_live_one_is_not() {
     delete("lists-3").await.problem(404, "NOT_FOUND");
     let events = until(|| async {
         let page = node.read("/events?types=workflow.deleted&limit=500").await.ok(200);
-        let told =
+        let response =
             page["items"].as_array().is_some_and(|items| items.iter().any(|event| event["subject"] == id));
-        told.then_some(page)
+        response.then_some(page)
     });
     events.await;
 }
 
 #[tokio::test]
 async fn retention_deletes_old_runs_and_tasks() {
-    let node = alone().await;
-    let asked = node.ask();
+    let node = dedicated_node().await;
+    let api = node.client();
     let mut all = Vec::new();
     for _ in 0..5 {
-        all.push(cancelled(&asked, "kept", json!({"team": "ml"})).await);
+        all.push(cancelled(&api, "kept", json!({"team": "ml"})).await);
     }
-    let stays = run(&asked, "kept", json!({})).await;
-    asked.put("/cluster/config", r#"{"workflow": {"maxEndedRuns": 2}}"#).await.ok(200);
+    let stays = run(&api, "kept", json!({})).await;
+    api.put("/cluster/config", r#"{"workflow": {"maxEndedRuns": 2}}"#).await.ok(200);
     let expected = vec![stays.clone(), all[4].clone(), all[3].clone()];
-    until(|| async { (listed(&asked, "workflow=kept").await == expected).then_some(()) }).await;
+    until(|| async { (listed(&api, "workflow=kept").await == expected).then_some(()) }).await;
     until(|| async {
-        let page = asked.read("/runs?workflow=kept&status=cancelled").await.ok(200);
+        let page = api.read("/runs?workflow=kept&status=cancelled").await.ok(200);
         (page["total"] == 2).then_some(())
     })
     .await;
-    assert_eq!(listed(&asked, "label=team:ml").await, expected[1..]);
-    asked.put("/cluster/config", r#"{"workflow": {"retention": 1}}"#).await.ok(200);
-    until(|| async { (listed(&asked, "workflow=kept").await == [stays.clone()]).then_some(()) }).await;
+    assert_eq!(listed(&api, "label=team:ml").await, expected[1..]);
+    api.put("/cluster/config", r#"{"workflow": {"retention": 1}}"#).await.ok(200);
+    until(|| async { (listed(&api, "workflow=kept").await == [stays.clone()]).then_some(()) }).await;
 }
 
 #[tokio::test]
-async fn a_workflow_may_say_how_long_its_runs_are_kept() {
-    let node = alone().await;
-    let asked = node.ask();
+async fn a_workflow_can_set_the_retention_of_its_runs() {
+    let node = dedicated_node().await;
+    let api = node.client();
     let ended = async |name: &str, retention: Value| {
         let definition =
             json!({"name": name, "retention": retention, "steps": [{"id": "a", "delay": "1ms"}]});
-        let run = start_run(&asked, &definition).await;
-        hands::ended(&asked, &run).await;
+        let run = start_run(&api, &definition).await;
+        driver::ended(&api, &run).await;
         run
     };
     let stays = ended("stays", json!("1h")).await;
     let goes = ended("goes", json!(1)).await;
-    until(|| async { (listed(&asked, "").await == [stays.clone()]).then_some(()) }).await;
-    asked.read(&format!("/runs/{goes}")).await.problem(404, "NOT_FOUND");
-    asked.put("/cluster/config", r#"{"workflow": {"retention": 1}}"#).await.ok(200);
-    let plain = cancelled(&asked, "plain", json!({})).await;
-    until(|| async { (asked.read(&format!("/runs/{plain}")).await.status == 404).then_some(()) }).await;
-    assert_eq!(listed(&asked, "").await, [stays]);
+    until(|| async { (listed(&api, "").await == [stays.clone()]).then_some(()) }).await;
+    api.read(&format!("/runs/{goes}")).await.problem(404, "NOT_FOUND");
+    api.put("/cluster/config", r#"{"workflow": {"retention": 1}}"#).await.ok(200);
+    let plain = cancelled(&api, "plain", json!({})).await;
+    until(|| async { (api.read(&format!("/runs/{plain}")).await.status == 404).then_some(()) }).await;
+    assert_eq!(listed(&api, "").await, [stays]);
 }
 
 #[tokio::test]
-async fn a_batch_does_one_thing_to_every_run_that_its_filter_finds() {
+async fn a_batch_applies_its_action_to_every_matching_run() {
     let node = shared().await;
     let mut live = Vec::new();
     for round in 0..4 {

@@ -9,25 +9,25 @@ use orc_client::{
 use serde_json::{Value, json};
 use tokio::{sync::oneshot, task::JoinHandle};
 
-use crate::node::{Answer, Asked, PATIENCE, server, shared, start, until};
+use crate::node::{Answer, NodeClient, WAIT_TIMEOUT, server, shared, start, until};
 
-fn client(node: &Asked) -> Client {
+fn client(node: &NodeClient) -> Client {
     Client::builder().nodes([node.base.clone()]).build().expect("a client")
 }
 
-async fn start_run(node: &Asked, steps: Value) -> String {
+async fn start_run(node: &NodeClient, steps: Value) -> String {
     let body = json!({ "definition": { "name": "logging", "steps": steps } }).to_string();
     node.post("/runs", &body).await.ok(201)["runId"].as_str().expect("an id").to_owned()
 }
 
-pub async fn post_lines(node: &Asked, task: &str, token: u64, lines: &str) -> Answer {
+pub async fn post_lines(node: &NodeClient, task: &str, token: u64, lines: &str) -> Answer {
     let request = node.request(reqwest::Method::POST, &format!("/api/v1/tasks/{task}/logs?token={token}"));
     let request = request.header("content-type", "application/x-ndjson").body(lines.to_owned());
     Answer::of(request.send().await.expect("an answer")).await
 }
 
 /// Registers a polling component, and returns the attempt that it receives.
-pub async fn polled(node: &Asked, component: &str, action: &str) -> (String, u64) {
+pub async fn polled(node: &NodeClient, component: &str, action: &str) -> (String, u64) {
     let body = json!({ "capabilities": [action], "slots": 1 }).to_string();
     node.put(&format!("/components/{component}"), &body).await.ok(200);
     let polled = node.post(&format!("/components/{component}/poll"), r#"{"wait":20000}"#).await.ok(200);
@@ -40,7 +40,7 @@ fn texts(page: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn lines_handed_in_by_http_say_where_they_come_from() {
+async fn log_lines_sent_over_http_record_their_source() {
     let node = shared().await;
     let steps = json!([
         {"name": "Load", "type": "task", "config": {"action": "log-load"}},
@@ -52,7 +52,7 @@ async fn lines_handed_in_by_http_say_where_they_come_from() {
     assert_eq!(post_lines(&node, &task, token, lines).await.status, 204);
     let page = node.read(&format!("/runs/{run}/logs")).await.ok(200);
     let (first, second) = (&page["items"][0], &page["items"][1]);
-    let next = page["next"].as_str().expect("a place");
+    let next = page["next"].as_str().expect("a cursor");
     assert_eq!(
         first,
         &json!({"at": "2026-01-01T00:00:00.250Z", "node": "node-1", "taskId": task, "runId": run,
@@ -74,7 +74,7 @@ async fn lines_handed_in_by_http_say_where_they_come_from() {
     post_lines(&node, &task, token, "{\"text\":\"late\"}").await.problem(409, "STALE_ATTEMPT");
     let (train, token) = polled(&node, "log-trainer", "log-train").await;
     let three = [LogEntry { text: "three".into(), stream: Some(LogStream::Stdout), at: None }];
-    client(&node).tasks().log(&train, token, &three).await.expect("taken");
+    client(&node).tasks().log(&train, token, &three).await.expect("the node accepts the data");
     let failure =
         json!({"token": token, "error": {"code": "X", "message": "x", "retryable": false}}).to_string();
     node.post(&format!("/tasks/{train}/fail"), &failure).await.ok(200);
@@ -116,7 +116,7 @@ async fn invalid_log_requests_are_refused() {
 
 /// Starts a worker whose action logs the number of lines given in its input. The action then waits for the
 /// optional `gate` and logs a final line.
-pub fn worker(node: &Asked, action: &str, gate: Option<oneshot::Receiver<()>>) -> JoinHandle<()> {
+pub fn worker(node: &NodeClient, action: &str, gate: Option<oneshot::Receiver<()>>) -> JoinHandle<()> {
     let gate = std::sync::Arc::new(tokio::sync::Mutex::new(gate));
     let worker =
         Worker::new(client(node)).id(action).slots(1).task_fn(action, move |ctx: TaskCtx, input: Value| {
@@ -140,7 +140,7 @@ pub fn worker(node: &Asked, action: &str, gate: Option<oneshot::Receiver<()>>) -
 }
 
 #[tokio::test]
-async fn all_that_a_worker_logged_is_there_when_its_run_has_ended() {
+async fn the_log_is_complete_when_the_run_ends() {
     let node = shared().await;
     let _worker = worker(&node, "log-much", None);
     let run =
@@ -161,7 +161,7 @@ async fn a_stream_follows_a_run_to_its_end_and_resumes() {
     let handle = client(&node).runs().handle(&run);
     let mut pages = handle.follow_logs(&LogsQuery::default());
     let next = async |pages: &mut orc_client::LogFollower| -> LogPage {
-        let page = tokio::time::timeout(PATIENCE, pages.next()).await.expect("in time");
+        let page = tokio::time::timeout(WAIT_TIMEOUT, pages.next()).await.expect("in time");
         page.expect("the stream continues").expect("a page")
     };
     let mut lines = Vec::new();
@@ -201,17 +201,17 @@ async fn logs_outlive_a_kill_of_the_node() {
     let mut command = server(1, Some(folder.path()));
     command.arg("--bootstrap");
     let node = start(command).await;
-    let asked = node.ask();
-    let task = asked.post("/tasks", r#"{"name":"t","action":"log-keep"}"#).await.ok(201);
-    let (id, token) = polled(&asked, "log-keeper", "log-keep").await;
+    let api = node.client();
+    let task = api.post("/tasks", r#"{"name":"t","action":"log-keep"}"#).await.ok(201);
+    let (id, token) = polled(&api, "log-keeper", "log-keep").await;
     assert_eq!(task["taskId"], json!(id));
-    assert_eq!(post_lines(&asked, &id, token, "{\"text\":\"kept\"}").await.status, 204);
+    assert_eq!(post_lines(&api, &id, token, "{\"text\":\"kept\"}").await.status, 204);
     let path = format!("/tasks/{id}/logs");
-    assert_eq!(texts(&asked.read(&path).await.ok(200)), ["kept"]);
+    assert_eq!(texts(&api.read(&path).await.ok(200)), ["kept"]);
     drop(node);
     let node = start(server(1, Some(folder.path()))).await;
-    let asked = node.ask();
-    let page = until(|| async { Some(asked.read(&path).await).filter(|answer| answer.status == 200) }).await;
+    let api = node.client();
+    let page = until(|| async { Some(api.read(&path).await).filter(|answer| answer.status == 200) }).await;
     assert_eq!(texts(&page.json()), ["kept"]);
     assert_eq!(page.json()["items"][0]["taskId"], json!(id));
 }

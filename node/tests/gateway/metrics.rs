@@ -12,15 +12,15 @@ use orc_client::{Client, TaskError, Worker};
 use serde_json::{Value, json};
 
 use crate::{
+    driver::{ended, start_run},
     exposition::Exposition,
-    hands::{ended, start_run},
-    node::{Asked, server, start, until},
+    node::{NodeClient, server, start, until},
 };
 
 /// Only a leader with followers reports this metric.
 const ABSENT_ALONE: &str = "orc_raft_replication_lag";
 
-async fn told(node: &Asked) -> Exposition {
+async fn scrape(node: &NodeClient) -> Exposition {
     let answer = node.get("/metrics").await;
     let kind = answer.headers()["content-type"].to_str().expect("ASCII").to_owned();
     assert_eq!(kind, "text/plain; version=0.0.4; charset=utf-8");
@@ -29,7 +29,7 @@ async fn told(node: &Asked) -> Exposition {
 
 /// Builds a worker that answers `ping` and offers two actions. `fit` fails once and then succeeds, while
 /// `break` always fails.
-fn worker(node: &Asked) -> Worker {
+fn worker(node: &NodeClient) -> Worker {
     let client = Client::builder().nodes([node.base.clone()]).build().expect("a client");
     let tried = Arc::new(AtomicBool::new(false));
     let fit = move |_, _: Value| {
@@ -43,7 +43,7 @@ fn worker(node: &Asked) -> Worker {
 }
 
 /// Runs a workload that includes retried, failed and waiting tasks, a message, and writes of state keys.
-async fn work(node: &Asked) {
+async fn work(node: &NodeClient) {
     let definition = json!({"name": "metered \"x\"", "steps": [
         {"id": "fit", "type": "task", "config": {"action": "fit"}, "retry": {"limit": 3, "delay": 10}},
         {"id": "pause", "type": "delay", "delay": 20}]});
@@ -67,8 +67,8 @@ async fn metrics_match_a_known_workload() {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);
     let node = start(command).await;
-    let node = &node.ask();
-    let before = told(node).await;
+    let node = &node.client();
+    let before = scrape(node).await;
     assert_eq!((before.sum("orc_workflow_runs_total"), before.sum("orc_state_writes_total")), (0.0, 0.0));
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let running = tokio::spawn(worker(node).run(async move {
@@ -78,12 +78,12 @@ async fn metrics_match_a_known_workload() {
     work(node).await;
     // Wait until the metrics reflect the whole workload. Some metrics are updated by events, and others are
     // refreshed ten times a second.
-    let is_done = |told: &Exposition| {
-        told.sum("orc_state_writes_total") > 2.0
-            && told.sum("orc_tasks_dead") + told.sum("orc_state_keys") > 1.0
+    let is_done = |metrics: &Exposition| {
+        metrics.sum("orc_state_writes_total") > 2.0
+            && metrics.sum("orc_tasks_dead") + metrics.sum("orc_state_keys") > 1.0
     };
-    let all_heard = || async { Some(told(node).await).filter(is_done) };
-    let now = until(all_heard).await;
+    let up_to_date = || async { Some(scrape(node).await).filter(is_done) };
+    let now = until(up_to_date).await;
     let expected = [
         ("orc_workflow_runs_total", &[("workflow", "metered \"x\""), ("status", "completed")][..], 1.0),
         ("orc_workflow_runs_active", &[], 0.0),
@@ -124,16 +124,16 @@ async fn metrics_match_a_known_workload() {
     }
     every_metric_is_documented(&now);
     drop(stop);
-    running.await.expect("no panic").expect("it drains");
+    running.await.expect("no panic").expect("the worker drains");
 }
 
-fn every_metric_is_documented(told: &Exposition) {
+fn every_metric_is_documented(metrics: &Exposition) {
     let rows = include_str!("../../../docs/reference/metrics.md").lines().filter_map(|line| {
         let mut cells = line.strip_prefix("| `")?.split('|');
         Some((cells.next()?.trim().strip_suffix('`')?, cells.next()?.trim()))
     });
     let documented: BTreeSet<(&str, &str)> = rows.filter(|(name, _)| *name != ABSENT_ALONE).collect();
-    let told: BTreeSet<(&str, &str)> =
-        told.0.iter().map(|(name, family)| (name.as_str(), family.kind.as_str())).collect();
-    assert_eq!(told, documented);
+    let metrics: BTreeSet<(&str, &str)> =
+        metrics.0.iter().map(|(name, family)| (name.as_str(), family.kind.as_str())).collect();
+    assert_eq!(metrics, documented);
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 
 /// How long a test waits for anything.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A node process. It stops when this value is dropped or the test process exits.
 pub struct Node {
@@ -23,7 +23,7 @@ pub struct Node {
 
 /// Returns a client for the node that most tests share. The node has a temporary data folder and short
 /// timeouts.
-pub async fn shared() -> Asked {
+pub async fn shared() -> NodeClient {
     static NODE: OnceCell<Node> = OnceCell::const_new();
     let node = NODE
         .get_or_init(|| async {
@@ -33,7 +33,7 @@ pub async fn shared() -> Asked {
             start(command).await
         })
         .await;
-    node.ask()
+    node.client()
 }
 
 /// Builds the command that starts a node on free ports.
@@ -77,14 +77,14 @@ pub async fn start(mut command: Command) -> Node {
         .0
         .to_owned();
     let node = Node { address, child, _stdin: stdin };
-    let asked = node.ask();
-    until(|| async { (asked.get("/readyz").await.status() == 200).then_some(()) }).await;
+    let api = node.client();
+    until(|| async { (api.get("/readyz").await.status() == 200).then_some(()) }).await;
     node
 }
 
 impl Node {
-    pub fn ask(&self) -> Asked {
-        Asked::at(&self.address)
+    pub fn client(&self) -> NodeClient {
+        NodeClient::at(&self.address)
     }
 }
 
@@ -103,21 +103,21 @@ impl Drop for Node {
 }
 
 /// Repeats a check until it returns `Some`.
-pub async fn until<T, F: Future<Output = Option<T>>>(look: impl Fn() -> F) -> T {
+pub async fn until<T, F: Future<Output = Option<T>>>(check: impl Fn() -> F) -> T {
     let found = async {
         loop {
-            if let Some(found) = look().await {
+            if let Some(found) = check().await {
                 return found;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, found).await.expect("the condition is met in time")
+    tokio::time::timeout(WAIT_TIMEOUT, found).await.expect("the condition is met in time")
 }
 
 /// A client for one node.
 #[derive(Clone)]
-pub struct Asked {
+pub struct NodeClient {
     pub base: String,
     pub http: reqwest::Client,
 }
@@ -163,13 +163,13 @@ impl Answer {
     }
 }
 
-impl Asked {
-    pub fn at(address: &str) -> Asked {
-        Asked { base: format!("http://{address}"), http: reqwest::Client::new() }
+impl NodeClient {
+    pub fn at(address: &str) -> NodeClient {
+        NodeClient { base: format!("http://{address}"), http: reqwest::Client::new() }
     }
 
     pub fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        self.http.request(method, format!("{}{path}", self.base)).timeout(PATIENCE)
+        self.http.request(method, format!("{}{path}", self.base)).timeout(WAIT_TIMEOUT)
     }
 
     pub async fn get(&self, path: &str) -> Response {

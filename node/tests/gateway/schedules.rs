@@ -4,17 +4,17 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::node::{Asked, shared, until};
+use crate::node::{NodeClient, shared, until};
 
 /// Stores a workflow that completes only if it is started manually and `n` is 7.
-pub async fn apply(node: &Asked, name: &str, triggers: Value) {
+pub async fn apply(node: &NodeClient, name: &str, triggers: Value) {
     let document = json!({"name": name, "triggers": triggers, "inputs": {"n": {"type": "integer", "default": 1}},
                           "steps": [{"name": "Check", "type": "condition", "condition": "trigger.manual && n == 7"}]});
     node.post("/workflows", &document.to_string()).await.ok(201);
 }
 
 /// Waits until the leader has computed the next start of a schedule.
-pub async fn planned(node: &Asked, id: &str) -> Value {
+pub async fn planned(node: &NodeClient, id: &str) -> Value {
     let path = format!("/schedules/{id}");
     until(|| async {
         let schedule = node.read(&path).await.ok(200);
@@ -24,7 +24,7 @@ pub async fn planned(node: &Asked, id: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_schedule_is_made_changed_triggered_and_forgotten() {
+async fn a_schedule_is_created_changed_triggered_and_deleted() {
     let node = shared().await;
     apply(&node, "Scheduled", json!({})).await;
     let body = json!({"id": "yearly", "workflow": "scheduled", "cron": "0 0 1 1 *", "timezone": "Europe/Berlin",
@@ -72,7 +72,7 @@ async fn a_schedule_is_made_changed_triggered_and_forgotten() {
 }
 
 #[tokio::test]
-async fn schedules_of_a_file_follow_it() {
+async fn schedules_are_updated_with_their_workflow_file() {
     let node = shared().await;
     let cron = json!([{"schedule": "0 0 1 1 *"}, {"id": "weekly", "schedule": "0 0 * * 0"}]);
     apply(&node, "With Cron", json!({ "cron": cron })).await;

@@ -6,15 +6,15 @@ use orc_client::wire::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
-    hands::{Hand, ended, start_run, start_with},
-    node::{Asked, shared, until},
+    driver::{PollingWorker, ended, start_run, start_with},
+    node::{NodeClient, shared, until},
 };
 
 pub fn workflow(name: &str, steps: Value) -> Value {
     json!({ "name": name, "steps": steps })
 }
 
-pub async fn at_its_end(node: &Asked, definition: &Value) -> Value {
+pub async fn run_to_end(node: &NodeClient, definition: &Value) -> Value {
     let run = start_run(node, definition).await;
     ended(node, &run).await
 }
@@ -33,21 +33,21 @@ pub fn check(run: &Value, status: &str, statuses: &[(&str, &str)]) {
 }
 
 /// Returns the types of the `undo.*` events after the event number `since`, in order.
-async fn told(node: &Asked, since: &Value) -> Vec<String> {
+async fn undo_events(node: &NodeClient, since: &Value) -> Vec<String> {
     let events = node.read(&format!("/events?since={since}&types=undo.*&limit=500")).await.ok(200);
     let events = events["items"].as_array().expect("a list").iter();
     events.map(|event| event["type"].as_str().unwrap_or_default().to_owned()).collect()
 }
 
 /// The number of the latest event.
-async fn now(node: &Asked) -> Value {
+async fn now(node: &NodeClient) -> Value {
     node.read("/events?limit=1").await.ok(200)["lastSeq"].clone()
 }
 
 #[tokio::test]
-async fn names_mean_outputs_then_inputs_and_an_unknown_one_fails_with_what_there_is() {
+async fn names_resolve_to_outputs_before_inputs_and_unknown_names_fail() {
     let node = shared().await;
-    let hand = Hand::new(&node, "namer", &["name-it"]).await;
+    let worker = PollingWorker::new(&node, "namer", &["name-it"]).await;
     let mut definition = workflow(
         "names",
         json!([{"id": "a", "action": "name-it", "outputs": {"twice": "output.n * 2"}},
@@ -57,8 +57,8 @@ async fn names_mean_outputs_then_inputs_and_an_unknown_one_fails_with_what_there
     definition["inputs"] = json!({"n": {"type": "integer", "default": 3}});
     definition["outputs"] = json!({"sum": "twice + inputs.n"});
     let run = start_run(&node, &definition).await;
-    hand.complete(json!({"n": 7})).await;
-    let task = hand.complete(json!({})).await;
+    worker.complete(json!({"n": 7})).await;
+    let task = worker.complete(json!({})).await;
     assert_eq!(task["payload"], json!({"number": 14, "text": "n is 3"}));
     let view = ended(&node, &run).await;
     assert_eq!((&step(&view, "a")["output"], &view["outputs"]), (&json!({"twice": 14}), &json!({"sum": 17})));
@@ -68,7 +68,7 @@ async fn names_mean_outputs_then_inputs_and_an_unknown_one_fails_with_what_there
         json!([{"id": "a", "action": "name-it"}, {"id": "b", "condition": "accurcy > 1"}]),
     );
     let run = start_run(&node, &unknown).await;
-    hand.complete(json!({"accuracy": 1, "loss": 2})).await;
+    worker.complete(json!({"accuracy": 1, "loss": 2})).await;
     let view = ended(&node, &run).await;
     let message = step(&view, "b")["error"]["message"].as_str().expect("a message").to_owned();
     assert!(message.contains("accurcy") && message.contains("accuracy, loss"), "{message}");
@@ -77,16 +77,16 @@ async fn names_mean_outputs_then_inputs_and_an_unknown_one_fails_with_what_there
 #[tokio::test]
 async fn children_of_a_group_run_at_once() {
     let node = shared().await;
-    let hand = Hand::new(&node, "twins", &["twin"]).await;
+    let worker = PollingWorker::new(&node, "twins", &["twin"]).await;
     let definition = workflow(
         "group",
         json!([{"id": "both", "parallel": [{"id": "one", "action": "twin"},
                     {"id": "more", "parallel": [{"id": "two", "action": "twin"}]}]}, {"id": "after", "delay": "1ms"}]),
     );
     let run = start_run(&node, &definition).await;
-    let (first, second) = (hand.take().await, hand.take().await);
-    hand.finish(&first, json!({})).await;
-    hand.finish(&second, json!({})).await;
+    let (first, second) = (worker.take().await, worker.take().await);
+    worker.finish(&first, json!({})).await;
+    worker.finish(&second, json!({})).await;
     check(
         &ended(&node, &run).await,
         "completed",
@@ -95,7 +95,7 @@ async fn children_of_a_group_run_at_once() {
 }
 
 #[tokio::test]
-async fn delays_and_times_are_not_early() {
+async fn waits_do_not_end_early() {
     let node = shared().await;
     let mut definition = workflow(
         "times",
@@ -103,14 +103,14 @@ async fn delays_and_times_are_not_early() {
                {"id": "past", "wait": {"until": "2020-01-01T00:00:00Z"}}]),
     );
     definition["inputs"] = json!({"at": {"type": "string"}});
-    let view = at_its_end(&node, &workflow("times", json!([{"id": "pause", "delay": "150ms"}]))).await;
+    let view = run_to_end(&node, &workflow("times", json!([{"id": "pause", "delay": "150ms"}]))).await;
     assert!(step(&view, "pause")["durationMs"].as_u64().expect("a time") >= 150, "{view}");
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is after 1970");
-    let at = Timestamp(u64::try_from(now.as_millis()).expect("it fits") + 600);
+    let at = Timestamp(u64::try_from(now.as_millis()).expect("the time fits into 64 bits") + 600);
     let run = start_with(&node, &json!({"definition": definition, "inputs": {"at": at}})).await;
     let view = ended(&node, &run).await;
     let ended_at = serde_json::from_value::<Timestamp>(step(&view, "until")["endedAt"].clone());
-    assert!(ended_at.expect("it ended") >= at, "{view}");
+    assert!(ended_at.expect("the step has ended") >= at, "{view}");
     check(&view, "completed", &[("past", "completed")]);
 }
 
@@ -124,7 +124,7 @@ async fn keys_are_written_and_read_by_steps_and_in_expressions() {
                {"id": "gate", "condition": "state('steps.keys.b') == 'keys'", "onFalse": "fail"},
                {"id": "clash", "state": {"set": {"steps.keys.a": 2}, "ifVersion": 77}}]),
     );
-    let view = at_its_end(&node, &definition).await;
+    let view = run_to_end(&node, &definition).await;
     check(&view, "failed", &[("write", "completed"), ("gate", "completed"), ("clash", "failed")]);
     let values = &step(&view, "read")["output"]["values"];
     assert_eq!((&values["steps.keys.a"], &values["steps.keys.none"]), (&json!({"n": 1}), &Value::Null));
@@ -160,11 +160,11 @@ async fn steps_send_messages_and_emit_events() {
 #[tokio::test]
 async fn handlers_run_in_order_after_a_failure_or_cancel() {
     let node = shared().await;
-    let hand = Hand::new(&node, "handler", &["undo-it"]).await;
+    let worker = PollingWorker::new(&node, "handler", &["undo-it"]).await;
     let tell = |what: &str| json!({"id": what, "emit": {"type": format!("undo.{what}")}});
     let undone = |id: &str| {
-        let (key, told) = (format!("steps.undone.{id}"), format!("undo.undo-{id}"));
-        json!({"id": id, "state": {"set": {key: 1}}, "compensate": {"emit": {"type": told}}})
+        let (key, event_type) = (format!("steps.undone.{id}"), format!("undo.undo-{id}"));
+        json!({"id": id, "state": {"set": {key: 1}}, "compensate": {"emit": {"type": event_type}}})
     };
     let mut definition =
         workflow("handled", json!([undone("one"), undone("two"), {"id": "last", "action": "undo-it"}]));
@@ -173,17 +173,23 @@ async fn handlers_run_in_order_after_a_failure_or_cancel() {
     definition["finally"] = json!([tell("over")]);
     let since = now(&node).await;
     let run = start_run(&node, &definition).await;
-    hand.fail().await;
+    worker.fail().await;
     check(&ended(&node, &run).await, "failed", &[]);
-    assert_eq!(told(&node, &since).await, ["undo.undo-two", "undo.undo-one", "undo.failed", "undo.over"]);
+    assert_eq!(
+        undo_events(&node, &since).await,
+        ["undo.undo-two", "undo.undo-one", "undo.failed", "undo.over"]
+    );
 
     let since = now(&node).await;
     let run = start_run(&node, &definition).await;
-    let task = hand.take().await;
+    let task = worker.take().await;
     node.post(&format!("/runs/{run}/cancel"), r#"{"reason":"enough"}"#).await.ok(200);
-    hand.finish(&task, json!({})).await;
+    worker.finish(&task, json!({})).await;
     check(&ended(&node, &run).await, "cancelled", &[]);
-    assert_eq!(told(&node, &since).await, ["undo.undo-two", "undo.undo-one", "undo.cancelled", "undo.over"]);
+    assert_eq!(
+        undo_events(&node, &since).await,
+        ["undo.undo-two", "undo.undo-one", "undo.cancelled", "undo.over"]
+    );
     let handlers = node.read(&format!("/runs/{run}")).await.ok(200)["handlers"].clone();
     assert_eq!(handlers.as_array().map(Vec::len), Some(4), "{handlers}");
 }
@@ -191,7 +197,7 @@ async fn handlers_run_in_order_after_a_failure_or_cancel() {
 #[tokio::test]
 async fn a_failed_finally_step_skips_only_dependent_steps() {
     let node = shared().await;
-    let hand = Hand::new(&node, "cleaner", &["clean-it"]).await;
+    let worker = PollingWorker::new(&node, "cleaner", &["clean-it"]).await;
     let tell = |what: &str| json!({"id": what, "emit": {"type": format!("undo.{what}")}});
     let dump = json!({"id": "dump", "action": "clean-it"});
     let mut drop = tell("drop");
@@ -207,29 +213,29 @@ async fn a_failed_finally_step_skips_only_dependent_steps() {
         definition["finally"] = finally;
         let since = now(&node).await;
         let run = start_run(&node, &definition).await;
-        hand.fail().await;
+        worker.fail().await;
         let view = ended(&node, &run).await;
         check(&view, "failed", &[("work", "completed")]);
-        assert_eq!((&view["error"]["code"], told(&node, &since).await), (&json!("BROKEN"), expected));
+        assert_eq!((&view["error"]["code"], undo_events(&node, &since).await), (&json!("BROKEN"), expected));
     }
 }
 
 #[tokio::test]
 async fn a_pause_holds_items_back_and_a_cancel_reaches_them() {
     let node = shared().await;
-    let hand = Hand::new(&node, "pauser", &["pause-it"]).await;
+    let worker = PollingWorker::new(&node, "pauser", &["pause-it"]).await;
     let definition = workflow(
         "paused",
         json!([{"id": "each", "action": "pause-it", "foreach": {"items": [1, 2, 3], "maxParallel": 1}}]),
     );
     let run = start_run(&node, &definition).await;
-    let first = hand.take().await;
+    let first = worker.take().await;
     assert_eq!(node.post(&format!("/runs/{run}/pause"), "").await.ok(200)["status"], "paused");
-    hand.finish(&first, json!(1)).await;
+    worker.finish(&first, json!(1)).await;
     let held = node.post("/components/pauser/poll", r#"{"wait":300}"#).await.ok(200);
     assert_eq!(held["tasks"], json!([]), "no step starts while the run is paused");
     node.post(&format!("/runs/{run}/resume"), "").await.ok(200);
-    let second = hand.take().await;
+    let second = worker.take().await;
     node.post(&format!("/runs/{run}/cancel"), "").await.ok(200);
     let cancel = until(|| async {
         let polled = node.post("/components/pauser/poll", r#"{"wait":1000}"#).await.ok(200);
@@ -238,39 +244,39 @@ async fn a_pause_holds_items_back_and_a_cancel_reaches_them() {
     })
     .await;
     assert_eq!(cancel["taskId"], second["taskId"]);
-    hand.finish(&second, json!(2)).await;
+    worker.finish(&second, json!(2)).await;
     check(&ended(&node, &run).await, "cancelled", &[("each", "cancelled")]);
 }
 
 #[tokio::test]
 async fn fail_fast_cancels_the_other_items() {
     let node = shared().await;
-    let hand = Hand::new(&node, "failer", &["fail-it"]).await;
-    let fan = |fast: bool| {
+    let worker = PollingWorker::new(&node, "failer", &["fail-it"]).await;
+    let foreach_workflow = |fast: bool| {
         workflow(
             "fast",
             json!([{"id": "each", "action": "fail-it", "continueOnError": true,
                                  "foreach": {"items": [1, 2, 3], "maxParallel": 1, "failFast": fast}}]),
         )
     };
-    let run = start_run(&node, &fan(true)).await;
-    hand.fail().await;
+    let run = start_run(&node, &foreach_workflow(true)).await;
+    worker.fail().await;
     let view = ended(&node, &run).await;
     let counts = &step(&view, "each")["items"];
     assert_eq!((&counts["ended"], &counts["failed"]), (&json!(1), &json!(1)), "{view}");
-    let run = start_run(&node, &fan(false)).await;
-    hand.complete(json!("a")).await;
-    hand.fail().await;
-    hand.complete(json!("c")).await;
+    let run = start_run(&node, &foreach_workflow(false)).await;
+    worker.complete(json!("a")).await;
+    worker.fail().await;
+    worker.complete(json!("c")).await;
     let view = ended(&node, &run).await;
     let counts = &step(&view, "each")["items"];
     assert_eq!((&counts["ended"], &counts["failed"]), (&json!(3), &json!(1)), "{view}");
 }
 
 #[tokio::test]
-async fn a_step_runs_a_workflow_that_is_kept_by_its_name() {
+async fn a_step_calls_a_stored_workflow_by_name() {
     let node = shared().await;
-    let hand = Hand::new(&node, "caller", &["call-it"]).await;
+    let worker = PollingWorker::new(&node, "caller", &["call-it"]).await;
     let called = json!({"id": "called", "name": "Called", "inputs": {"n": {"type": "integer", "required": true}},
         "steps": [{"id": "work", "action": "call-it", "config": {"n": "${{ inputs.n }}"}}],
         "outputs": {"got": "steps.work.outputs.x"}});
@@ -279,7 +285,7 @@ async fn a_step_runs_a_workflow_that_is_kept_by_its_name() {
         workflow("calling", json!([{"id": "call", "workflow": name, "inputs": inputs, "detach": detach}]))
     };
     let run = start_run(&node, &calling("called@1", json!({"n": 5}), false)).await;
-    let task = hand.complete(json!({"x": 9})).await;
+    let task = worker.complete(json!({"x": 9})).await;
     assert_eq!(task["payload"], json!({"n": 5}));
     let view = ended(&node, &run).await;
     assert_eq!(step(&view, "call")["output"], json!({"got": 9}));
@@ -292,61 +298,61 @@ async fn a_step_runs_a_workflow_that_is_kept_by_its_name() {
         ("called@9", json!({"n": 1}), "WORKFLOW_UNKNOWN"),
         ("called", json!({"n": "five"}), "INPUTS_INVALID"),
     ] {
-        let view = at_its_end(&node, &calling(name, inputs, false)).await;
+        let view = run_to_end(&node, &calling(name, inputs, false)).await;
         assert_eq!(step(&view, "call")["error"]["code"], code, "{view}");
     }
 
     let run = start_run(&node, &calling("called", json!({"n": 1}), false)).await;
-    let task = hand.take().await;
+    let task = worker.take().await;
     node.post(&format!("/runs/{run}/cancel"), "").await.ok(200);
-    hand.finish(&task, json!({"x": 1})).await;
+    worker.finish(&task, json!({"x": 1})).await;
     // The task completed within the grace period of the cancellation.
     check(&ended(&node, &run).await, "cancelled", &[("call", "completed")]);
 
-    let view = at_its_end(&node, &calling("called", json!({"n": 2}), true)).await;
+    let view = run_to_end(&node, &calling("called", json!({"n": 2}), true)).await;
     let other = step(&view, "call")["output"]["runId"].as_str().expect("a run").to_owned();
-    hand.complete(json!({"x": 2})).await;
+    worker.complete(json!({"x": 2})).await;
     assert_eq!(ended(&node, &other).await["outputs"], json!({"got": 2}));
 }
 
 #[tokio::test]
-async fn runs_and_steps_have_limits_of_time() {
+async fn runs_and_steps_time_out() {
     let node = shared().await;
     let mut definition = workflow("hasty", json!([{"id": "wait", "delay": "1h"}]));
     definition["timeout"] = json!("200ms");
-    let view = at_its_end(&node, &definition).await;
+    let view = run_to_end(&node, &definition).await;
     check(&view, "timed_out", &[]);
     assert!(view["durationMs"].as_u64().expect("a time") >= 200, "{view}");
-    let hand = Hand::new(&node, "dawdler", &["dawdle"]).await;
+    let worker = PollingWorker::new(&node, "dawdler", &["dawdle"]).await;
     let steps = json!([{"id": "work", "action": "dawdle", "timeout": "150ms", "retry": {"limit": 1}}]);
     let run = start_run(&node, &workflow("hasty", steps)).await;
-    hand.take().await;
+    worker.take().await;
     check(&ended(&node, &run).await, "failed", &[("work", "timed_out")]);
     let steps = json!([{"id": "wait", "wait": {"signal": "never"}, "timeout": "100ms"}]);
-    let view = at_its_end(&node, &workflow("hasty", steps)).await;
+    let view = run_to_end(&node, &workflow("hasty", steps)).await;
     check(&view, "failed", &[("wait", "timed_out")]);
 }
 
 #[tokio::test]
 async fn a_component_sets_the_retry_delay_and_lost_attempts_are_limited() {
     let node = shared().await;
-    let hand = Hand::new(&node, "lender", &["lend-it"]).await;
+    let worker = PollingWorker::new(&node, "lender", &["lend-it"]).await;
     let retrying =
         workflow("later", json!([{"id": "a", "action": "lend-it", "retry": {"limit": 2, "delay": "1ms"}}]));
     let run = start_run(&node, &retrying).await;
-    let task = hand.take().await;
+    let task = worker.take().await;
     let fail = json!({"token": task["token"], "error": {"code": "BUSY", "message": "later", "retryable": true}, "retryAfter": 400});
     let path = format!("/tasks/{}/fail", task["taskId"].as_str().expect("an id"));
     let answer = node.post(&path, &fail.to_string()).await;
     assert!(answer.status < 300, "{}", answer.text);
-    hand.complete(json!({})).await;
+    worker.complete(json!({})).await;
     let view = ended(&node, &run).await;
     assert!(view["durationMs"].as_u64().expect("a time") >= 400, "{view}");
 
     let once =
         workflow("once", json!([{"id": "a", "action": "lend-it", "retry": {"limit": 1, "maxLost": 0}}]));
     let run = start_run(&node, &once).await;
-    hand.take().await;
+    worker.take().await;
     node.call(reqwest::Method::DELETE, "/components/lender", "").await;
     let view = ended(&node, &run).await;
     assert_eq!((&view["status"], &step(&view, "a")["attempts"]), (&json!("failed"), &json!(1)), "{view}");
@@ -361,7 +367,7 @@ async fn a_counter_counts_every_item_of_a_foreach() {
                {"id": "add", "foreach": {"items": "[1,2,3,4,5,6,7,8,9,10]"},
                 "state": {"set": {"steps.count": "${{ state('steps.count') + 1 }}"}}}]),
     );
-    let view = at_its_end(&node, &definition).await;
+    let view = run_to_end(&node, &definition).await;
     check(&view, "completed", &[("add", "completed")]);
     assert_eq!(node.read("/state/keys/steps.count").await.ok(200)["value"], json!(10));
 }

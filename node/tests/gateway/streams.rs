@@ -6,7 +6,7 @@ use futures::StreamExt;
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
-use crate::node::{Asked, PATIENCE, server, shared, start, until};
+use crate::node::{NodeClient, WAIT_TIMEOUT, server, shared, start, until};
 
 /// Reads an event stream one event at a time.
 struct Reader {
@@ -15,7 +15,7 @@ struct Reader {
 }
 
 impl Reader {
-    async fn open(node: &Asked, path: &str, last: Option<u64>) -> Reader {
+    async fn open(node: &NodeClient, path: &str, last: Option<u64>) -> Reader {
         let mut request =
             node.request(Method::GET, &format!("/api/v1{path}")).timeout(Duration::from_secs(120));
         if let Some(last) = last {
@@ -48,16 +48,16 @@ impl Reader {
                 self.text.push_str(std::str::from_utf8(&piece).expect("UTF-8"));
             }
         };
-        tokio::time::timeout(PATIENCE, found).await.expect("an event in time")
+        tokio::time::timeout(WAIT_TIMEOUT, found).await.expect("an event in time")
     }
 }
 
-async fn set(node: &Asked, key: &str, value: u32) {
+async fn set(node: &NodeClient, key: &str, value: u32) {
     node.put(&format!("/state/keys/{key}"), &json!({ "value": value }).to_string()).await.ok(200);
 }
 
 #[tokio::test]
-async fn a_stream_resumes_without_a_gap_or_a_double() {
+async fn a_stream_resumes_without_gaps_or_duplicates() {
     let node = shared().await;
     let since = node.read("/events?limit=1").await.ok(200)["lastSeq"].as_u64().expect("a number");
     for value in 0..3 {
@@ -96,10 +96,10 @@ async fn a_watch_begins_now_and_a_run_has_a_stream_of_its_own() {
 
     let body = r#"{"definition":{"name":"told","steps":[{"name":"Wait","type":"delay","delay":1}]}}"#;
     let run = node.post("/runs", body).await.ok(201)["runId"].as_str().expect("an id").to_owned();
-    let mut told = Reader::open(&node, &format!("/events/stream?since=0&run={run}"), None).await;
+    let mut response = Reader::open(&node, &format!("/events/stream?since=0&run={run}"), None).await;
     let mut kinds = Vec::new();
     while kinds.last().is_none_or(|kind| kind != "workflow.completed") {
-        let (_, event) = told.next().await;
+        let (_, event) = response.next().await;
         assert_eq!(event["data"]["runId"], json!(run));
         kinds.push(event["type"].as_str().expect("a name").to_owned());
     }
@@ -108,20 +108,20 @@ async fn a_watch_begins_now_and_a_run_has_a_stream_of_its_own() {
 }
 
 /// Writes 100 keys in one log entry and returns the revision.
-async fn set_many(node: &Asked) -> u64 {
+async fn set_many(node: &NodeClient) -> u64 {
     let ops = (0..100).map(|key| json!({"op": "set", "key": format!("revved.k{key}"), "value": key}));
     let body = json!({ "ops": ops.collect::<Vec<_>>() }).to_string();
-    let told = node.post("/state/txn", &body).await;
-    told.ok(200);
-    told.header("orc-index").parse().expect("a rev")
+    let response = node.post("/state/txn", &body).await;
+    response.ok(200);
+    response.header("orc-index").parse().expect("a rev")
 }
 
 #[tokio::test]
-async fn a_watch_begins_at_any_rev_that_is_kept_or_still_to_come() {
+async fn a_watch_can_start_at_a_retained_or_future_revision() {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing", "--set", "events.count=1000"]);
     let started = start(command).await;
-    let node = started.ask();
+    let node = started.client();
     let path = |rev: u64| format!("/state/watch?pattern=revved.*&rev={rev}");
     let oldest = until(|| async {
         set_many(&node).await;
@@ -149,7 +149,7 @@ async fn a_watch_begins_at_any_rev_that_is_kept_or_still_to_come() {
     let to_come = revs[1] + 1;
     let mut future = Reader::open(&node, &path(to_come), None).await;
     let later = [set_many(&node).await, set_many(&node).await];
-    let first = later.into_iter().find(|rev| *rev > to_come).expect("the second is");
+    let first = later.into_iter().find(|rev| *rev > to_come).expect("the second write has a later revision");
     let (id, change) = future.next().await;
     assert_eq!(change["rev"], first);
     let (next, _) = future.next().await;

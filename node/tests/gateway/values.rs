@@ -4,14 +4,14 @@
 use serde_json::json;
 
 use crate::{
-    hands::{Hand, ended, start_run, start_with},
+    driver::{PollingWorker, ended, start_run, start_with},
     node::shared,
 };
 
 #[tokio::test]
-async fn a_commit_of_digits_only_reaches_a_workflow_that_declares_a_text() {
+async fn an_all_digit_commit_id_can_be_passed_to_a_string_input() {
     let node = shared().await;
-    let hand = Hand::new(&node, "value-writer", &["write-values"]).await;
+    let worker = PollingWorker::new(&node, "value-writer", &["write-values"]).await;
     let called = json!({"name": "Typed inputs",
         "inputs": {"version": {"type": "string", "required": true}, "ratio": "number", "region": {"default": "eu"}},
         "steps": [{"id": "wait", "delay": 1}],
@@ -22,7 +22,7 @@ async fn a_commit_of_digits_only_reaches_a_workflow_that_declares_a_text() {
         {"id": "call", "workflow": "typed-inputs", "inputs": {"version": "${{ steps.write.outputs.sha }}",
             "ratio": "${{ steps.write.outputs.ratio }}", "region": "${{ inputs.region }}"}}]});
     let run = start_run(&node, &calling).await;
-    hand.complete(json!({"sha": 1_234_567, "ratio": "3.10"})).await;
+    worker.complete(json!({"sha": 1_234_567, "ratio": "3.10"})).await;
     let view = ended(&node, &run).await;
     assert_eq!(view["outputs"], json!({"version": "1234567", "ratio": 3.1, "region": "eu"}), "{view}");
 
@@ -31,9 +31,9 @@ async fn a_commit_of_digits_only_reaches_a_workflow_that_declares_a_text() {
 }
 
 #[tokio::test]
-async fn an_if_leaves_single_items_out() {
+async fn an_if_skips_individual_items() {
     let node = shared().await;
-    let hand = Hand::new(&node, "item-chooser", &["choose-items"]).await;
+    let worker = PollingWorker::new(&node, "item-chooser", &["choose-items"]).await;
     let run = start_run(
         &node,
         &json!({"name": "Chosen items", "steps": [
@@ -41,8 +41,8 @@ async fn an_if_leaves_single_items_out() {
              "action": "choose-items", "config": {"n": "${{ n }}"}}]}),
     )
     .await;
-    assert_eq!(hand.complete(json!("a")).await["payload"]["n"], 1);
-    assert_eq!(hand.complete(json!("c")).await["payload"]["n"], 3);
+    assert_eq!(worker.complete(json!("a")).await["payload"]["n"], 1);
+    assert_eq!(worker.complete(json!("c")).await["payload"]["n"], 3);
     let view = ended(&node, &run).await;
     assert_eq!((&view["conclusion"], &view["outputs"]), (&json!("success"), &json!(["a", null, "c"])));
 }

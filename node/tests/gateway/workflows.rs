@@ -3,9 +3,9 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::node::{Answer, Asked, shared};
+use crate::node::{Answer, NodeClient, shared};
 
-async fn apply(node: &Asked, document: &Value) -> Answer {
+async fn apply(node: &NodeClient, document: &Value) -> Answer {
     node.post("/workflows", &document.to_string()).await
 }
 
@@ -54,7 +54,7 @@ async fn the_same_content_is_the_same_version() {
 }
 
 #[tokio::test]
-async fn a_workflow_is_replaced_only_where_it_is_expected() {
+async fn a_workflow_is_replaced_only_at_the_expected_version() {
     let node = shared().await;
     let path = "/workflows/replaced";
     let put = async |condition: &str, headers: &[(&str, &str)]| {
@@ -141,7 +141,7 @@ async fn graphs_lists_and_the_schema_are_read() {
 }
 
 #[tokio::test]
-async fn mistakes_of_a_document_have_their_place() {
+async fn errors_in_a_document_have_a_location() {
     let node = shared().await;
     let text = "name: W\nsteps:\n- { id: a, typ: task }\n";
     let request = node.request(Method::POST, "/api/v1/workflows").header("content-type", "application/yaml");
@@ -168,8 +168,11 @@ async fn workflows_with_colliding_ids_do_not_replace_each_other() {
     let (eu, us) = (long("eu west"), long("us east"));
     let id = apply(&node, &eu).await.ok(201)["name"].as_str().expect("a name").to_owned();
     let refused = apply(&node, &us).await.problem(422, "VALIDATION_FAILED");
-    let told = refused["detail"].as_str().expect("a text");
-    assert!(told.contains("eu west") && told.contains("us east") && told.contains(&id), "{told}");
+    let response = refused["detail"].as_str().expect("a text");
+    assert!(
+        response.contains("eu west") && response.contains("us east") && response.contains(&id),
+        "{response}"
+    );
     assert!(refused["hint"].as_str().is_some_and(|hint| hint.contains("`id`")), "{refused}");
     assert_eq!(node.read(&format!("/workflows/{id}")).await.ok(200)["version"], 1);
     apply(&node, &eu).await.ok(200);
@@ -231,7 +234,7 @@ async fn a_run_has_the_title_that_its_workflow_gives_it() {
 }
 
 #[tokio::test]
-async fn a_run_without_its_secrets_is_refused_with_their_name() {
+async fn a_run_is_refused_with_the_names_of_its_missing_secrets() {
     let node = shared().await;
     let mut document = checking("Needs A Secret", "true");
     document["secrets"] = json!(["TEST_HOOK", "NOBODY_SET_THIS"]);
@@ -246,8 +249,8 @@ async fn a_run_without_its_secrets_is_refused_with_their_name() {
     warned(&node.post("/workflows/validate", &document.to_string()).await.ok(200));
     for body in [json!({"workflow": "needs-a-secret"}), json!({"definition": document})] {
         let refused = node.post("/runs", &body.to_string()).await.problem(409, "SECRET_MISSING");
-        let told = refused["detail"].as_str().expect("a text");
-        assert!(told.contains("no node has the secret NOBODY_SET_THIS"), "{told}");
+        let response = refused["detail"].as_str().expect("a text");
+        assert!(response.contains("no node has the secret NOBODY_SET_THIS"), "{response}");
         assert!(refused["hint"].as_str().is_some_and(|hint| hint.contains("ORC_SECRET_NOBODY_SET_THIS")));
     }
     node.post("/schedules/needs-a-secret.cron-1/trigger", "").await.problem(409, "SECRET_MISSING");

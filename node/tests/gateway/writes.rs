@@ -66,14 +66,14 @@ async fn a_repeated_call_gets_the_first_answer() {
 }
 
 #[tokio::test]
-async fn a_refusal_after_an_accepted_command_does_not_say_that_nothing_happened() {
+async fn a_refusal_does_not_report_an_executed_command_as_unexecuted() {
     let node = shared().await;
     let key = [("idempotency-key", "a-snapshot-that-goes")];
     let make = || node.call_with(Method::POST, "/state/snapshots", r#"{"name":"goes"}"#, &key);
     let id = make().await.ok(201)["id"].as_str().expect("an id").to_owned();
     node.call(Method::DELETE, &format!("/state/snapshots/{id}"), "").await;
     let refused = make().await.problem(404, "NOT_FOUND");
-    assert_eq!(refused.get("executed"), None, "the first call with this key made it");
+    assert_eq!(refused.get("executed"), None, "the first call with this key was executed");
 
     node.put("/components/leaves", r#"{"name":"leaves","type":"test","slots":1}"#).await.ok(200);
     let key = [("idempotency-key", "a-component-that-leaves")];
@@ -112,7 +112,7 @@ async fn settings_are_merged_and_checked() {
     assert_eq!(
         node.read("/cluster/config").await.ok(200)["maxConcurrentWorkflows"],
         5,
-        "the preset founded the cluster"
+        "the initial settings come from the preset"
     );
     let problem = node.put("/cluster/config", r#"{"maxConcurentTasks":3,"retryAttempts":0}"#).await;
     let problem = problem.problem(422, "VALIDATION_FAILED");

@@ -2,19 +2,19 @@
 
 use serde_json::json;
 
-use super::{NOBODY, UnderWay, json, orc, orc_fed, own, refused};
-use crate::node::{Asked, shared};
+use super::{RunningCommand, UNREACHABLE, dedicated_node, json, orc, orc_with_stdin, refused};
+use crate::node::{NodeClient, shared};
 
 #[tokio::test]
-async fn the_status_of_the_cluster_names_its_nodes_and_what_it_can_lose() {
+async fn cluster_status_shows_nodes_and_fault_tolerance() {
     let node = shared().await;
-    let told = orc(&node, &["cluster", "status"]).await;
+    let output = orc(&node, &["cluster", "status"]).await;
     for part in
         ["1/1 voters up", "leader node-1", "seen by node-1", "STATE HASH", "Cannot lose another node."]
     {
-        assert!(told.contains(part), "{part:?} is not in {told}");
+        assert!(output.contains(part), "{part:?} is not in {output}");
     }
-    assert!(!told.contains("PEER"), "{told}");
+    assert!(!output.contains("PEER"), "{output}");
     let wide = orc(&node, &["cluster", "status", "-o", "wide"]).await;
     assert!(wide.contains("PEER") && wide.contains(node.base.trim_start_matches("http://")), "{wide}");
     let document = json(&node, &["cluster", "status"]).await;
@@ -28,21 +28,24 @@ async fn the_status_of_the_cluster_names_its_nodes_and_what_it_can_lose() {
 #[tokio::test]
 async fn an_unknown_node_cannot_be_promoted_or_removed() {
     let node = shared().await;
-    let told = refused(&node, 5, &["cluster", "promote", "node-9"]).await;
-    assert!(told.contains("node-9"), "{told}");
-    let told = refused(&node, 2, &["cluster", "remove", "node-9"]).await;
-    assert!(told.contains("Remove node-9 for good?") && told.contains("--yes"), "{told}");
+    let output = refused(&node, 5, &["cluster", "promote", "node-9"]).await;
+    assert!(output.contains("node-9"), "{output}");
+    let output = refused(&node, 2, &["cluster", "remove", "node-9"]).await;
+    assert!(output.contains("Remove node-9 for good?") && output.contains("--yes"), "{output}");
     refused(&node, 5, &["cluster", "remove", "node-9", "--yes"]).await;
 }
 
 #[tokio::test]
 async fn adding_a_node_prints_the_command_that_starts_it() {
     let node = shared().await;
-    let told = orc(&node, &["cluster", "add"]).await;
-    assert!(told.starts_with("orc server --node-id 2 ") && told.contains(" --join 127.0.0.1:"), "{told}");
+    let output = orc(&node, &["cluster", "add"]).await;
+    assert!(
+        output.starts_with("orc server --node-id 2 ") && output.contains(" --join 127.0.0.1:"),
+        "{output}"
+    );
     let known = ["cluster", "add", "node-9", "--peer", "10.0.0.9:7520", "--http", "10.0.0.9:7420"];
-    let told = json(&node, &known).await;
-    let command = told["command"].as_str().expect("a command");
+    let output = json(&node, &known).await;
+    let command = output["command"].as_str().expect("a command");
     assert!(command.contains("--node-id 9 ") && command.contains("--listen 10.0.0.9:7420"), "{command}");
     let member = json(&node, &["cluster", "add", "node-1"]).await;
     assert_eq!(member, json!({"voters": ["node-1"], "learners": []}));
@@ -50,7 +53,7 @@ async fn adding_a_node_prints_the_command_that_starts_it() {
 }
 
 #[tokio::test]
-async fn leadership_stays_if_nobody_else_can_lead() {
+async fn leadership_stays_if_there_is_no_other_voter() {
     let node = shared().await;
     for (to, code, part) in [
         (None, 6, "there is no other voter"),
@@ -60,16 +63,16 @@ async fn leadership_stays_if_nobody_else_can_lead() {
     ] {
         let to = to.map(|to| ["--to", to]);
         let arguments = ["cluster", "transfer-leader"].into_iter().chain(to.into_iter().flatten());
-        let told = refused(&node, code, &arguments.collect::<Vec<_>>()).await;
-        assert!(told.contains(part), "{told}");
+        let output = refused(&node, code, &arguments.collect::<Vec<_>>()).await;
+        assert!(output.contains(part), "{output}");
     }
     assert_eq!(orc(&node, &["cluster", "status", "-q"]).await, "node-1");
 }
 
 #[tokio::test]
 async fn settings_are_shown_and_changed_and_a_wrong_one_changes_nothing() {
-    let own = own().await;
-    let node = own.ask();
+    let process = dedicated_node().await;
+    let node = process.client();
     let shown = json(&node, &["cluster", "config"]).await;
     assert_eq!(
         (&shown["maxConcurrentTasks"], &shown["state"]["enableVersioning"]),
@@ -86,32 +89,32 @@ async fn settings_are_shown_and_changed_and_a_wrong_one_changes_nothing() {
     assert_eq!((&shown["state"]["maxVersions"], &shown["state"]["maxSnapshots"]), (&json!(20), &json!(70)));
     assert_eq!(shown["retryDelay"], 2_000);
     let file = r#"{"maxConcurrentTasks": 5, "state": {"maxVersions": 3}}"#;
-    orc_fed(&node, file, &["cluster", "config", "-", "--set", "state.maxVersions=4"]).await;
+    orc_with_stdin(&node, file, &["cluster", "config", "-", "--set", "state.maxVersions=4"]).await;
     let shown = json(&node, &["cluster", "config"]).await;
     assert_eq!((&shown["maxConcurrentTasks"], &shown["state"]["maxVersions"]), (&json!(5), &json!(4)));
 
-    let told = refused(&node, 2, &["cluster", "config", "--set", "maxConcurentTasks=1"]).await;
-    assert!(told.contains("did you mean `maxConcurrentTasks`?"), "{told}");
+    let output = refused(&node, 2, &["cluster", "config", "--set", "maxConcurentTasks=1"]).await;
+    assert!(output.contains("did you mean `maxConcurrentTasks`?"), "{output}");
     let wrong = ["cluster", "config", "--set", "maxConcurrentTasks=9", "--set", "state.maxVersions=many"];
-    let told = refused(&node, 2, &wrong).await;
-    assert!(told.contains("/state/maxVersions") && told.contains("whole number"), "{told}");
+    let output = refused(&node, 2, &wrong).await;
+    assert!(output.contains("/state/maxVersions") && output.contains("whole number"), "{output}");
     refused(&node, 2, &["cluster", "config", "--set", "maxConcurrentTasks"]).await;
     refused(&node, 2, &["cluster", "config", "/no/such/settings.json"]).await;
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("settings.json");
     for (text, part) in [("[1]", "must be a JSON object"), ("{", "settings.json: ")] {
         std::fs::write(&file, text).expect("the file can be written");
-        let told = refused(&node, 2, &["cluster", "config", file.to_str().expect("UTF-8")]).await;
-        assert!(told.contains(part), "{told}");
+        let output = refused(&node, 2, &["cluster", "config", file.to_str().expect("UTF-8")]).await;
+        assert!(output.contains(part), "{output}");
     }
     assert_eq!(json(&node, &["cluster", "config"]).await, shown, "no part of the request is applied");
 }
 
 #[tokio::test]
-async fn the_status_of_the_system_says_what_is_at_work() {
+async fn system_status_shows_the_active_work() {
     let node = shared().await;
     orc(&node, &["task", "backlog", "pause", "status/paused"]).await;
-    let told = orc(&node, &["status"]).await;
+    let output = orc(&node, &["status"]).await;
     for part in [
         "System      ",
         "ok, up ",
@@ -121,9 +124,9 @@ async fn the_status_of_the_system_says_what_is_at_work() {
         "State       ",
         "Paused      ",
     ] {
-        assert!(told.contains(part), "{part:?} is not in {told}");
+        assert!(output.contains(part), "{part:?} is not in {output}");
     }
-    assert!(told.contains("status/paused") && told.contains("leader node-1"), "{told}");
+    assert!(output.contains("status/paused") && output.contains("leader node-1"), "{output}");
     orc(&node, &["task", "backlog", "resume", "status/paused"]).await;
     let document = json(&node, &["status"]).await;
     assert_eq!((&document["healthy"], &document["initialized"]), (&json!(true), &json!(true)));
@@ -134,13 +137,13 @@ async fn the_status_of_the_system_says_what_is_at_work() {
 
 #[tokio::test]
 async fn a_watched_status_has_a_line_for_each_change() {
-    let own = own().await;
-    let node = own.ask();
-    let mut cluster = UnderWay::new(&node, &["cluster", "status", "-w"]);
+    let process = dedicated_node().await;
+    let node = process.client();
+    let mut cluster = RunningCommand::new(&node, &["cluster", "status", "-w"]);
     let line = cluster.line().await;
     assert!(line.starts_with("term ") && line.contains("node-1 leader"), "{line}");
-    let mut people = UnderWay::new(&node, &["status", "--watch"]);
-    let mut programs = UnderWay::new(&node, &["status", "--watch", "-o", "jsonl"]);
+    let mut people = RunningCommand::new(&node, &["status", "--watch"]);
+    let mut programs = RunningCommand::new(&node, &["status", "--watch", "-o", "jsonl"]);
     let line = people.line().await;
     assert!(line.starts_with("healthy · runs 0 active 0 queued · tasks 0 running 0 queued"), "{line}");
     assert_eq!(programs.json().await["components"]["taskScheduler"]["queuedTasks"], 0);
@@ -155,7 +158,7 @@ async fn a_watched_status_has_a_line_for_each_change() {
 
 #[tokio::test]
 async fn an_unreachable_cluster_is_reported() {
-    let nobody = Asked::at(NOBODY);
+    let unreachable = NodeClient::at(UNREACHABLE);
     for arguments in [
         &["cluster", "status"][..],
         &["cluster", "status", "--watch"],
@@ -163,9 +166,9 @@ async fn an_unreachable_cluster_is_reported() {
         &["cluster", "snapshot"],
         &["status", "--watch"],
     ] {
-        let told = refused(&nobody, 7, &[arguments, &["--timeout", "1s"]].concat()).await;
-        assert!(told.contains("error[UNREACHABLE]"), "orc {arguments:?}: {told}");
+        let output = refused(&unreachable, 7, &[arguments, &["--timeout", "1s"]].concat()).await;
+        assert!(output.contains("error[UNREACHABLE]"), "orc {arguments:?}: {output}");
     }
-    let told = refused(&nobody, 1, &["healthcheck"]).await;
-    assert!(told.contains("error[NOT_READY]: 127.0.0.1:1"), "{told}");
+    let output = refused(&unreachable, 1, &["healthcheck"]).await;
+    assert!(output.contains("error[NOT_READY]: 127.0.0.1:1"), "{output}");
 }

@@ -4,12 +4,12 @@ use orc_client::{Client, TaskError, Worker, WorkerError};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use super::{NOBODY, UnderWay, json, orc, own, refused};
-use crate::node::{Asked, shared, until};
+use super::{RunningCommand, UNREACHABLE, dedicated_node, json, orc, refused};
+use crate::node::{NodeClient, shared, until};
 
 /// Connects a component that replies to `greet` messages and returns an error for `fail` messages. It runs
 /// until the returned task is aborted.
-async fn answering(node: &Asked, id: &'static str) -> JoinHandle<Result<(), WorkerError>> {
+async fn answering(node: &NodeClient, id: &'static str) -> JoinHandle<Result<(), WorkerError>> {
     let client = Client::builder().nodes([node.base.clone()]).build().expect("a client");
     let worker = Worker::new(client)
         .id(id)
@@ -26,20 +26,20 @@ async fn answering(node: &Asked, id: &'static str) -> JoinHandle<Result<(), Work
 }
 
 #[tokio::test]
-async fn a_component_is_registered_listed_drained_and_forgotten() {
+async fn a_component_is_registered_listed_drained_and_deregistered() {
     let node = shared().await;
     let register =
         ["component", "register", "cli-processor", "--name", "Data Processing", "--type", "processor"];
     let more =
         ["--version", "1.2.0", "--capability", "cli-validate,cli-transform", "--capability", "cli-third"];
     let rest = ["--label", "zone=a", "--label", "gpu=true", "--slots", "3"];
-    let told = orc(&node, &[&register[..], &more, &rest].concat()).await;
+    let output = orc(&node, &[&register[..], &more, &rest].concat()).await;
     for part in
         ["cli-processor", "Data Processing", "type processor · version 1.2.0 · slots 0/3", "  offers cli-"]
     {
-        assert!(told.contains(part), "{part:?} is not in {told}");
+        assert!(output.contains(part), "{part:?} is not in {output}");
     }
-    assert_eq!(orc(&node, &["component", "get", "cli-processor"]).await, told);
+    assert_eq!(orc(&node, &["component", "get", "cli-processor"]).await, output);
     let view = json(&node, &["component", "get", "cli-processor"]).await;
     assert_eq!((&view["type"], &view["labels"]), (&json!("processor"), &json!({"zone": "a", "gpu": "true"})));
     assert_eq!(view["capabilities"].as_array().map(Vec::len), Some(3), "{view}");
@@ -61,15 +61,15 @@ async fn a_component_is_registered_listed_drained_and_forgotten() {
     let drained = orc(&node, &["component", "drain", "cli-processor", "--deadline", "5m"]).await;
     assert_eq!(drained, "Component cli-processor gets no new tasks");
     assert_eq!(node.read("/components/cli-processor").await.ok(200)["status"], "draining");
-    let told = refused(&node, 2, &["component", "deregister", "cli-processor"]).await;
-    assert!(told.contains("Forget component cli-processor?") && told.contains("--yes"), "{told}");
-    let forgotten = orc(&node, &["component", "rm", "cli-processor", "--yes"]).await;
-    assert_eq!(forgotten, "Component cli-processor is forgotten");
+    let output = refused(&node, 2, &["component", "deregister", "cli-processor"]).await;
+    assert!(output.contains("Deregister component cli-processor?") && output.contains("--yes"), "{output}");
+    let removed = orc(&node, &["component", "rm", "cli-processor", "--yes"]).await;
+    assert_eq!(removed, "Component cli-processor is deregistered");
     node.read("/components/cli-processor").await.problem(404, "NOT_FOUND");
 }
 
 #[tokio::test]
-async fn a_message_brings_its_reply_or_why_there_is_none() {
+async fn sending_a_message_prints_the_reply_or_the_error() {
     let node = shared().await;
     let running = answering(&node, "cli-greeter").await;
     let reply = orc(&node, &["component", "send", "cli-greeter", "greet", r#"{"who": "ann"}"#]).await;
@@ -78,23 +78,26 @@ async fn a_message_brings_its_reply_or_why_there_is_none() {
     assert_eq!(reply, json!({"hello": "bob"}), "a payload that is not JSON is sent as text");
     let yaml = orc(&node, &["component", "send", "cli-greeter", "greet", "-o", "yaml"]).await;
     assert_eq!(yaml, "hello: null");
-    let told = refused(&node, 1, &["component", "send", "cli-greeter", "fail"]).await;
-    assert!(told.contains("cli-greeter") && told.contains("BROKEN") && told.contains("it broke"), "{told}");
+    let output = refused(&node, 1, &["component", "send", "cli-greeter", "fail"]).await;
+    assert!(
+        output.contains("cli-greeter") && output.contains("BROKEN") && output.contains("it broke"),
+        "{output}"
+    );
     running.abort();
 
     node.put("/components/cli-silent", "{}").await.ok(200);
-    let told = refused(&node, 6, &["component", "send", "cli-silent", "greet"]).await;
-    assert!(told.contains("cli-silent"), "{told}");
+    let output = refused(&node, 6, &["component", "send", "cli-silent", "greet"]).await;
+    assert!(output.contains("cli-silent"), "{output}");
     node.post("/components/cli-silent/poll", r#"{"wait": 0}"#).await.ok(200);
-    let told =
+    let output =
         refused(&node, 124, &["component", "send", "cli-silent", "greet", "--reply-timeout", "200ms"]).await;
-    assert!(told.contains("cli-silent"), "{told}");
+    assert!(output.contains("cli-silent"), "{output}");
 }
 
 #[tokio::test]
 async fn a_broadcast_reaches_every_component() {
-    let own = own().await;
-    let node = own.ask();
+    let process = dedicated_node().await;
+    let node = process.client();
     let (first, second) = (answering(&node, "first").await, answering(&node, "second").await);
     let replies = json(&node, &["component", "broadcast", "greet", "1"]).await;
     let replies = replies["responses"].as_array().expect("a list").clone();
@@ -113,7 +116,7 @@ async fn a_broadcast_reaches_every_component() {
 }
 
 #[tokio::test]
-async fn durable_messages_wait_and_are_given_up_requeued_and_dropped() {
+async fn durable_messages_are_queued_dead_lettered_requeued_and_dropped() {
     let node = shared().await;
     node.put("/components/cli-mailer", "{}").await.ok(200);
     let send = ["component", "send", "cli-mailer", "note", "\"hello\"", "--durable"];
@@ -137,8 +140,8 @@ async fn durable_messages_wait_and_are_given_up_requeued_and_dropped() {
     let requeued = orc(&node, &["component", "dead", "requeue", &second]).await;
     assert_eq!(requeued, "1 messages are in their queues again");
     assert_eq!(orc(&node, &[&queue[..], &["-q"]].concat()).await, second);
-    let told = refused(&node, 2, &["component", "dead", "drop", "--component", "cli-mailer"]).await;
-    assert!(told.contains("cannot be requeued any more") && told.contains("--yes"), "{told}");
+    let output = refused(&node, 2, &["component", "dead", "drop", "--component", "cli-mailer"]).await;
+    assert!(output.contains("cannot be requeued any more") && output.contains("--yes"), "{output}");
     let dropped = ["component", "dead", "drop", "--component", "cli-mailer", "--yes", "-q"];
     assert_eq!(orc(&node, &dropped).await, "1");
     let left = orc(&node, &[&dead[..], &["-q"]].concat()).await;
@@ -152,11 +155,11 @@ async fn durable_messages_wait_and_are_given_up_requeued_and_dropped() {
 async fn component_events_are_followed() {
     let node = shared().await;
     orc(&node, &["component", "register", "cli-tailed", "--capability", "tailed"]).await;
-    let mut tail = UnderWay::new(&node, &["component", "tail", "cli-tailed", "--since", "10m"]);
+    let mut tail = RunningCommand::new(&node, &["component", "tail", "cli-tailed", "--since", "10m"]);
     let line = tail.line().await;
     assert!(line.contains("component.registered  cli-tailed") && line.contains("\"tailed\""), "{line}");
     let only = ["component", "tail", "cli-tailed", "--since", "0", "--type", "message.*", "-o", "jsonl"];
-    let mut messages = UnderWay::new(&node, &only);
+    let mut messages = RunningCommand::new(&node, &only);
     orc(&node, &["component", "send", "cli-tailed", "note", "7", "--durable"]).await;
     let line = tail.line().await;
     assert!(line.contains("message.queued") && line.contains("\"payload\":7"), "{line}");
@@ -177,17 +180,20 @@ async fn an_unknown_component_is_reported() {
         &["send", "nobody-here", "greet", "--durable"],
         &["queue", "nobody-here"],
     ] {
-        let told = refused(&node, 5, &[&["component"], arguments].concat()).await;
-        assert!(told.contains("error[NOT_FOUND]") && told.contains("nobody-here"), "{arguments:?}: {told}");
+        let output = refused(&node, 5, &[&["component"], arguments].concat()).await;
+        assert!(
+            output.contains("error[NOT_FOUND]") && output.contains("nobody-here"),
+            "{arguments:?}: {output}"
+        );
     }
-    let told = refused(&node, 6, &["component", "dead", "requeue", "msg_00000000000000000000000000"]).await;
-    assert!(told.contains("is not on the dead-letter list"), "{told}");
+    let output = refused(&node, 6, &["component", "dead", "requeue", "msg_00000000000000000000000000"]).await;
+    assert!(output.contains("is not on the dead-letter list"), "{output}");
     refused(&node, 2, &["component", "register", "a", "--label", "zone"]).await;
     refused(&node, 2, &["component", "tail", "a", "--since", "yesterday"]).await;
-    let told = refused(&node, 2, &["component", "register", "No Such Id!"]).await;
-    assert!(told.contains("`No Such Id!` is not a component id"), "{told}");
-    let nobody = Asked::at(NOBODY);
+    let output = refused(&node, 2, &["component", "register", "No Such Id!"]).await;
+    assert!(output.contains("`No Such Id!` is not a component id"), "{output}");
+    let unreachable = NodeClient::at(UNREACHABLE);
     for arguments in [&["component", "list"][..], &["component", "tail", "a"]] {
-        refused(&nobody, 7, &[arguments, &["--timeout", "1s"]].concat()).await;
+        refused(&unreachable, 7, &[arguments, &["--timeout", "1s"]].concat()).await;
     }
 }

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{NOBODY, UnderWay, json, orc, own, refused};
-use crate::node::{Asked, shared, until};
+use super::{RunningCommand, UNREACHABLE, dedicated_node, json, orc, refused};
+use crate::node::{NodeClient, shared, until};
 
-async fn last(node: &Asked) -> String {
+async fn last(node: &NodeClient) -> String {
     node.read("/events?limit=1").await.ok(200)["lastSeq"].to_string()
 }
 
@@ -15,8 +15,8 @@ async fn last(node: &Asked) -> String {
 async fn a_custom_event_is_posted_from_the_command_line() {
     let node = shared().await;
     let since = last(&node).await;
-    let told = orc(&node, &["event", "post", "cli.posted", r#"{"version": "2.0.0"}"#]).await;
-    assert!(told.starts_with("cli.posted has happened (rev "), "{told}");
+    let output = orc(&node, &["event", "post", "cli.posted", r#"{"version": "2.0.0"}"#]).await;
+    assert!(output.starts_with("cli.posted has happened (rev "), "{output}");
     let rev = orc(&node, &["event", "post", "cli.posted", "only text", "-q"]).await;
     orc(&node, &["event", "post", "cli.other"]).await;
 
@@ -32,7 +32,7 @@ async fn a_custom_event_is_posted_from_the_command_line() {
     let both =
         orc(&node, &["event", "list", "--type", "cli.posted,cli.other", "--since", &since, "-q"]).await;
     assert_eq!(both.lines().count(), 3, "{both}");
-    assert!(both.lines().all(|seq| seq.parse::<u64>().is_ok()), "numbers alone: {both}");
+    assert!(both.lines().all(|seq| seq.parse::<u64>().is_ok()), "only numbers are printed: {both}");
     let page = json(&node, &[&list[..], &["--limit", "1"]].concat()).await;
     assert_eq!(page["items"].as_array().map(Vec::len), Some(1), "{page}");
     let jsonl = orc(&node, &[&list[..], &["-o", "jsonl"]].concat()).await;
@@ -54,8 +54,8 @@ async fn a_custom_event_is_posted_from_the_command_line() {
 
 #[tokio::test]
 async fn a_list_of_events_begins_with_the_newest() {
-    let own = own().await;
-    let node = own.ask();
+    let process = dedicated_node().await;
+    let node = process.client();
     for number in 0..30 {
         orc(
             &node,
@@ -76,7 +76,7 @@ async fn a_list_of_events_begins_with_the_newest() {
 }
 
 #[tokio::test]
-async fn events_are_listed_from_a_time_on() {
+async fn events_are_listed_since_a_given_time() {
     let node = shared().await;
     orc(&node, &["event", "post", "timed.early"]).await;
     let early = Instant::now();
@@ -88,19 +88,19 @@ async fn events_are_listed_from_a_time_on() {
 }
 
 #[tokio::test]
-async fn a_tail_goes_on_from_a_number_a_time_or_now() {
+async fn a_tail_starts_at_an_event_number_a_time_or_now() {
     let node = shared().await;
     orc(&node, &["event", "post", "tailed.one", "1"]).await;
     let of_type = ["event", "tail", "--type", "tailed.*"];
-    let mut ago = UnderWay::new(&node, &[&of_type[..], &["--since", "10m"]].concat());
+    let mut ago = RunningCommand::new(&node, &[&of_type[..], &["--since", "10m"]].concat());
     let line = ago.line().await;
     assert!(line.contains("tailed.one") && line.ends_with(r#"{"data":1}"#), "{line}");
-    let mut document = UnderWay::new(&node, &[&of_type[..], &["--since", "0", "-o", "jsonl"]].concat());
+    let mut document = RunningCommand::new(&node, &[&of_type[..], &["--since", "0", "-o", "jsonl"]].concat());
     let first = document.json().await;
     assert_eq!((&first["type"], &first["data"]), (&json!("tailed.one"), &json!({"data": 1})));
     let seq = first["seq"].to_string();
-    let mut after = UnderWay::new(&node, &[&of_type[..], &["--since", &seq]].concat());
-    let mut now = UnderWay::new(&node, &of_type);
+    let mut after = RunningCommand::new(&node, &[&of_type[..], &["--since", &seq]].concat());
+    let mut now = RunningCommand::new(&node, &of_type);
     let ticking = until(|| async {
         node.post("/events", r#"{"type": "tailed.tick"}"#).await.ok(202);
         None::<()>
@@ -119,26 +119,26 @@ async fn a_tail_goes_on_from_a_number_a_time_or_now() {
 }
 
 #[tokio::test]
-async fn a_tail_ends_when_its_time_is_over() {
+async fn a_tail_ends_at_its_timeout() {
     let node = shared().await;
-    let told = refused(&node, 124, &["event", "tail", "--type", "no.such", "--timeout", "300ms"]).await;
-    assert!(told.contains("error[TIMEOUT]"), "{told}");
+    let output = refused(&node, 124, &["event", "tail", "--type", "no.such", "--timeout", "300ms"]).await;
+    assert!(output.contains("error[TIMEOUT]"), "{output}");
 }
 
 #[tokio::test]
 async fn an_unknown_or_invalid_event_is_reported() {
     let node = shared().await;
-    let told = refused(&node, 5, &["event", "get", "999999999"]).await;
-    assert!(told.contains("error[NOT_FOUND]") && told.contains("999999999"), "{told}");
-    let told = refused(&node, 2, &["event", "list", "--since", "yesterday"]).await;
-    assert!(told.contains("--since yesterday") && told.contains("10m"), "{told}");
+    let output = refused(&node, 5, &["event", "get", "999999999"]).await;
+    assert!(output.contains("error[NOT_FOUND]") && output.contains("999999999"), "{output}");
+    let output = refused(&node, 2, &["event", "list", "--since", "yesterday"]).await;
+    assert!(output.contains("--since yesterday") && output.contains("10m"), "{output}");
     refused(&node, 2, &["event", "tail", "--since", "yesterday"]).await;
     refused(&node, 2, &["event", "get", "x"]).await;
     refused(&node, 2, &["event", "list", "--limit", "0"]).await;
-    let told = refused(&node, 2, &["event", "post", "workflow.created"]).await;
-    assert!(told.contains("error[VALIDATION_FAILED]") && told.contains("workflow"), "{told}");
-    let nobody = Asked::at(NOBODY);
+    let output = refused(&node, 2, &["event", "post", "workflow.created"]).await;
+    assert!(output.contains("error[VALIDATION_FAILED]") && output.contains("workflow"), "{output}");
+    let unreachable = NodeClient::at(UNREACHABLE);
     for arguments in [&["event", "list"][..], &["event", "tail"], &["event", "post", "a.b"]] {
-        refused(&nobody, 7, &[arguments, &["--timeout", "1s"]].concat()).await;
+        refused(&unreachable, 7, &[arguments, &["--timeout", "1s"]].concat()).await;
     }
 }

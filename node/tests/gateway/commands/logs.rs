@@ -3,33 +3,33 @@
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-use super::{UnderWay, documents, has, json, orc, refused};
+use super::{RunningCommand, assert_contains, documents, json, orc, refused};
 use crate::{
-    hands::{Hand, ended, start_run},
+    driver::{PollingWorker, ended, start_run},
     logs::{post_lines, worker},
-    node::{Asked, shared},
+    node::{NodeClient, shared},
 };
 
-async fn say(node: &Asked, task: &Value, lines: &str) {
+async fn say(node: &NodeClient, task: &Value, lines: &str) {
     let (id, token) = (task["taskId"].as_str().expect("an id"), task["token"].as_u64().expect("a token"));
     assert_eq!(post_lines(node, id, token, lines).await.status, 204);
 }
 
 #[tokio::test]
-async fn lines_are_shown_in_every_form_and_chosen() {
+async fn log_lines_are_filtered_and_shown_in_every_format() {
     let node = shared().await;
-    let hand = Hand::new(&node, "cmd-logger", &["cmd-log"]).await;
+    let worker = PollingWorker::new(&node, "cmd-logger", &["cmd-log"]).await;
     let steps = json!([{"id": "load", "action": "cmd-log"}, {"id": "train", "action": "cmd-log"}]);
     let run = start_run(&node, &json!({"name": "cmd-logged", "steps": steps})).await;
-    let load = hand.take().await;
+    let load = worker.take().await;
     say(
         &node,
         &load,
         "{\"text\":\"one\",\"at\":\"2026-01-01T00:00:00.250Z\"}\n{\"text\":\"\"}\n{\"text\":\"two\"}\n",
     )
     .await;
-    hand.finish(&load, json!({})).await;
-    let train = hand.take().await;
+    worker.finish(&load, json!({})).await;
+    let train = worker.take().await;
     say(&node, &train, "{\"text\":\"three\",\"stream\":\"stderr\"}\n").await;
     let error = json!({"code": "BROKEN", "message": "it broke", "retryable": false});
     let path = format!("/tasks/{}/fail", train["taskId"].as_str().expect("an id"));
@@ -39,7 +39,10 @@ async fn lines_are_shown_in_every_form_and_chosen() {
     let of = ["runs", "logs", &run];
     let with = |more: &'static [&'static str]| [&of[..], more].concat();
     let text = orc(&node, &of).await;
-    has(&text, &["[load attempt 1] 2026-01-01T00:00:00Z  one\n", "[train attempt 1] ", "  three"]);
+    assert_contains(
+        &text,
+        &["[load attempt 1] 2026-01-01T00:00:00Z  one\n", "[train attempt 1] ", "  three"],
+    );
     assert_eq!(orc(&node, &with(&["-q"])).await, "one\n\ntwo\nthree");
     assert_eq!(orc(&node, &with(&["-q", "--tail", "2"])).await, "two\nthree");
     assert_eq!(orc(&node, &with(&["-q", "--grep", "t"])).await, "two\nthree");
@@ -47,7 +50,7 @@ async fn lines_are_shown_in_every_form_and_chosen() {
     assert_eq!(orc(&node, &with(&["-q", "--failed"])).await, "three");
     let page = json(&node, &of).await;
     assert_eq!((&page["items"][3]["stream"], &page["ended"]), (&json!("stderr"), &json!(true)));
-    has(&orc(&node, &with(&["-o", "yaml"])).await, &["items:", "text: three"]);
+    assert_contains(&orc(&node, &with(&["-o", "yaml"])).await, &["items:", "text: three"]);
     let lines = documents(&orc(&node, &with(&["-o", "jsonl"])).await);
     assert_eq!((lines.len(), &lines[0]["stepId"]), (4, &json!("load")));
     let id = train["taskId"].as_str().expect("an id");
@@ -58,54 +61,63 @@ async fn lines_are_shown_in_every_form_and_chosen() {
         "the command ends with the run"
     );
 
-    has(&refused(&node, 2, &with(&["--step", "lode"])).await, &["`lode`", "hint: its steps are load, train"]);
+    assert_contains(
+        &refused(&node, 2, &with(&["--step", "lode"])).await,
+        &["`lode`", "hint: its steps are load, train"],
+    );
     refused(&node, 2, &with(&["--failed", "-f"])).await;
     refused(&node, 2, &with(&["--tail", "5001"])).await;
-    let nobody = "task_00000000000000000000000000-0";
-    for verb in [&["task", "logs", nobody][..], &["task", "logs", nobody, "-f"]] {
-        has(&refused(&node, 5, verb).await, &["NOT_FOUND"]);
+    let unreachable = "task_00000000000000000000000000-0";
+    for verb in [&["task", "logs", unreachable][..], &["task", "logs", unreachable, "-f"]] {
+        assert_contains(&refused(&node, 5, verb).await, &["NOT_FOUND"]);
     }
 }
 
 #[tokio::test]
 async fn lines_of_a_foreach_name_their_item() {
     let node = shared().await;
-    let hand = Hand::new(&node, "cmd-log-items", &["cmd-log-item"]).await;
+    let worker = PollingWorker::new(&node, "cmd-log-items", &["cmd-log-item"]).await;
     let steps =
         json!([{"id": "a", "foreach": {"items": "['x', 'y']", "maxParallel": 1}, "action": "cmd-log-item"}]);
     let run = start_run(&node, &json!({"name": "cmd-items", "steps": steps})).await;
     for word in ["first", "second"] {
-        let task = hand.take().await;
+        let task = worker.take().await;
         say(&node, &task, &format!("{{\"text\":\"{word}\"}}\n")).await;
         match word {
-            "first" => hand.finish(&task, json!({})).await,
-            _ => hand.fail_taken(&task).await,
+            "first" => worker.finish(&task, json!({})).await,
+            _ => worker.fail_taken(&task).await,
         }
     }
     ended(&node, &run).await;
     let of = ["runs", "logs", &run];
-    has(&orc(&node, &of).await, &["[a[0] attempt 1] ", "[a[1] attempt 1] "]);
+    assert_contains(&orc(&node, &of).await, &["[a[0] attempt 1] ", "[a[1] attempt 1] "]);
     assert_eq!(orc(&node, &[&of[..], &["-q", "--step", "a[1]"]].concat()).await, "second");
     assert_eq!(orc(&node, &[&of[..], &["-q", "--step", "a[0]", "-f"]].concat()).await, "first");
     assert_eq!(orc(&node, &["logs", &run, "-q", "--step", "a"]).await, "first\nsecond");
     let lines = documents(&orc(&node, &[&of[..], &["-o", "jsonl"]].concat()).await);
     assert_eq!((&lines[1]["stepId"], &lines[1]["part"]), (&json!("a"), &json!("a[1]")));
-    has(&refused(&node, 2, &[&of[..], &["--step", "a[7]"]].concat()).await, &["`a` has no item 7"]);
+    assert_contains(
+        &refused(&node, 2, &[&of[..], &["--step", "a[7]"]].concat()).await,
+        &["`a` has no item 7"],
+    );
 
-    has(&orc(&node, &["runs", "get", &run]).await, &["ITEM", "a[0]", "\"x\"", "✕ failed", "a[1]", "BROKEN"]);
-    let told = orc(&node, &["runs", "explain", &run]).await;
-    has(&told, &["a[1]", "BROKEN: it broke"]);
-    assert!(!told.contains("a[0]"), "completed items are not a reason: {told}");
+    assert_contains(
+        &orc(&node, &["runs", "get", &run]).await,
+        &["ITEM", "a[0]", "\"x\"", "✕ failed", "a[1]", "BROKEN"],
+    );
+    let output = orc(&node, &["runs", "explain", &run]).await;
+    assert_contains(&output, &["a[1]", "BROKEN: it broke"]);
+    assert!(!output.contains("a[0]"), "completed items are not a reason: {output}");
 }
 
 #[tokio::test]
 async fn items_that_were_only_cancelled_are_counted_as_cancelled() {
     let node = shared().await;
-    let hand = Hand::new(&node, "cmd-cut-short", &["cmd-cut"]).await;
+    let worker = PollingWorker::new(&node, "cmd-cut-short", &["cmd-cut"]).await;
     let steps = json!([{"id": "each", "foreach": {"items": "[1, 2, 3]"}, "action": "cmd-cut"}]);
     let run = start_run(&node, &json!({"name": "cmd-cut-short", "steps": steps})).await;
-    let (first, _others) = (hand.take().await, [hand.take().await, hand.take().await]);
-    hand.fail_taken(&first).await;
+    let (first, _others) = (worker.take().await, [worker.take().await, worker.take().await]);
+    worker.fail_taken(&first).await;
     let view = ended(&node, &run).await;
     let counts = json!({"total": 3, "running": 0, "ended": 3, "failed": 1, "cancelled": 2});
     assert_eq!(view["steps"][0]["items"], counts, "{view}");
@@ -125,7 +137,7 @@ async fn all_pages_of_a_long_log_are_shown() {
 }
 
 #[tokio::test]
-async fn lines_are_followed_to_the_end_of_a_run_or_until_that_is_enough() {
+async fn logs_are_followed_until_the_run_ends_or_the_command_is_stopped() {
     let node = shared().await;
     let (open, gate) = oneshot::channel();
     let _worker = worker(&node, "cmd-log-follow", Some(gate));
@@ -136,13 +148,16 @@ async fn lines_are_followed_to_the_end_of_a_run_or_until_that_is_enough() {
         let (node, run) = (node.clone(), run.clone());
         async move { orc(&node, &["runs", "logs", &run, "--follow"]).await }
     });
-    let mut stopped = UnderWay::new(&node, &follow);
-    stopped.prints("line 2").await;
+    let mut stopped = RunningCommand::new(&node, &follow);
+    stopped.wait_for_stdout("line 2").await;
     stopped.interrupt().await;
     assert_eq!(stopped.end().await.0, Some(130));
-    has(&refused(&node, 124, &[&follow[..], &["--timeout", "1s"]].concat()).await, &["error[TIMEOUT]"]);
+    assert_contains(
+        &refused(&node, 124, &[&follow[..], &["--timeout", "1s"]].concat()).await,
+        &["error[TIMEOUT]"],
+    );
     drop(open);
-    has(&lines.await.expect("no panic"), &["[talk attempt 1] ", "line 0", "line 2", "the last"]);
+    assert_contains(&lines.await.expect("no panic"), &["[talk attempt 1] ", "line 0", "line 2", "the last"]);
     assert_eq!(ended(&node, &run).await["status"], "completed");
     assert_eq!(orc(&node, &[&follow[..], &["--tail", "1"]].concat()).await, "the last");
 }

@@ -4,18 +4,17 @@ mod approvals;
 mod batches;
 mod cluster;
 mod components;
+mod event_types;
 mod events;
-mod facts;
-mod facts_runs;
 mod logs;
-mod repeats;
+mod retries;
 mod runs;
 mod schedules;
 mod snapshots;
-mod starts;
+mod start_run;
 mod state;
 mod tasks;
-mod watches;
+mod watch;
 mod workflows;
 
 use std::{
@@ -30,12 +29,12 @@ use tokio::{
     time::timeout,
 };
 
-use crate::node::{Asked, Node, PATIENCE, server, start};
+use crate::node::{Node, NodeClient, WAIT_TIMEOUT, server, start};
 
 /// A loopback address on which nothing listens.
-const NOBODY: &str = "127.0.0.1:1";
+const UNREACHABLE: &str = "127.0.0.1:1";
 
-fn spawned(node: &Asked, arguments: &[&str]) -> Child {
+fn spawned(node: &NodeClient, arguments: &[&str]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
     command.args(["--addr", &node.base, "--color", "never"]).args(arguments);
     piped(command)
@@ -48,18 +47,18 @@ fn piped(mut command: Command) -> Child {
     command.env("LC_ALL", "C.UTF-8").spawn().expect("the binary starts")
 }
 
-async fn ended(node: &Asked, arguments: &[&str]) -> Output {
-    fed(node, "", arguments).await
+async fn ended(node: &NodeClient, arguments: &[&str]) -> Output {
+    run_with_stdin(node, "", arguments).await
 }
 
 /// Runs a command to its end, with this input on stdin.
-async fn fed(node: &Asked, input: &str, arguments: &[&str]) -> Output {
+async fn run_with_stdin(node: &NodeClient, input: &str, arguments: &[&str]) -> Output {
     let mut child = spawned(node, arguments);
     let mut stdin = child.stdin.take().expect("stdin is piped");
     // A command that reads no input may have closed stdin.
     stdin.write_all(input.as_bytes()).await.ok();
     drop(stdin);
-    let output = timeout(PATIENCE, child.wait_with_output()).await;
+    let output = timeout(WAIT_TIMEOUT, child.wait_with_output()).await;
     output.unwrap_or_else(|_| panic!("orc {arguments:?} does not end")).expect("the command ends")
 }
 
@@ -68,35 +67,35 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// Runs a command, expects success, and returns its stdout.
-async fn orc(node: &Asked, arguments: &[&str]) -> String {
+async fn orc(node: &NodeClient, arguments: &[&str]) -> String {
     let output = ended(node, arguments).await;
     assert!(output.status.success(), "orc {arguments:?}: {}", text(&output.stderr));
     text(&output.stdout)
 }
 
 /// Runs a command with `-o json`, expects success, and parses its output.
-async fn json(node: &Asked, arguments: &[&str]) -> Value {
-    let told = orc(node, &[arguments, &["-o", "json"]].concat()).await;
-    serde_json::from_str(&told).unwrap_or_else(|error| panic!("orc {arguments:?}: {error}: {told}"))
+async fn json(node: &NodeClient, arguments: &[&str]) -> Value {
+    let output = orc(node, &[arguments, &["-o", "json"]].concat()).await;
+    serde_json::from_str(&output).unwrap_or_else(|error| panic!("orc {arguments:?}: {error}: {output}"))
 }
 
 /// Runs a command with this input on stdin, expects success, and returns its stdout.
-async fn orc_fed(node: &Asked, input: &str, arguments: &[&str]) -> String {
-    let output = fed(node, input, arguments).await;
+async fn orc_with_stdin(node: &NodeClient, input: &str, arguments: &[&str]) -> String {
+    let output = run_with_stdin(node, input, arguments).await;
     assert!(output.status.success(), "orc {arguments:?}: {}", text(&output.stderr));
     text(&output.stdout)
 }
 
 /// Runs a command, expects this exit code, and returns its stderr.
-async fn refused(node: &Asked, code: i32, arguments: &[&str]) -> String {
+async fn refused(node: &NodeClient, code: i32, arguments: &[&str]) -> String {
     let output = ended(node, arguments).await;
-    let told = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(code), "orc {arguments:?}: {told}");
-    told
+    let printed = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "orc {arguments:?}: {printed}");
+    printed
 }
 
 /// Runs a command, expects success, and returns its stderr.
-async fn beside(node: &Asked, arguments: &[&str]) -> String {
+async fn orc_stderr(node: &NodeClient, arguments: &[&str]) -> String {
     let output = ended(node, arguments).await;
     assert!(output.status.success(), "orc {arguments:?}: {}", text(&output.stderr));
     text(&output.stderr)
@@ -104,15 +103,16 @@ async fn beside(node: &Asked, arguments: &[&str]) -> String {
 
 /// Checks that a text contains all these parts.
 #[track_caller]
-fn has(told: &str, parts: &[&str]) {
-    parts.iter().for_each(|part| assert!(told.contains(part), "{part:?} is not in {told}"));
+fn assert_contains(output: &str, parts: &[&str]) {
+    parts.iter().for_each(|part| assert!(output.contains(part), "{part:?} is not in {output}"));
 }
 
 /// Parses JSON lines.
 #[track_caller]
-fn documents(told: &str) -> Vec<Value> {
-    let document = |line: &str| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {told}"));
-    told.lines().map(document).collect()
+fn documents(output: &str) -> Vec<Value> {
+    let document =
+        |line: &str| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {output}"));
+    output.lines().map(document).collect()
 }
 
 /// Writes a file, and returns its path.
@@ -123,79 +123,79 @@ fn file(folder: &tempfile::TempDir, name: &str, text: &str) -> String {
 }
 
 /// The value of a state key, read over HTTP.
-async fn stored(node: &Asked, key: &str) -> Option<Value> {
+async fn stored(node: &NodeClient, key: &str) -> Option<Value> {
     let read = node.read(&format!("/state/keys/{key}")).await;
     (read.status == 200).then(|| read.json()["value"].clone())
 }
 
 /// Starts a node that no other test uses.
-async fn own() -> Node {
+async fn dedicated_node() -> Node {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);
     start(command).await
 }
 
-struct UnderWay {
+struct RunningCommand {
     child: Child,
     stdout: BufReader<ChildStdout>,
     stderr: BufReader<ChildStderr>,
 }
 
-impl UnderWay {
-    fn new(node: &Asked, arguments: &[&str]) -> UnderWay {
-        UnderWay::of(spawned(node, arguments))
+impl RunningCommand {
+    fn new(node: &NodeClient, arguments: &[&str]) -> RunningCommand {
+        RunningCommand::of(spawned(node, arguments))
     }
 
     /// Runs a command in a pseudo-terminal created by `script`. All terminal output arrives on stdout.
-    fn on_terminal(node: &Asked, arguments: &[&str]) -> UnderWay {
-        UnderWay::on_terminal_of(node, (40, 120), arguments)
+    fn on_terminal(node: &NodeClient, arguments: &[&str]) -> RunningCommand {
+        RunningCommand::on_terminal_sized(node, 40, 120, arguments)
     }
 
-    /// Like [`UnderWay::on_terminal`], with a terminal of this size.
-    fn on_terminal_of(node: &Asked, (rows, columns): (u16, u16), arguments: &[&str]) -> UnderWay {
+    /// Like [`RunningCommand::on_terminal`], with a terminal of this size.
+    fn on_terminal_sized(node: &NodeClient, rows: u16, columns: u16, arguments: &[&str]) -> RunningCommand {
         let (orc, arguments) = (env!("CARGO_BIN_EXE_orc"), arguments.join(" "));
         let line = format!("stty rows {rows} cols {columns} && {orc} --addr {} {arguments}", node.base);
         let mut command = Command::new("script");
         command.args(["-qec", &line, "/dev/null"]);
-        UnderWay::of(piped(command))
+        RunningCommand::of(piped(command))
     }
 
-    fn of(mut child: Child) -> UnderWay {
+    fn of(mut child: Child) -> RunningCommand {
         let stdout = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let stderr = BufReader::new(child.stderr.take().expect("stderr is piped"));
-        UnderWay { child, stdout, stderr }
+        RunningCommand { child, stdout, stderr }
     }
 
     /// Waits for a line on stderr that contains this text.
-    async fn says(&mut self, part: &str) {
+    async fn wait_for_stderr(&mut self, part: &str) {
         wait_for(&mut self.stderr, part).await;
     }
 
     /// Waits for a line on stdout that contains this text.
-    async fn prints(&mut self, part: &str) {
+    async fn wait_for_stdout(&mut self, part: &str) {
         wait_for(&mut self.stdout, part).await;
     }
 
     /// Waits until the screen shows this text, and returns all output since the call.
-    async fn shows(&mut self, part: &str) -> String {
+    async fn wait_for_screen(&mut self, part: &str) -> String {
         let mut bytes = Vec::new();
         loop {
             // The data may end in the middle of a UTF-8 character.
-            let told = String::from_utf8_lossy(&bytes).into_owned();
-            if told.contains(part) {
-                return told;
+            let output = String::from_utf8_lossy(&bytes).into_owned();
+            if output.contains(part) {
+                return output;
             }
-            let read = timeout(PATIENCE, self.stdout.read_buf(&mut bytes)).await;
-            let read = read.unwrap_or_else(|_| panic!("no {part:?}: {told}")).expect("text");
-            assert!(read > 0, "the command ended without {part:?}: {told}");
+            let read = timeout(WAIT_TIMEOUT, self.stdout.read_buf(&mut bytes)).await;
+            let read = read.unwrap_or_else(|_| panic!("no {part:?}: {output}")).expect("text");
+            assert!(read > 0, "the command ended without {part:?}: {output}");
         }
     }
 
     /// The next line on stdout.
     async fn line(&mut self) -> String {
         let mut line = String::new();
-        let read = timeout(PATIENCE, self.stdout.read_line(&mut line)).await.expect("a line in time");
-        assert!(read.expect("text") > 0, "it ended");
+        let read = timeout(WAIT_TIMEOUT, self.stdout.read_line(&mut line)).await.expect("a line in time");
+        assert!(read.expect("text") > 0, "the command ended early");
         line.trim_end().to_owned()
     }
 
@@ -213,30 +213,32 @@ impl UnderWay {
 
     /// Interrupts the command like Ctrl-C.
     async fn interrupt(&self) {
-        let id = self.child.id().expect("it runs").to_string();
-        assert!(Command::new("kill").args(["-INT", &id]).status().await.expect("kill is there").success());
+        let id = self.child.id().expect("the command is running").to_string();
+        assert!(
+            Command::new("kill").args(["-INT", &id]).status().await.expect("kill is installed").success()
+        );
     }
 
     /// Waits for the command to exit. Returns its exit code and the remaining stdout and stderr.
     async fn end(mut self) -> (Option<i32>, String, String) {
-        let (mut printed, mut said) = (String::new(), String::new());
+        let (mut printed, mut error_output) = (String::new(), String::new());
         let read = async {
-            self.stderr.read_to_string(&mut said).await.expect("text");
+            self.stderr.read_to_string(&mut error_output).await.expect("text");
             self.stdout.read_to_string(&mut printed).await.expect("text");
             self.child.wait().await.expect("the command ends").code()
         };
-        let code = timeout(PATIENCE, read).await.expect("the command ends in time");
-        (code, printed.trim().to_owned(), said)
+        let code = timeout(WAIT_TIMEOUT, read).await.expect("the command ends in time");
+        (code, printed.trim().to_owned(), error_output)
     }
 }
 
 async fn wait_for(lines: &mut (impl AsyncBufRead + Unpin), part: &str) {
-    let mut told = String::new();
-    while !told.contains(part) {
+    let mut output = String::new();
+    while !output.contains(part) {
         let mut line = String::new();
-        let read = timeout(PATIENCE, lines.read_line(&mut line)).await;
-        let read = read.unwrap_or_else(|_| panic!("no {part:?}: {told}")).expect("text");
-        assert!(read > 0, "the command ended without {part:?}: {told}");
-        told.push_str(&line);
+        let read = timeout(WAIT_TIMEOUT, lines.read_line(&mut line)).await;
+        let read = read.unwrap_or_else(|_| panic!("no {part:?}: {output}")).expect("text");
+        assert!(read > 0, "the command ended without {part:?}: {output}");
+        output.push_str(&line);
     }
 }

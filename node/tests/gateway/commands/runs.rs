@@ -2,18 +2,18 @@
 
 use serde_json::{Value, json};
 
-use super::{UnderWay, beside, documents, ended, has, json, orc, refused, text};
+use super::{RunningCommand, assert_contains, documents, ended, json, orc, orc_stderr, refused, text};
 use crate::{
-    hands::{Hand, start_run, start_with},
-    lists::{alone, run},
-    node::{Asked, shared},
-    people::waiting,
+    driver::{PollingWorker, start_run, start_with},
+    lists::{dedicated_node, run},
+    node::{NodeClient, shared},
+    waiting_runs::waiting,
 };
 
 /// A valid id of a run that does not exist.
-const NOBODY: &str = "run_00000000000000000000000000";
+const UNKNOWN_RUN: &str = "run_00000000000000000000000000";
 
-async fn status(node: &Asked, run: &str) -> Value {
+async fn status(node: &NodeClient, run: &str) -> Value {
     node.read(&format!("/runs/{run}")).await.ok(200)["status"].clone()
 }
 
@@ -25,18 +25,18 @@ async fn runs_are_listed_in_each_output_format() {
     let list = ["runs", "list", "--workflow", "cmd-listed"];
     let with = |more: &'static [&'static str]| [&list[..], more].concat();
     let table = orc(&node, &list).await;
-    has(&table, &["STATUS", "TRIGGER", &older, &newer, "cmd-listed", "waiting", "0/1", "ago"]);
+    assert_contains(&table, &["STATUS", "TRIGGER", &older, &newer, "cmd-listed", "waiting", "0/1", "ago"]);
     assert!(table.find(&newer) < table.find(&older) && !table.contains("LABELS"), "{table}");
-    has(&orc(&node, &with(&["-o", "wide"])).await, &["PRIORITY", "LABELS", "team=ml"]);
+    assert_contains(&orc(&node, &with(&["-o", "wide"])).await, &["PRIORITY", "LABELS", "team=ml"]);
     let bare = orc(&node, &with(&["--no-headers", "--utc"])).await;
     assert!(bare.lines().count() == 2 && !bare.contains("STATUS") && !bare.contains("ago"), "{bare}");
 
     let page = json(&node, &list).await;
     assert_eq!((&page["total"], &page["items"][1]["id"]), (&json!(2), &json!(older)));
-    has(&bare, &[page["items"][0]["startedAt"].as_str().expect("a time")]);
+    assert_contains(&bare, &[page["items"][0]["startedAt"].as_str().expect("a time")]);
     let lines = documents(&orc(&node, &with(&["-o", "jsonl"])).await);
     assert_eq!((lines.len(), &lines[0]["id"]), (2, &json!(newer)));
-    has(&orc(&node, &with(&["-o", "yaml"])).await, &["items:", &format!("id: {newer}")]);
+    assert_contains(&orc(&node, &with(&["-o", "yaml"])).await, &["items:", &format!("id: {newer}")]);
     for form in [&["-q"][..], &["-o", "name"]] {
         assert_eq!(orc(&node, &[&list, form].concat()).await, format!("{newer}\n{older}"));
     }
@@ -46,17 +46,17 @@ async fn runs_are_listed_in_each_output_format() {
 }
 
 #[tokio::test]
-async fn the_status_of_a_run_says_why_it_ended_early_or_does_nothing() {
+async fn the_status_shows_if_a_run_is_gated_or_has_no_worker() {
     let node = shared().await;
     let steps = json!([{"id": "good_enough", "condition": "0.2 > 0.85"}, {"id": "publish", "delay": "1ms"}]);
     let gated = start_run(&node, &json!({"name": "cmd-says-why", "steps": steps})).await;
-    crate::hands::ended(&node, &gated).await;
+    crate::driver::ended(&node, &gated).await;
     let each = json!([{"id": "train", "foreach": {"items": "[1, 2]"}, "action": "cmd-nobody-offers"}]);
     let idle = start_run(&node, &json!({"name": "cmd-says-why", "steps": each})).await;
     let listed = async || orc(&node, &["runs", "ls", "--workflow", "cmd-says-why"]).await;
     crate::node::until(|| async { listed().await.contains("▲ no worker").then_some(()) }).await;
-    has(&listed().await, &["◇ gated", &gated, &idle]);
-    has(
+    assert_contains(&listed().await, &["◇ gated", &gated, &idle]);
+    assert_contains(
         &orc(&node, &["runs", "explain", &gated]).await,
         &["the condition `good_enough` was false (0.2 > 0.85)"],
     );
@@ -70,22 +70,25 @@ async fn the_status_of_a_run_says_why_it_ended_early_or_does_nothing() {
 
 #[tokio::test]
 async fn last_is_the_newest_run_that_was_started_from_here() {
-    let own = super::own().await;
-    let node = own.ask();
+    let process = super::dedicated_node().await;
+    let node = process.client();
     let folder = tempfile::tempdir().expect("a folder");
     let path = super::file(&folder, "mine.yaml", "name: CMD Mine\nsteps:\n- { id: wait, delay: 1h }\n");
     let mine = orc(&node, &["run", &path, "-q"]).await;
     let other = run(&node, "cmd-cron", json!({})).await;
     assert_eq!(orc(&node, &["runs", "get", "@last", "-q"]).await, mine);
     assert_eq!(orc(&node, &["runs", "cancel", "@last", "-q"]).await, mine);
-    crate::hands::ended(&node, &mine).await;
+    crate::driver::ended(&node, &mine).await;
     orc(&node, &["runs", "delete", "@last", "--yes"]).await;
     // If the remembered run was deleted, `@last` falls back to another run and prints a note. Changing that
     // other run requires confirmation.
     let shown = ended(&node, &["runs", "get", "@last", "-q"]).await;
     assert_eq!(text(&shown.stdout), other);
-    has(&text(&shown.stderr), &[&mine, "is gone", "@last is", &other, "cmd-cron"]);
-    has(&refused(&node, 2, &["runs", "cancel", "@last"]).await, &[&other, "started by api", "--yes"]);
+    assert_contains(&text(&shown.stderr), &[&mine, "is gone", "@last is", &other, "cmd-cron"]);
+    assert_contains(
+        &refused(&node, 2, &["runs", "cancel", "@last"]).await,
+        &[&other, "started by api", "--yes"],
+    );
     assert_eq!(status(&node, &other).await, "waiting");
     assert_eq!(orc(&node, &["runs", "cancel", "@last", "--yes", "-q"]).await, other);
 }
@@ -96,15 +99,15 @@ async fn a_watched_list_prints_what_changes() {
     let first = run(&node, "cmd-list-watched", json!({})).await;
     let list = ["runs", "ls", "-w", "--workflow", "cmd-list-watched"];
     let (mut table, mut names) =
-        (UnderWay::new(&node, &list), UnderWay::new(&node, &[&list[..], &["-q"]].concat()));
-    has(&table.line().await, &["STATUS", "RUN"]);
-    has(&table.line().await, &["waiting", &first]);
+        (RunningCommand::new(&node, &list), RunningCommand::new(&node, &[&list[..], &["-q"]].concat()));
+    assert_contains(&table.line().await, &["STATUS", "RUN"]);
+    assert_contains(&table.line().await, &["waiting", &first]);
     assert_eq!(names.line().await, first);
     let second = run(&node, "cmd-list-watched", json!({})).await;
-    has(&table.line().await, &["waiting", &second]);
+    assert_contains(&table.line().await, &["waiting", &second]);
     assert_eq!(names.line().await, second);
     orc(&node, &["runs", "terminate", &first]).await;
-    has(&table.line().await, &["cancelled", &first]);
+    assert_contains(&table.line().await, &["cancelled", &first]);
     table.stop().await;
     names.stop().await;
     orc(&node, &["runs", "terminate", &second]).await;
@@ -114,8 +117,8 @@ async fn a_watched_list_prints_what_changes() {
 async fn on_a_terminal_a_list_fits_and_its_short_ids_are_understood() {
     let node = shared().await;
     let id = run(&node, "cmd-with-a-name-that-is-longer-than-any-other-in-this-list", json!({})).await;
-    let mut listed = UnderWay::on_terminal_of(&node, (40, 70), &["runs", "ls", "--limit", "1"]);
-    let screen = listed.shows("waiting").await;
+    let mut listed = RunningCommand::on_terminal_sized(&node, 40, 70, &["runs", "ls", "--limit", "1"]);
+    let screen = listed.wait_for_screen("waiting").await;
     let (_, rest, _) = listed.end().await;
     let screen = format!("{screen}{rest}");
     assert!(screen.lines().all(|line| line.trim_end().chars().count() <= 70 + 20), "{screen}");
@@ -144,13 +147,13 @@ async fn a_list_of_runs_is_filtered_sorted_and_paged() {
     assert_eq!(list(&["--all", "--limit", "1", "--sort", "createdAt"]).await, runs.join("\n"));
 
     let first = ["runs", "ls", "--workflow", "cmd-paged", "--limit", "2"];
-    let hint = beside(&node, &first).await;
+    let hint = orc_stderr(&node, &first).await;
     let cursor = hint.strip_prefix("2 of 3 · next: --cursor ").unwrap_or_else(|| panic!("{hint}"));
     assert_eq!(list(&["--limit", "2", "--cursor", cursor]).await, runs[0]);
-    let quiet = beside(&node, &[&first[..], &["-q"]].concat()).await;
+    let quiet = orc_stderr(&node, &[&first[..], &["-q"]].concat()).await;
     assert_eq!(quiet, hint, "a program that reads ids must learn that there are more");
-    has(&refused(&node, 2, &["runs", "ls", "--status", "runing"]).await, &["error[", "runing"]);
-    has(&refused(&node, 2, &["runs", "ls", "--cursor", "x"]).await, &["cursor", "request id"]);
+    assert_contains(&refused(&node, 2, &["runs", "ls", "--status", "runing"]).await, &["error[", "runing"]);
+    assert_contains(&refused(&node, 2, &["runs", "ls", "--cursor", "x"]).await, &["cursor", "request id"]);
     let problem = refused(&node, 2, &["runs", "ls", "--status", "runing", "-o", "json"]).await;
     assert_eq!(documents(&problem)[0]["status"], 400, "{problem}");
     orc(&node, &["runs", "terminate", &runs[0]]).await;
@@ -158,10 +161,10 @@ async fn a_list_of_runs_is_filtered_sorted_and_paged() {
 }
 
 #[tokio::test]
-async fn a_run_is_found_by_the_beginning_of_its_id_and_as_the_last_one() {
-    let own = alone().await;
-    let node = own.ask();
-    has(&refused(&node, 5, &["runs", "get", "@last"]).await, &["there is no run yet"]);
+async fn a_run_is_found_by_id_prefix_and_by_last() {
+    let process = dedicated_node().await;
+    let node = process.client();
+    assert_contains(&refused(&node, 5, &["runs", "get", "@last"]).await, &["there is no run yet"]);
     let older = run(&node, "older", json!({})).await;
     let newer = run(&node, "newer", json!({})).await;
     assert_eq!(orc(&node, &["runs", "get", "@last", "-q"]).await, newer);
@@ -169,20 +172,23 @@ async fn a_run_is_found_by_the_beginning_of_its_id_and_as_the_last_one() {
     let beginning = older[4..differ].to_ascii_lowercase();
     assert_eq!(orc(&node, &["runs", "get", &beginning, "-q"]).await, older);
     let many = refused(&node, 2, &["runs", "get", &older[..differ - 1]]).await;
-    has(&many, &["2 runs begin with", &older, &newer]);
-    has(&refused(&node, 5, &["runs", "get", NOBODY]).await, &["error[NOT_FOUND]", NOBODY]);
+    assert_contains(&many, &["2 runs begin with", &older, &newer]);
+    assert_contains(
+        &refused(&node, 5, &["runs", "get", UNKNOWN_RUN]).await,
+        &["error[NOT_FOUND]", UNKNOWN_RUN],
+    );
     refused(&node, 5, &["runs", "get", "run_zzz"]).await;
     for verb in ["watch", "explain", "cancel", "logs", "retry", "rerun", "approve"] {
-        has(&refused(&node, 5, &["runs", verb, NOBODY]).await, &[NOBODY]);
+        assert_contains(&refused(&node, 5, &["runs", verb, UNKNOWN_RUN]).await, &[UNKNOWN_RUN]);
     }
-    let problem = refused(&node, 5, &["runs", "get", NOBODY, "-o", "json"]).await;
+    let problem = refused(&node, 5, &["runs", "get", UNKNOWN_RUN, "-o", "json"]).await;
     assert_eq!(documents(&problem)[0]["code"], "NOT_FOUND");
 }
 
 #[tokio::test]
-async fn a_run_is_shown_with_its_steps_and_what_ties_it_to_others() {
+async fn a_run_is_shown_with_its_steps_and_related_runs() {
     let node = shared().await;
-    let hand = Hand::new(&node, "cmd-shower", &["cmd-show"]).await;
+    let worker = PollingWorker::new(&node, "cmd-shower", &["cmd-show"]).await;
     let child = json!({"id": "cmd-child", "name": "Child", "steps": [{"id": "work", "action": "cmd-show"}]});
     node.put("/workflows/cmd-child", &child.to_string()).await.ok(201);
     let definition = json!({"name": "cmd-shown", "concurrency": {"group": "cmd-shown"},
@@ -190,25 +196,31 @@ async fn a_run_is_shown_with_its_steps_and_what_ties_it_to_others() {
         "steps": [{"id": "check", "condition": "true"}, {"id": "call", "workflow": "cmd-child"}]});
     let run = start_run(&node, &definition).await;
     orc(&node, &["runs", "signal", &run, "later"]).await;
-    let task = hand.take().await;
+    let task = worker.take().await;
     let under_way = orc(&node, &["runs", "get", &run]).await;
-    has(&under_way, &[&run, "cmd-shown", "concurrency group cmd-shown", "1 signals not taken yet"]);
-    has(&under_way, &["STEP", "RESULT", "check", "condition", "true", "call", "workflow"]);
+    assert_contains(
+        &under_way,
+        &[&run, "cmd-shown", "concurrency group cmd-shown", "1 signals not taken yet"],
+    );
+    assert_contains(&under_way, &["STEP", "RESULT", "check", "condition", "true", "call", "workflow"]);
     let part = task["runId"].as_str().expect("a run");
-    has(&orc(&node, &["runs", "get", part]).await, &[&format!("part of {run} (call)"), "cmd-shower"]);
+    assert_contains(
+        &orc(&node, &["runs", "get", part]).await,
+        &[&format!("part of {run} (call)"), "cmd-shower"],
+    );
     let error = json!({"code": "BROKEN", "message": "it broke\nbadly", "retryable": false});
     let path = format!("/tasks/{}/fail", task["taskId"].as_str().expect("an id"));
     node.post(&path, &json!({"token": task["token"], "error": error}).to_string()).await.ok(200);
-    crate::hands::ended(&node, &run).await;
+    crate::driver::ended(&node, &run).await;
 
     let ended = orc(&node, &["runs", "get", &run]).await;
-    has(&ended, &["✕ Failed in ", "BROKEN: it broke", "onFailure: run_"]);
+    assert_contains(&ended, &["✕ Failed in ", "BROKEN: it broke", "onFailure: run_"]);
     assert_eq!(json(&node, &["runs", "get", &run]).await["steps"][1]["childRunId"], part);
-    has(&orc(&node, &["runs", "get", &run, "-o", "yaml"]).await, &["status: failed", "code: "]);
+    assert_contains(&orc(&node, &["runs", "get", &run, "-o", "yaml"]).await, &["status: failed", "code: "]);
     let one = orc(&node, &["runs", "get", &run, "-o", "jsonl"]).await;
     assert_eq!(documents(&one)[0]["id"], run);
-    let told = orc(&node, &["runs", "explain", &run]).await;
-    has(&told, &[&run, "failed", "BROKEN"]);
+    let output = orc(&node, &["runs", "explain", &run]).await;
+    assert_contains(&output, &[&run, "failed", "BROKEN"]);
     assert_eq!(json(&node, &["runs", "explain", &run]).await["status"], "failed");
 }
 
@@ -218,30 +230,33 @@ async fn a_run_is_paused_resumed_and_ended() {
     let id = run(&node, "cmd-steered", json!({})).await;
     assert_eq!(orc(&node, &["runs", "pause", &id]).await, format!("Run {id} is ‖ paused"));
     assert_eq!(status(&node, &id).await, "paused");
-    has(&orc(&node, &["runs", "get", &id]).await, &["paused"]);
+    assert_contains(&orc(&node, &["runs", "get", &id]).await, &["paused"]);
     assert_eq!(orc(&node, &["runs", "resume", &id, "-q"]).await, id);
     waiting(&node, &id).await;
-    has(
+    assert_contains(
         &orc(&node, &["runs", "explain", &id]).await,
         &["waiting", "its delay is not over", "it goes on by itself at"],
     );
-    let told = refused(&node, 2, &["runs", "delete", &id]).await;
-    has(&told, &["error[USAGE]", &id, "--yes"]);
-    has(&refused(&node, 6, &["runs", "delete", &id, "--yes"]).await, &["INVALID_TRANSITION"]);
+    let output = refused(&node, 2, &["runs", "delete", &id]).await;
+    assert_contains(&output, &["error[USAGE]", &id, "--yes"]);
+    assert_contains(&refused(&node, 6, &["runs", "delete", &id, "--yes"]).await, &["INVALID_TRANSITION"]);
     let long = "w".repeat(5_000);
-    has(&refused(&node, 2, &["runs", "cancel", &id, "--reason", &long]).await, &["/reason"]);
+    assert_contains(&refused(&node, 2, &["runs", "cancel", &id, "--reason", &long]).await, &["/reason"]);
     assert_eq!(json(&node, &["runs", "cancel", &id, "--reason", "wrong inputs"]).await["id"], id);
-    has(&orc(&node, &["runs", "get", &id]).await, &["○ Cancelled", "wrong inputs"]);
+    assert_contains(&orc(&node, &["runs", "get", &id]).await, &["○ Cancelled", "wrong inputs"]);
     for verb in ["cancel", "pause", "resume", "terminate", "signal"] {
         let name: &[&str] = if verb == "signal" { &["go"] } else { &[] };
-        has(&refused(&node, 6, &[&["runs", verb, &id], name].concat()).await, &["INVALID_TRANSITION"]);
+        assert_contains(
+            &refused(&node, 6, &[&["runs", verb, &id], name].concat()).await,
+            &["INVALID_TRANSITION"],
+        );
     }
     assert_eq!(orc(&node, &["runs", "rm", &id, "--yes"]).await, format!("Run {id} is deleted"));
     refused(&node, 5, &["runs", "get", &id]).await;
 
     let id = run(&node, "cmd-steered", json!({})).await;
-    has(&orc(&node, &["runs", "terminate", &id, "--reason", "stuck"]).await, &["is ○ cancelled"]);
-    has(&orc(&node, &["runs", "get", &id]).await, &["TERMINATED: stuck"]);
+    assert_contains(&orc(&node, &["runs", "terminate", &id, "--reason", "stuck"]).await, &["is ○ cancelled"]);
+    assert_contains(&orc(&node, &["runs", "get", &id]).await, &["TERMINATED: stuck"]);
     assert_eq!(json(&node, &["runs", "delete", &id, "--yes"]).await, json!({"id": id, "deleted": true}));
 }
 
@@ -251,11 +266,11 @@ async fn a_signal_carries_json_text_or_nothing() {
     let wait = |name: &str| json!({"id": name, "wait": {"signal": name}});
     let steps = json!([wait("one"), wait("two"), wait("three")]);
     let run = start_with(&node, &json!({"definition": {"name": "cmd-signalled", "steps": steps}})).await;
-    has(&orc(&node, &["runs", "signal", &run, "one", r#"{"version": "1.2"}"#]).await, &[&run]);
+    assert_contains(&orc(&node, &["runs", "signal", &run, "one", r#"{"version": "1.2"}"#]).await, &[&run]);
     orc(&node, &["runs", "signal", &run, "two", "go ahead"]).await;
     let last = ended(&node, &["runs", "signal", &run, "three", "-o", "json"]).await;
     assert_eq!(documents(&text(&last.stdout).replace('\n', ""))[0]["id"], run);
-    let view = crate::hands::ended(&node, &run).await;
+    let view = crate::driver::ended(&node, &run).await;
     let outputs: Vec<&Value> = (0..3).map(|place| &view["steps"][place]["output"]).collect();
     assert_eq!(outputs[..2], [&json!({"version": "1.2"}), &json!("go ahead")], "{view}");
     assert!(outputs[2].is_null(), "{view}");

@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{json, orc, refused, stored};
-use crate::node::{Asked, shared};
+use crate::node::{NodeClient, shared};
 
 /// Takes a snapshot of two keys. Then changes the first key, deletes the second, and adds a third.
-async fn changed_since(node: &Asked, name: &str) -> String {
+async fn changed_since(node: &NodeClient, name: &str) -> String {
     let key = |part: &str| format!("{name}.{part}");
     for part in ["changed", "gone"] {
         orc(node, &["state", "set", &key(part), "\"old\""]).await;
@@ -20,7 +20,7 @@ async fn changed_since(node: &Asked, name: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_made_listed_compared_and_forgotten() {
+async fn a_snapshot_is_created_listed_compared_and_deleted() {
     let node = shared().await;
     let id = changed_since(&node, "kept-one").await;
     assert!(id.starts_with("snap_"), "{id}");
@@ -50,17 +50,17 @@ async fn a_snapshot_is_made_listed_compared_and_forgotten() {
     let names = orc(&node, &[&diff[..], &["-o", "name"]].concat()).await;
     assert_eq!(names, "kept-one.added\nkept-one.changed\nkept-one.gone");
     let lines = orc(&node, &[&diff[..], &["-o", "jsonl"]].concat()).await;
-    assert_eq!(lines.lines().count(), 3, "a line each: {lines}");
+    assert_eq!(lines.lines().count(), 3, "one line per item: {lines}");
     let later = orc(&node, &["state", "snapshot", "create", "kept-later", "-q"]).await;
     let between = ["state", "snapshot", "diff", &id, &later, "--prefix", "kept-one.", "-q"];
     assert_eq!(orc(&node, &between).await, names);
 
     let exported = orc(&node, &["state", "export", "kept-one.", "--snapshot", "kept-one"]).await;
     assert!(exported.contains("kept-one.gone") && !exported.contains("added"), "{exported}");
-    let told = refused(&node, 2, &["state", "snapshot", "delete", "kept-one"]).await;
-    assert!(told.contains("Forget snapshot kept-one?") && told.contains("--yes"), "{told}");
-    let forgotten = orc(&node, &["state", "snapshot", "rm", "kept-one", "--yes"]).await;
-    assert_eq!(forgotten, "Snapshot kept-one is forgotten");
+    let output = refused(&node, 2, &["state", "snapshot", "delete", "kept-one"]).await;
+    assert!(output.contains("Delete snapshot kept-one?") && output.contains("--yes"), "{output}");
+    let removed = orc(&node, &["state", "snapshot", "rm", "kept-one", "--yes"]).await;
+    assert_eq!(removed, "Snapshot kept-one is deleted");
     assert!(refused(&node, 5, &["state", "snapshot", "get", "kept-one"]).await.contains("kept-one"));
 }
 
@@ -69,8 +69,8 @@ async fn a_restore_shows_first_what_it_would_change() {
     let node = shared().await;
     let id = changed_since(&node, "back-one").await;
     let restore = ["state", "snapshot", "restore", "back-one", "--prefix", "back-one."];
-    let told = refused(&node, 2, &restore).await;
-    assert!(told.contains("Bring keys back-one.* back to what they were in back-one?"), "{told}");
+    let output = refused(&node, 2, &restore).await;
+    assert!(output.contains("Bring keys back-one.* back to what they were in back-one?"), "{output}");
     let dry = orc(&node, &[&restore[..], &["--dry-run"]].concat()).await;
     assert!(dry.starts_with("3 keys would change") && dry.contains("back-one.gone"), "{dry}");
     let document = json(&node, &[&restore[..], &["--dry-run"]].concat()).await;
@@ -96,11 +96,14 @@ async fn an_unknown_snapshot_is_reported() {
         &["restore", "no-snapshot", "--dry-run"],
         &["delete", "no-snapshot", "--yes"],
     ] {
-        let told = refused(&node, 5, &[&["state", "snapshot"], arguments].concat()).await;
-        assert!(told.contains("error[NOT_FOUND]") && told.contains("no-snapshot"), "{arguments:?}: {told}");
+        let output = refused(&node, 5, &[&["state", "snapshot"], arguments].concat()).await;
+        assert!(
+            output.contains("error[NOT_FOUND]") && output.contains("no-snapshot"),
+            "{arguments:?}: {output}"
+        );
     }
     refused(&node, 5, &["state", "export", "--snapshot", "no-snapshot"]).await;
     orc(&node, &["state", "snapshot", "create", "taken-name"]).await;
-    let told = refused(&node, 6, &["state", "snapshot", "create", "taken-name"]).await;
-    assert!(told.contains("taken-name"), "{told}");
+    let output = refused(&node, 6, &["state", "snapshot", "create", "taken-name"]).await;
+    assert!(output.contains("taken-name"), "{output}");
 }

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{NOBODY, UnderWay, json, orc, orc_fed, refused, stored};
-use crate::node::{Asked, shared, until};
+use super::{RunningCommand, UNREACHABLE, json, orc, orc_with_stdin, refused, stored};
+use crate::node::{NodeClient, shared, until};
 
 #[tokio::test]
 async fn a_key_is_set_read_listed_and_deleted() {
@@ -42,15 +42,16 @@ async fn a_key_is_set_read_listed_and_deleted() {
 async fn a_failed_condition_changes_no_key() {
     let node = shared().await;
     orc(&node, &["state", "set", "cond.key", "1", "--if-absent"]).await;
-    let told = refused(&node, 6, &["state", "set", "cond.key", "2", "--if-absent"]).await;
-    assert!(told.contains("error[STATE_VERSION_CONFLICT]: cond.key is at version 1"), "{told}");
-    assert!(told.contains("request id req_"), "{told}");
-    let told = refused(&node, 6, &["state", "set", "cond.key", "2", "--if-version", "7"]).await;
-    assert!(told.contains("you expected 7") && told.contains("hint: "), "{told}");
+    let output = refused(&node, 6, &["state", "set", "cond.key", "2", "--if-absent"]).await;
+    assert!(output.contains("error[STATE_VERSION_CONFLICT]: cond.key is at version 1"), "{output}");
+    assert!(output.contains("request id req_"), "{output}");
+    let output = refused(&node, 6, &["state", "set", "cond.key", "2", "--if-version", "7"]).await;
+    assert!(output.contains("you expected 7") && output.contains("hint: "), "{output}");
     refused(&node, 6, &["state", "delete", "cond.key", "--if-version", "7"]).await;
     assert_eq!(stored(&node, "cond.key").await, Some(json!(1)));
-    let told = refused(&node, 6, &["state", "set", "cond.key", "2", "--if-version", "7", "-o", "json"]).await;
-    let problem: Value = serde_json::from_str(&told).expect("the problem as it came");
+    let output =
+        refused(&node, 6, &["state", "set", "cond.key", "2", "--if-version", "7", "-o", "json"]).await;
+    let problem: Value = serde_json::from_str(&output).expect("the problem is printed as JSON");
     assert_eq!((&problem["status"], &problem["code"]), (&json!(412), &json!("STATE_VERSION_CONFLICT")));
 
     orc(&node, &["state", "set", "cond.key", "2", "--if-version", "1"]).await;
@@ -62,16 +63,16 @@ async fn a_failed_condition_changes_no_key() {
 #[tokio::test]
 async fn state_commands_report_missing_keys_and_invalid_values() {
     let node = shared().await;
-    let told = refused(&node, 5, &["state", "get", "no.such.key"]).await;
-    assert!(told.contains("error[NOT_FOUND]") && told.contains("no.such.key"), "{told}");
+    let output = refused(&node, 5, &["state", "get", "no.such.key"]).await;
+    assert!(output.contains("error[NOT_FOUND]") && output.contains("no.such.key"), "{output}");
     for arguments in [
         &["state", "delete", "no.such.key"][..],
         &["state", "versions", "no.such.key"],
         &["state", "restore", "no.such.key", "1"],
         &["state", "diff", "no.such.key", "1", "2"],
     ] {
-        let told = refused(&node, 5, arguments).await;
-        assert!(told.contains("no.such.key"), "orc {arguments:?}: {told}");
+        let output = refused(&node, 5, arguments).await;
+        assert!(output.contains("no.such.key"), "orc {arguments:?}: {output}");
     }
     for arguments in [
         &["state", "set", "a", "1", "--if-version", "x"][..],
@@ -84,17 +85,17 @@ async fn state_commands_report_missing_keys_and_invalid_values() {
         refused(&node, 2, arguments).await;
     }
     assert!(refused(&node, 2, &["state", "set", "a", "1", "--ttl", "soon"]).await.contains("--ttl"));
-    let told = refused(&node, 2, &["state", "set", "two..dots", "1"]).await;
-    assert!(told.contains("`two..dots` is not a state key"), "{told}");
-    let nobody = Asked::at(NOBODY);
+    let output = refused(&node, 2, &["state", "set", "two..dots", "1"]).await;
+    assert!(output.contains("`two..dots` is not a state key"), "{output}");
+    let unreachable = NodeClient::at(UNREACHABLE);
     for arguments in [&["state", "set", "a", "1"][..], &["state", "watch", "**"], &["state", "export"]] {
-        let told = refused(&nobody, 7, &[arguments, &["--timeout", "1s"]].concat()).await;
-        assert!(told.contains("error[UNREACHABLE]") && told.contains("hint: "), "{told}");
+        let output = refused(&unreachable, 7, &[arguments, &["--timeout", "1s"]].concat()).await;
+        assert!(output.contains("error[UNREACHABLE]") && output.contains("hint: "), "{output}");
     }
 }
 
 #[tokio::test]
-async fn versions_are_listed_compared_and_brought_back() {
+async fn versions_are_listed_compared_and_restored() {
     let node = shared().await;
     orc(&node, &["state", "set", "aged", r#"{"a": 1, "b": 2}"#]).await;
     orc(&node, &["state", "set", "aged", r#"{"a": 1, "b": 3}"#]).await;
@@ -111,7 +112,7 @@ async fn versions_are_listed_compared_and_brought_back() {
     let found = |row: usize| document["items"][row].get("value");
     assert_eq!((found(0), found(1)), (Some(&Value::Null), None), "{document}");
     let lines = orc(&node, &["state", "versions", "aged", "-o", "jsonl"]).await;
-    assert_eq!(lines.lines().count(), 4, "a line each: {lines}");
+    assert_eq!(lines.lines().count(), 4, "one line per item: {lines}");
 
     let diff = orc(&node, &["state", "diff", "aged", "1", "2"]).await;
     assert!(diff.contains("-  \"b\": 2") && diff.contains("+  \"b\": 3"), "{diff}");
@@ -121,8 +122,8 @@ async fn versions_are_listed_compared_and_brought_back() {
     assert_eq!(stored(&node, "aged").await, Some(json!({"a": 1, "b": 2})));
     let same = orc(&node, &["state", "diff", "aged", "1", "5"]).await;
     assert_eq!(same, "Versions 1 and 5 of aged have the same value");
-    let told = refused(&node, 5, &["state", "restore", "aged", "99"]).await;
-    assert!(told.contains("99"), "{told}");
+    let output = refused(&node, 5, &["state", "restore", "aged", "99"]).await;
+    assert!(output.contains("99"), "{output}");
 }
 
 #[tokio::test]
@@ -136,7 +137,7 @@ async fn an_import_skips_expired_keys() {
     assert_eq!(exported.lines().count(), 4, "{exported}");
     let over = r#"{"key": "moved.over", "value": 1, "expiresAt": "2020-01-01T00:00:00.000Z"}"#;
     let moved = format!("{}\n{over}\n", exported.replace("carry.", "moved."));
-    assert_eq!(orc_fed(&node, &moved, &["state", "import", "-"]).await, "4 keys are set");
+    assert_eq!(orc_with_stdin(&node, &moved, &["state", "import", "-"]).await, "4 keys are set");
     for (name, expected) in [("a", json!(1)), ("b", Value::Null), ("c", json!({"deep": [1, "ü"]}))] {
         assert_eq!(stored(&node, &format!("moved.{name}")).await, Some(expected), "{name}");
     }
@@ -153,16 +154,16 @@ async fn an_import_skips_expired_keys() {
     assert_eq!(stored(&node, "many.500").await, Some(json!(500)));
     std::fs::write(&file, "{\"key\": \"good.line\", \"value\": 1}\nnot JSON\n")
         .expect("the file can be written");
-    let told = refused(&node, 2, &["state", "import", path]).await;
-    assert!(told.contains("keys.jsonl:2: ") && told.contains("0 keys are written"), "{told}");
+    let output = refused(&node, 2, &["state", "import", path]).await;
+    assert!(output.contains("keys.jsonl:2: ") && output.contains("0 keys are written"), "{output}");
     assert_eq!(stored(&node, "good.line").await, None, "no key was written, as the error says");
 }
 
 #[tokio::test]
 async fn a_watch_prints_each_change_until_it_is_interrupted() {
     let node = shared().await;
-    let mut people = UnderWay::new(&node, &["state", "watch", "seen.*"]);
-    let mut programs = UnderWay::new(&node, &["state", "watch", "seen.key", "-o", "jsonl"]);
+    let mut people = RunningCommand::new(&node, &["state", "watch", "seen.*"]);
+    let mut programs = RunningCommand::new(&node, &["state", "watch", "seen.key", "-o", "jsonl"]);
     // The watch misses writes made before it connects, so the key is written repeatedly.
     let ticking = until(|| async {
         node.put("/state/keys/seen.key", r#"{"value": 1}"#).await.ok(200);
@@ -200,7 +201,7 @@ async fn a_watch_prints_each_change_until_it_is_interrupted() {
     let first = json(&node, &["state", "set", "seen.past", "1"]).await;
     orc(&node, &["state", "set", "seen.past", "2"]).await;
     let rev = first["rev"].to_string();
-    let mut after = UnderWay::new(&node, &["state", "watch", "seen.past", "--rev", &rev]);
+    let mut after = RunningCommand::new(&node, &["state", "watch", "seen.past", "--rev", &rev]);
     assert_eq!(after.line().await, "seen.past = 2 (version 2)");
     after.stop().await;
 }

@@ -1,18 +1,21 @@
 //! Tests the commands for waiting tasks and for the dead-letter list.
 
-use super::{has, json, orc, refused};
+use super::{assert_contains, json, orc, refused};
 use crate::{
     node::shared,
-    queue::{dead, offer},
+    task_queue::{dead, offer},
 };
 
 #[tokio::test]
-async fn the_command_line_explains_prefers_pauses_and_requeues() {
+async fn tasks_are_explained_prioritized_paused_and_requeued() {
     let node = shared().await;
     offer(&node, "commanded", "commanded").await;
     let id = dead(&node, "commanded", "commanded").await;
-    let told = orc(&node, &["task", "explain", &id]).await;
-    has(&told, &["it failed after 1 attempt: BROKEN: it broke", "attempt on commanded", "orc task retry"]);
+    let output = orc(&node, &["task", "explain", &id]).await;
+    assert_contains(
+        &output,
+        &["it failed after 1 attempt: BROKEN: it broke", "attempt on commanded", "orc task retry"],
+    );
     assert_eq!(orc(&node, &["task", "dead", "list", "--action", "commanded", "-q"]).await, id);
     assert!(orc(&node, &["task", "get", &id]).await.contains("on the dead-letter list"));
 
@@ -50,6 +53,6 @@ async fn the_command_line_explains_prefers_pauses_and_requeues() {
 #[tokio::test]
 async fn an_unknown_task_is_reported() {
     let node = shared().await;
-    let told = refused(&node, 5, &["task", "get", "task_00000000000000000000000000"]).await;
-    assert!(told.contains("task_00000000000000000000000000"), "{told}");
+    let output = refused(&node, 5, &["task", "get", "task_00000000000000000000000000"]).await;
+    assert!(output.contains("task_00000000000000000000000000"), "{output}");
 }

@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde_json::json;
 use sha2::Sha256;
 
-use crate::node::{Answer, Asked, shared};
+use crate::node::{Answer, NodeClient, shared};
 
 pub fn signature(secret: &str, body: &str) -> String {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC accepts any key");
@@ -14,19 +14,19 @@ pub fn signature(secret: &str, body: &str) -> String {
     format!("sha256={digits}")
 }
 
-async fn call(node: &Asked, hook: &str, body: &str, headers: &[(&str, &str)]) -> Answer {
+async fn call(node: &NodeClient, hook: &str, body: &str, headers: &[(&str, &str)]) -> Answer {
     let signed = signature("s3cret", body);
     let mut all = vec![("x-hub-signature-256", signed.as_str()), ("x-github-event", "pull_request")];
-    all.retain(|(name, _)| !headers.iter().any(|(own, _)| own == name));
+    all.retain(|(name, _)| !headers.iter().any(|(given, _)| given == name));
     all.extend(headers);
     node.call_with(Method::POST, &format!("/hooks/{hook}"), body, &all).await
 }
 
-async fn hooked(node: &Asked, name: &str, secret: &str) {
-    hooked_if(node, name, secret, "trigger.body.action in ['opened']").await;
+async fn store_workflow(node: &NodeClient, name: &str, secret: &str) {
+    store_filtered_workflow(node, name, secret, "trigger.body.action in ['opened']").await;
 }
 
-async fn hooked_if(node: &Asked, name: &str, secret: &str, filter: &str) {
+async fn store_filtered_workflow(node: &NodeClient, name: &str, secret: &str, filter: &str) {
     let document = json!({"name": name, "steps": [
         {"name": "Check", "type": "condition", "onFalse": "fail",
          "condition": "trigger.body.number == 7 && trigger.event == 'pull_request' && trigger.type == 'webhook'"}],
@@ -39,7 +39,7 @@ const OPENED: &str = r#"{"action":"opened","number":7}"#;
 #[tokio::test]
 async fn a_signed_call_starts_a_run_once() {
     let node = shared().await;
-    hooked(&node, "Hooked", "TEST_HOOK").await;
+    store_workflow(&node, "Hooked", "TEST_HOOK").await;
     let shown = node.read("/workflows/hooked").await.ok(200);
     assert_eq!(shown["hooks"], json!(["/api/v1/hooks/hooked/github"]));
     let delivery = [("x-github-delivery", "delivery-1")];
@@ -65,7 +65,7 @@ async fn a_signed_call_starts_a_run_once() {
     );
     let other = call(&node, "hooked/github", OPENED, &[("x-github-delivery", "delivery-2")]).await;
     assert_ne!(other.ok(201)["runId"], json!(run));
-    hooked_if(&node, "Hooked", "TEST_HOOK", "false").await;
+    store_filtered_workflow(&node, "Hooked", "TEST_HOOK", "false").await;
     let late = call(&node, "hooked/github", OPENED, &delivery).await;
     assert_eq!(late.ok(201)["runId"], json!(run), "a repeated delivery returns the first run");
     let new = call(&node, "hooked/github", OPENED, &[("x-github-delivery", "delivery-3")]).await;
@@ -94,7 +94,7 @@ async fn a_webhook_run_can_be_started_manually() {
 #[tokio::test]
 async fn a_call_with_a_wrong_signature_starts_nothing() {
     let node = shared().await;
-    hooked(&node, "Guarded", "TEST_HOOK").await;
+    store_workflow(&node, "Guarded", "TEST_HOOK").await;
     for signed in [
         signature("other", OPENED),
         signature("s3cret", "{}"),
@@ -111,9 +111,9 @@ async fn a_call_with_a_wrong_signature_starts_nothing() {
 }
 
 #[tokio::test]
-async fn a_hooks_filter_decides_and_what_is_not_there_is_told() {
+async fn a_webhook_applies_its_filter_and_an_unknown_webhook_is_reported() {
     let node = shared().await;
-    hooked(&node, "Filtered", "TEST_HOOK").await;
+    store_workflow(&node, "Filtered", "TEST_HOOK").await;
     let closed = call(&node, "filtered/github", r#"{"action":"closed"}"#, &[]).await;
     assert_eq!(closed.ok(200), json!({"started": false}));
     let unfit = call(&node, "filtered/github", r#"{"zen":"ping"}"#, &[]).await;
@@ -125,7 +125,7 @@ async fn a_hooks_filter_decides_and_what_is_not_there_is_told() {
     call(&node, "filtered/github", "not json", &[]).await.problem(400, "BAD_REQUEST");
     call(&node, "filtered/gitlab", OPENED, &[]).await.problem(404, "NOT_FOUND");
     call(&node, "nobody/github", OPENED, &[]).await.problem(404, "NOT_FOUND");
-    hooked(&node, "Secretless", "NOBODY_SET_THIS").await;
+    store_workflow(&node, "Secretless", "NOBODY_SET_THIS").await;
     let missing = call(&node, "secretless/github", OPENED, &[]).await.problem(503, "SECRET_MISSING");
     assert!(missing["hint"].as_str().is_some_and(|hint| hint.contains("ORC_SECRET_NOBODY_SET_THIS")));
     node.post("/workflows/filtered/pause", "").await.ok(200);
@@ -133,7 +133,7 @@ async fn a_hooks_filter_decides_and_what_is_not_there_is_told() {
 }
 
 /// Calls a webhook with only these headers.
-async fn bare(node: &Asked, hook: &str, body: &str, headers: &[(&str, &str)]) -> Answer {
+async fn bare(node: &NodeClient, hook: &str, body: &str, headers: &[(&str, &str)]) -> Answer {
     let mut request = node.request(Method::POST, &format!("/api/v1/hooks/{hook}")).body(body.to_owned());
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -144,7 +144,7 @@ async fn bare(node: &Asked, hook: &str, body: &str, headers: &[(&str, &str)]) ->
 #[tokio::test]
 async fn a_form_with_a_payload_is_read_as_github_sends_it() {
     let node = shared().await;
-    hooked(&node, "Form Hook", "TEST_HOOK").await;
+    store_workflow(&node, "Form Hook", "TEST_HOOK").await;
     let form =
         "payload=%7B%22action%22%3A%22opened%22%2C+%22number%22%3A7%2C%22title%22%3A%22a%2Bb%26c%22%7D";
     let kind = ("content-type", "application/x-www-form-urlencoded");
@@ -165,9 +165,9 @@ async fn a_form_with_a_payload_is_read_as_github_sends_it() {
 }
 
 #[tokio::test]
-async fn the_token_of_gitlab_is_as_good_as_a_signature() {
+async fn a_gitlab_token_is_accepted_instead_of_a_signature() {
     let node = shared().await;
-    hooked_if(&node, "Gitlab Hook", "TEST_HOOK", "trigger.event == 'Push Hook'").await;
+    store_filtered_workflow(&node, "Gitlab Hook", "TEST_HOOK", "trigger.event == 'Push Hook'").await;
     let call = |token: &'static str| {
         let headers = [("x-gitlab-token", token), ("x-gitlab-event", "Push Hook")];
         let node = node.clone();
@@ -188,9 +188,9 @@ async fn the_token_of_gitlab_is_as_good_as_a_signature() {
 }
 
 #[tokio::test]
-async fn a_call_without_a_body_brings_an_empty_one() {
+async fn a_missing_body_is_treated_as_empty() {
     let node = shared().await;
-    hooked_if(&node, "Bodiless", "TEST_HOOK", "!has(trigger.body.action)").await;
+    store_filtered_workflow(&node, "Bodiless", "TEST_HOOK", "!has(trigger.body.action)").await;
     let signed = signature("s3cret", "");
     let run = bare(&node, "bodiless/github", "", &[("x-hub-signature-256", signed.as_str())]).await.ok(201);
     let view = node.read(&format!("/runs/{}", run["runId"].as_str().expect("an id"))).await.ok(200);

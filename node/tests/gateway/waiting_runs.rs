@@ -4,12 +4,12 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::{
-    hands::{ended, id_of, start_run, start_with},
-    node::{Asked, server, shared, start, until},
+    driver::{ended, id_of, start_run, start_with},
+    node::{NodeClient, server, shared, start, until},
 };
 
 /// Waits until the run is waiting, and returns it.
-pub async fn waiting(node: &Asked, run: &str) -> Value {
+pub async fn waiting(node: &NodeClient, run: &str) -> Value {
     until(|| async {
         let view = node.read(&format!("/runs/{run}")).await.ok(200);
         (view["status"] == "waiting").then_some(view)
@@ -26,11 +26,11 @@ pub fn gate(name: &str) -> Value {
 }
 
 #[tokio::test]
-async fn an_approval_is_listed_and_decided_by_those_who_may() {
+async fn an_approval_is_listed_and_only_approvers_can_decide_it() {
     let node = shared().await;
     let run = start_run(&node, &gate("gated-deploy")).await;
     let view = waiting(&node, &run).await;
-    let id = view["steps"][0]["approvalId"].as_str().expect("it waits").to_owned();
+    let id = view["steps"][0]["approvalId"].as_str().expect("the step waits for an approval").to_owned();
     assert_eq!(
         (&view["waitingFor"]["reason"], &view["waitingFor"]["on"]),
         (&json!("approval"), &json!(["ann", "bob"]))
@@ -69,7 +69,10 @@ async fn an_approval_is_listed_and_decided_by_those_who_may() {
     node.post(&approve, r#"{"by":"bob"}"#).await.problem(409, "INVALID_TRANSITION");
 
     let run = start_run(&node, &gate("gated-again")).await;
-    let id = waiting(&node, &run).await["steps"][0]["approvalId"].as_str().expect("it waits").to_owned();
+    let id = waiting(&node, &run).await["steps"][0]["approvalId"]
+        .as_str()
+        .expect("the step waits for an approval")
+        .to_owned();
     let no = r#"{"by":"bob","comment":"not on a Friday"}"#;
     node.post(&format!("/approvals/{id}/reject"), no).await.ok(200);
     let view = ended(&node, &run).await;
@@ -102,7 +105,7 @@ fn grouped(policy: &str) -> Value {
 }
 
 #[tokio::test]
-async fn runs_of_a_full_group_wait_are_refused_or_end_the_one_before() {
+async fn a_full_concurrency_group_queues_refuses_or_replaces_runs() {
     let node = shared().await;
     let body = |policy: &str, env: &str| json!({"definition": grouped(policy), "inputs": {"env": env}});
     let first = start_with(&node, &body("queue", "prod")).await;
@@ -150,8 +153,8 @@ async fn runs_of_a_full_group_wait_are_refused_or_end_the_one_before() {
 async fn runs_that_wait_for_approval_use_no_slot() {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);
-    let own = start(command).await;
-    let node = own.ask();
+    let process = start(command).await;
+    let node = process.client();
     node.put("/cluster/config", r#"{"maxConcurrentWorkflows":1}"#).await.ok(200);
     let mut asking = Vec::new();
     for _ in 0..3 {

@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, interval, timeout},
 };
 
-use crate::node::{Asked, Node, PATIENCE, server, shared, start, until};
+use crate::node::{Node, NodeClient, WAIT_TIMEOUT, server, shared, start, until};
 
 /// Starts a node with these settings.
 async fn with(settings: &[&str]) -> Node {
@@ -21,7 +21,7 @@ async fn with(settings: &[&str]) -> Node {
 }
 
 /// Connects from a loopback address that no other test uses.
-async fn connect(node: &Asked) -> TcpStream {
+async fn connect(node: &NodeClient) -> TcpStream {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind("127.0.0.2:0".parse().expect("an address")).expect("every address of 127.0.0.0/8 is local");
     let address = node.base.trim_start_matches("http://").parse().expect("an address");
@@ -32,11 +32,11 @@ async fn connect(node: &Asked) -> TcpStream {
 async fn rest(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     // A connection reset also counts as closing.
-    let _ = timeout(PATIENCE, stream.read_to_end(&mut bytes)).await.expect("the connection ends");
+    let _ = timeout(WAIT_TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the connection ends");
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-async fn answered(node: &Asked, request: &str) -> String {
+async fn answered(node: &NodeClient, request: &str) -> String {
     let mut stream = connect(node).await;
     // The write can fail, because the node may refuse the request and close the connection early.
     let _ = stream.write_all(request.as_bytes()).await;
@@ -45,8 +45,8 @@ async fn answered(node: &Asked, request: &str) -> String {
 
 #[tokio::test]
 async fn connections_are_limited_per_address_and_closed_when_they_stall() {
-    let own = with(&["limits.connections-per-peer=3", "limits.write-timeout=500ms"]).await;
-    let node = own.ask();
+    let process = with(&["limits.connections-per-peer=3", "limits.write-timeout=500ms"]).await;
+    let node = process.client();
     let long = format!("{{\"value\":\"{}\"}}", "a".repeat(900 * 1024));
     node.put("/state/keys/long", &long).await.ok(200);
     let mut greedy = Vec::new();
@@ -57,8 +57,8 @@ async fn connections_are_limited_per_address_and_closed_when_they_stall() {
         stream.write_all(requests.as_bytes()).await.expect("the node accepts the bytes");
         greedy.push(stream);
     }
-    let told = rest(&mut connect(&node).await).await;
-    assert!(told.starts_with("HTTP/1.1 503") && told.contains("too many connections"), "{told}");
+    let response = rest(&mut connect(&node).await).await;
+    assert!(response.starts_with("HTTP/1.1 503") && response.contains("too many connections"), "{response}");
     node.read("/state/keys/long").await.ok(200);
     // Nothing reads these connections, so only the write timeout can end them.
     let request = "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
@@ -77,34 +77,34 @@ async fn too_many_headers_and_too_long_ones_are_refused() {
     for (headers, status) in
         [(many(60), "200"), (many(63), "431"), (long(10 << 10), "200"), (long(150 << 10), "431")]
     {
-        let told = answered(&node, &request(&headers)).await;
-        assert!(told.starts_with(&format!("HTTP/1.1 {status}")), "{} bytes: {told}", headers.len());
+        let response = answered(&node, &request(&headers)).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{} bytes: {response}", headers.len());
     }
 }
 
 #[tokio::test]
 async fn a_slow_body_times_out() {
-    let own = with(&["limits.body-timeout=1s"]).await;
-    let mut stream = connect(&own.ask()).await;
+    let process = with(&["limits.body-timeout=1s"]).await;
+    let mut stream = connect(&process.client()).await;
     let head = "PUT /api/v1/state/keys/slow HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
                 Content-Length: 1000\r\n\r\n";
     stream.write_all(head.as_bytes()).await.expect("the node accepts the bytes");
     let (mut reader, mut writer) = stream.split();
-    let (started, mut tick, mut told) = (Instant::now(), interval(Duration::from_millis(50)), [0; 12]);
+    let (started, mut tick, mut response) = (Instant::now(), interval(Duration::from_millis(50)), [0; 12]);
     loop {
         tokio::select! {
-            read = reader.read_exact(&mut told) => break assert!(read.is_ok(), "an answer comes: {read:?}"),
+            read = reader.read_exact(&mut response) => break assert!(read.is_ok(), "an answer comes: {read:?}"),
             _ = tick.tick() => writer.write_all(b"1").await.expect("the node accepts the bytes"),
         }
-        assert!(started.elapsed() < PATIENCE, "the connection is not closed");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "the connection is not closed");
     }
-    assert_eq!(&told, b"HTTP/1.1 408");
+    assert_eq!(&response, b"HTTP/1.1 408");
 }
 
 #[tokio::test]
 async fn incomplete_bodies_use_limited_memory() {
-    let own = with(&[]).await;
-    let node = own.ask();
+    let process = with(&[]).await;
+    let node = process.client();
     let long = "1".repeat(950_000);
     let head = "PUT /api/v1/state/keys/slow HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
                 Content-Length: 1000000\r\n\r\n";
@@ -115,15 +115,15 @@ async fn incomplete_bodies_use_limited_memory() {
         // The write can fail, because the node may refuse the request and close the connection early.
         let _ = stream.write_all(format!("{head}{long}").as_bytes()).await;
         answers.push(async move {
-            let mut told = [0; 12];
-            stream.read_exact(&mut told).await.map(|_| (told, stream))
+            let mut response = [0; 12];
+            stream.read_exact(&mut response).await.map(|_| (response, stream))
         });
     }
     for number in 0..64 {
         let answer =
-            timeout(PATIENCE, answers.next()).await.expect("an answer").expect("more answers arrive");
-        let (told, _) = answer.expect("the answer is complete");
-        assert_eq!(&told, b"HTTP/1.1 429", "number {number}");
+            timeout(WAIT_TIMEOUT, answers.next()).await.expect("an answer").expect("more answers arrive");
+        let (response, _) = answer.expect("the answer is complete");
+        assert_eq!(&response, b"HTTP/1.1 429", "number {number}");
     }
     let body = format!("{{\"value\":\"{}\"}}", "v".repeat(500_000));
     node.put("/state/keys/whole", &body).await.ok(200);

@@ -3,18 +3,18 @@
 use serde_json::json;
 
 use crate::{
-    hands::{Hand, ended, start_run},
+    driver::{PollingWorker, ended, start_run},
     node::shared,
 };
 
 #[tokio::test]
-async fn a_terminated_run_ends_at_once_whatever_its_attempts_do() {
+async fn a_terminated_run_does_not_wait_for_its_attempts() {
     let node = shared().await;
-    let hand = Hand::new(&node, "stubborn", &["stubborn"]).await;
+    let worker = PollingWorker::new(&node, "stubborn", &["stubborn"]).await;
     let definition = json!({"name": "stubborn", "steps": [
         {"id": "work", "type": "task", "config": {"action": "stubborn"}}]});
     let run = start_run(&node, &definition).await;
-    let task = hand.take().await;
+    let task = worker.take().await;
     let changed = node.post(&format!("/runs/{run}/terminate"), r#"{"reason":"stuck"}"#).await.ok(200);
     assert_eq!(changed["status"], "cancelled", "no grace: the attempt still runs");
     let view = node.read(&format!("/runs/{run}")).await.ok(200);
@@ -84,7 +84,7 @@ async fn only_a_pending_approval_can_be_decided() {
 }
 
 #[tokio::test]
-async fn a_group_can_be_named_only_where_the_workflow_has_groups() {
+async fn a_concurrency_key_requires_a_workflow_with_groups() {
     let node = shared().await;
     let body = json!({"definition": {"name": "ungrouped", "steps": [{"name": "a", "type": "task"}]},
         "concurrencyKey": "prod"});

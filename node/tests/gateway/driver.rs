@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
-use crate::node::{Asked, until};
+use crate::node::{NodeClient, until};
 
 /// Starts a run of a definition; returns its id.
-pub async fn start_run(node: &Asked, definition: &Value) -> String {
+pub async fn start_run(node: &NodeClient, definition: &Value) -> String {
     start_with(node, &json!({ "definition": definition })).await
 }
 
 /// Starts a run with a complete request body; returns its id.
-pub async fn start_with(node: &Asked, body: &Value) -> String {
+pub async fn start_with(node: &NodeClient, body: &Value) -> String {
     id_of(&node.post("/runs", &body.to_string()).await.ok(201))
 }
 
@@ -20,24 +20,24 @@ pub fn id_of(started: &Value) -> String {
 }
 
 /// Waits for the end of a run, and returns it.
-pub async fn ended(node: &Asked, run: &str) -> Value {
+pub async fn ended(node: &NodeClient, run: &str) -> Value {
     let view = node.read(&format!("/runs/{run}/wait?timeout=20000")).await.ok(200);
     assert!(view["endedAt"].is_string(), "the run has not ended: {view}");
     view
 }
 
 /// A polling component that takes one task at a time.
-pub struct Hand {
-    node: Asked,
+pub struct PollingWorker {
+    node: NodeClient,
     name: String,
 }
 
-impl Hand {
+impl PollingWorker {
     /// Registers a component that offers these actions.
-    pub async fn new(node: &Asked, name: &str, actions: &[&str]) -> Hand {
+    pub async fn new(node: &NodeClient, name: &str, actions: &[&str]) -> PollingWorker {
         let body = json!({ "capabilities": actions, "slots": 8 }).to_string();
         node.put(&format!("/components/{name}"), &body).await.ok(200);
-        Hand { node: node.clone(), name: name.to_owned() }
+        PollingWorker { node: node.clone(), name: name.to_owned() }
     }
 
     /// Waits for the next task that is assigned to this worker.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use orc_client::{Client, TaskError, Worker};
 use serde_json::{Value, json};
 
-use crate::node::{Asked, shared, until};
+use crate::node::{NodeClient, shared, until};
 
-async fn start_run(node: &Asked, definition: &Value) -> String {
+async fn start_run(node: &NodeClient, definition: &Value) -> String {
     let body = json!({ "definition": definition }).to_string();
     node.post("/runs", &body).await.ok(201)["runId"].as_str().expect("an id").to_owned()
 }
@@ -100,7 +100,7 @@ async fn a_session_carries_tasks_messages_and_drains() {
     drop(stop);
     tokio::time::timeout(Duration::from_secs(20), running)
         .await
-        .expect("it drains")
+        .expect("the worker drains")
         .expect("no panic")
         .expect("no error");
     until(|| async {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    hands::{Hand, ended, id_of, start_run, start_with},
+    driver::{PollingWorker, ended, id_of, start_run, start_with},
     node::shared,
 };
 
@@ -14,16 +14,16 @@ pub fn chain(name: &str, action: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_retry_goes_on_from_the_step_that_failed() {
+async fn a_retry_continues_from_the_failed_step() {
     let node = shared().await;
-    let hand = Hand::new(&node, "retrier", &["retried"]).await;
+    let worker = PollingWorker::new(&node, "retrier", &["retried"]).await;
     let body = json!({"definition": chain("retried", "retried"), "inputs": {"n": 7},
         "labels": {"team": "x"}, "priority": "HIGH"});
     let run = start_with(&node, &body).await;
     let retry = format!("/runs/{run}/retry");
     node.post(&retry, "").await.problem(409, "INVALID_TRANSITION");
-    hand.complete(json!({"v": 1})).await;
-    hand.fail().await;
+    worker.complete(json!({"v": 1})).await;
+    worker.fail().await;
     assert_eq!(ended(&node, &run).await["status"], "failed");
 
     let answer = node.post(&retry, "").await;
@@ -31,50 +31,54 @@ async fn a_retry_goes_on_from_the_step_that_failed() {
     assert_eq!(started["origin"], json!({"runId": run, "how": "retry"}));
     let second = id_of(&started);
     assert!(answer.header("location").ends_with(&second));
-    assert_eq!(hand.complete(json!({"v": 2})).await["payload"]["step"], "second");
-    assert_eq!(hand.complete(json!({"v": 3})).await["payload"]["step"], "third");
+    assert_eq!(worker.complete(json!({"v": 2})).await["payload"]["step"], "second");
+    assert_eq!(worker.complete(json!({"v": 3})).await["payload"]["step"], "third");
     let view = ended(&node, &second).await;
     assert_eq!((&view["status"], &view["outputs"]), (&json!("completed"), &json!({"v": 3})), "{view}");
     assert_eq!((&view["inputs"], &view["labels"]["team"]), (&json!({"n": 7}), &json!("x")));
     assert_eq!((&view["priority"], &view["origin"]["runId"]), (&json!(3), &json!(run)));
-    assert_eq!(view["steps"][0]["output"], json!({"v": 1}), "the output was taken over");
+    assert_eq!(view["steps"][0]["output"], json!({"v": 1}), "the output is reused");
     let refused = node.post(&format!("/runs/{second}/retry"), "").await.problem(409, "INVALID_TRANSITION");
     assert!(refused["hint"].as_str().is_some_and(|hint| hint.ends_with("/rerun")), "{refused}");
 
     let third = id_of(&node.post(&retry, r#"{"failedOnly":false}"#).await.ok(201));
-    assert_eq!(hand.complete(json!({})).await["payload"]["step"], "first", "everything anew");
+    assert_eq!(worker.complete(json!({})).await["payload"]["step"], "first", "all steps run again");
     node.post(&format!("/runs/{third}/terminate"), "").await.ok(200);
 }
 
 #[tokio::test]
 async fn a_retry_continues_a_called_workflow_from_its_failed_step() {
     let node = shared().await;
-    let hand = Hand::new(&node, "trainer", &["training"]).await;
+    let worker = PollingWorker::new(&node, "trainer", &["training"]).await;
     node.post("/workflows", &chain("Training", "training").to_string()).await.ok(201);
     let call = json!({"id": "model", "workflow": "training", "inputs": {"n": "${{ inputs.n }}"}});
     let body = json!({"definition": {"name": "Nightly", "inputs": {"n": {"type": "integer"}}, "steps": [call]}, "inputs": {"n": 2}});
     let run = start_with(&node, &body).await;
-    hand.complete(json!({"v": 1})).await;
-    hand.fail().await;
+    worker.complete(json!({"v": 1})).await;
+    worker.fail().await;
     assert_eq!(ended(&node, &run).await["status"], "failed");
 
     let retry = format!("/runs/{run}/retry");
     let second = id_of(&node.post(&retry, "").await.ok(201));
-    assert_eq!(hand.fail().await["payload"]["step"], "second", "the first step is taken over");
+    assert_eq!(worker.fail().await["payload"]["step"], "second", "the first step is reused");
     ended(&node, &second).await;
     let third = id_of(&node.post(&format!("/runs/{second}/retry"), "").await.ok(201));
     assert_eq!(
-        hand.complete(json!({"v": 2})).await["payload"]["step"],
+        worker.complete(json!({"v": 2})).await["payload"]["step"],
         "second",
-        "the next retry takes over the first step, too"
+        "the next retry reuses the first step, too"
     );
-    assert_eq!(hand.complete(json!({"v": 3})).await["payload"]["step"], "third");
+    assert_eq!(worker.complete(json!({"v": 3})).await["payload"]["step"], "third");
     assert_eq!(ended(&node, &third).await["steps"][0]["output"], json!({"v": 3}));
 
     let edited = json!({"inputs": {"n": 5}}).to_string();
     for (path, body) in [(retry, r#"{"failedOnly":false}"#), (format!("/runs/{run}/rerun"), &edited)] {
         let anew = id_of(&node.post(&path, body).await.ok(201));
-        assert_eq!(hand.take().await["payload"]["step"], "first", "{path} {body} starts with the first step");
+        assert_eq!(
+            worker.take().await["payload"]["step"],
+            "first",
+            "{path} {body} starts with the first step"
+        );
         node.post(&format!("/runs/{anew}/terminate"), "").await.ok(200);
     }
 }
@@ -82,10 +86,10 @@ async fn a_retry_continues_a_called_workflow_from_its_failed_step() {
 #[tokio::test]
 async fn a_rerun_begins_at_any_step_with_other_inputs_or_another_config() {
     let node = shared().await;
-    let hand = Hand::new(&node, "rerunner", &["rerun"]).await;
+    let worker = PollingWorker::new(&node, "rerunner", &["rerun"]).await;
     let run = start_run(&node, &chain("rerun", "rerun")).await;
     for v in 1..=3 {
-        hand.complete(json!({ "v": v })).await;
+        worker.complete(json!({ "v": v })).await;
     }
     assert_eq!(ended(&node, &run).await["status"], "completed");
     let path = format!("/runs/{run}/rerun");
@@ -93,8 +97,8 @@ async fn a_rerun_begins_at_any_step_with_other_inputs_or_another_config() {
     let body = json!({"fromStep": "second", "inputs": {"n": 5}, "stepInput": {"step": "${{ inputs.n }}"}});
     let started = node.post(&path, &body.to_string()).await.ok(201);
     assert_eq!(started["origin"], json!({"runId": run, "how": "rerun"}));
-    assert_eq!(hand.complete(json!({"v": 20})).await["payload"], json!({"step": 5}));
-    assert_eq!(hand.complete(json!({"v": 30})).await["payload"]["step"], "third");
+    assert_eq!(worker.complete(json!({"v": 20})).await["payload"], json!({"step": 5}));
+    assert_eq!(worker.complete(json!({"v": 30})).await["payload"]["step"], "third");
     let view = ended(&node, &id_of(&started)).await;
     let outputs: Vec<&Value> = (0..3).map(|place| &view["steps"][place]["output"]["v"]).collect();
     assert_eq!(outputs, [1, 20, 30], "{view}");
@@ -113,7 +117,7 @@ async fn a_rerun_begins_at_any_step_with_other_inputs_or_another_config() {
     node.post(&path, r#"{"from":"second"}"#).await.problem(400, "BAD_REQUEST");
 
     let whole = id_of(&node.post(&path, "").await.ok(201));
-    assert_eq!(hand.complete(json!({})).await["payload"]["step"], "first");
+    assert_eq!(worker.complete(json!({})).await["payload"]["step"], "first");
     node.post(&format!("/runs/{whole}/terminate"), "").await.ok(200);
 }
 

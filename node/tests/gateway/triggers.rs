@@ -4,11 +4,11 @@
 use serde_json::{Value, json};
 
 use crate::{
-    hands::{ended, start_run, start_with},
-    node::{Asked, shared, until},
+    driver::{ended, start_run, start_with},
+    node::{NodeClient, shared, until},
 };
 
-async fn apply(node: &Asked, document: &Value) {
+async fn apply(node: &NodeClient, document: &Value) {
     node.post("/workflows", &document.to_string()).await.ok(201);
 }
 
@@ -18,14 +18,14 @@ fn listener(name: &str, triggers: &Value) -> Value {
 }
 
 /// Runs a workflow that emits an event; returns the run.
-async fn emit(node: &Asked, kind: &str, data: Value) -> Value {
+async fn emit(node: &NodeClient, kind: &str, data: Value) -> Value {
     let tell = json!([{"id": "tell", "emit": {"type": kind, "data": data}}]);
     let run = start_run(node, &json!({"name": "Teller", "steps": tell})).await;
     ended(node, &run).await
 }
 
 /// Waits until a workflow has this many runs; returns them, oldest first.
-async fn runs_of(node: &Asked, workflow: &str, count: usize) -> Vec<Value> {
+async fn runs_of(node: &NodeClient, workflow: &str, count: usize) -> Vec<Value> {
     let listed = until(|| async {
         let page = node.read(&format!("/runs?workflow={workflow}&limit=500")).await.ok(200);
         let items = page["items"].as_array().expect("a list").clone();
@@ -41,7 +41,7 @@ async fn runs_of(node: &Asked, workflow: &str, count: usize) -> Vec<Value> {
 }
 
 /// Waits for a `trigger.skipped` event of this workflow.
-async fn skipped(node: &Asked, workflow: &str) -> Value {
+async fn skipped(node: &NodeClient, workflow: &str) -> Value {
     until(|| async {
         let events = node.read("/events?types=trigger.skipped&limit=500").await.ok(200);
         let events = events["items"].as_array().expect("a list").clone();
@@ -51,7 +51,7 @@ async fn skipped(node: &Asked, workflow: &str) -> Value {
 }
 
 #[tokio::test]
-async fn an_event_starts_a_run_once_if_the_filter_lets_it_through() {
+async fn an_event_that_matches_the_filter_starts_one_run() {
     let node = shared().await;
     emit(&node, "pipe.early", json!({"n": 9})).await;
     let filter = "trigger.event.data.data.n > 1";
@@ -142,7 +142,7 @@ async fn triggers_tell_gated_runs_from_completed_ones() {
 }
 
 #[tokio::test]
-async fn events_of_one_moment_start_their_runs_in_order() {
+async fn simultaneous_events_start_their_runs_in_order() {
     let node = shared().await;
     let mut last = listener("Newest Wins", &json!({"event": {"type": "burst.told"}}));
     last["concurrency"] = json!({"onConflict": "cancelRunning"});
@@ -199,7 +199,7 @@ async fn a_step_waits_for_an_event_that_happens_after_the_wait_began() {
 }
 
 #[tokio::test]
-async fn a_wait_for_an_event_ends_in_time_and_with_a_filter_that_does_not_work() {
+async fn a_wait_for_an_event_ends_on_timeout_or_filter_error() {
     let node = shared().await;
     let waits = |wait: Value| json!({"name": "Waits", "steps": [{"id": "it", "wait": wait}]});
     let late = start_run(&node, &waits(json!({"event": "never.comes", "timeout": "50ms"}))).await;
@@ -221,7 +221,7 @@ async fn a_wait_for_an_event_ends_in_time_and_with_a_filter_that_does_not_work()
 }
 
 #[tokio::test]
-async fn runs_that_start_each_other_come_to_an_end() {
+async fn cycles_of_triggers_are_stopped() {
     let node = shared().await;
     // A workflow that triggers itself by emitting an event stops at the maximum chain length.
     let echo = json!({"name": "Again", "triggers": {"event": {"type": "again.told"}},
@@ -255,9 +255,9 @@ async fn a_paused_workflow_is_not_triggered() {
     apply(&node, &listener("Resting", &json!({"event": {"type": "rest.*"}}))).await;
     node.post("/workflows/resting/pause", "").await.ok(200);
     emit(&node, "rest.one", json!(1)).await;
-    let told = skipped(&node, "resting").await["data"].clone();
+    let response = skipped(&node, "resting").await["data"].clone();
     assert_eq!(
-        (&told["cause"], &told["trigger"], &told["count"]),
+        (&response["cause"], &response["trigger"], &response["count"]),
         (&json!("workflowPaused"), &json!("event-1"), &json!(1))
     );
     node.post("/workflows/resting/resume", "").await.ok(200);

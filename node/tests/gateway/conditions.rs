@@ -3,22 +3,22 @@
 use serde_json::json;
 
 use crate::{
-    hands::{Hand, ended, id_of, start_run, start_with},
+    driver::{PollingWorker, ended, id_of, start_run, start_with},
     node::shared,
-    steps::{at_its_end, check, step, workflow},
+    steps::{check, run_to_end, step, workflow},
 };
 
 #[tokio::test]
-async fn a_condition_gates_or_fails_what_follows() {
+async fn a_false_condition_skips_later_steps_or_fails_the_run() {
     let node = shared().await;
     let steps = |on_false: &str| {
         json!([{"id": "measure", "condition": "2 > 1"},
                {"id": "gate", "condition": "1 > 2", "onFalse": on_false}, {"id": "after", "delay": "1ms"}])
     };
-    let gated = at_its_end(&node, &workflow("gate", steps("skip"))).await;
+    let gated = run_to_end(&node, &workflow("gate", steps("skip"))).await;
     check(&gated, "completed", &[("measure", "completed"), ("gate", "completed"), ("after", "skipped")]);
     assert_eq!((&gated["conclusion"], &step(&gated, "gate")["decision"]), (&json!("gated"), &json!(false)));
-    let failed = at_its_end(&node, &workflow("gate", steps("fail"))).await;
+    let failed = run_to_end(&node, &workflow("gate", steps("fail"))).await;
     check(&failed, "failed", &[("gate", "failed"), ("after", "skipped")]);
     assert_eq!(failed["conclusion"], "failure");
 }
@@ -45,13 +45,13 @@ async fn a_false_gate_also_skips_steps_after_always_steps() {
     let steps = json!([
         {"id": "gate", "condition": "1 > 2"}, {"id": "tell", "if": "always()", "delay": "1ms"},
         {"id": "publish", "delay": "1ms"}, {"id": "asked", "if": "success() || failure()", "delay": "1ms"}]);
-    let run = at_its_end(&node, &workflow("gate-then-always", steps)).await;
+    let run = run_to_end(&node, &workflow("gate-then-always", steps)).await;
     check(&run, "completed", &[("tell", "completed"), ("publish", "skipped"), ("asked", "skipped")]);
     assert_eq!(run["conclusion"], "gated");
     let steps = json!([
         {"id": "good", "foreach": {"items": "[0.9, 0.2]", "as": "s"}, "condition": "s > 0.85"},
         {"id": "publish", "delay": "1ms"}]);
-    let run = at_its_end(&node, &workflow("gated-items", steps)).await;
+    let run = run_to_end(&node, &workflow("gated-items", steps)).await;
     check(&run, "completed", &[("good", "completed"), ("publish", "skipped")]);
     assert_eq!((&run["conclusion"], &step(&run, "good")["decision"]), (&json!("gated"), &json!(false)));
 }
@@ -63,16 +63,16 @@ async fn a_goto_to_a_group_runs_its_members() {
         {"id": "check", "condition": "1 > 2", "onFalse": {"goto": "tell"}}, {"id": "deploy", "delay": "1ms"},
         {"id": "tell", "parallel": [{"id": "mail", "delay": "1ms"}, {"id": "chat", "if": "success()", "delay": "1ms"}]},
         {"id": "close", "delay": "1ms"}]);
-    let run = at_its_end(&node, &workflow("goto-group", steps)).await;
+    let run = run_to_end(&node, &workflow("goto-group", steps)).await;
     let expected =
         [("deploy", "skipped"), ("mail", "completed"), ("chat", "completed"), ("close", "completed")];
     check(&run, "completed", &expected);
 }
 
 #[tokio::test]
-async fn a_cached_output_is_taken_over_until_the_key_or_the_step_changes() {
+async fn a_cached_output_is_reused_until_the_key_or_the_step_changes() {
     let node = shared().await;
-    let hand = Hand::new(&node, "builder", &["build"]).await;
+    let worker = PollingWorker::new(&node, "builder", &["build"]).await;
     let definition = |image: &str| {
         let cache = json!({"key": "${{ inputs.sha }}", "maxAge": "1h"});
         workflow(
@@ -84,7 +84,7 @@ async fn a_cached_output_is_taken_over_until_the_key_or_the_step_changes() {
         start_with(&node, &json!({"definition": definition(image), "inputs": {"sha": sha}})).await
     };
     let first = start("a", "1").await;
-    hand.complete(json!("built 1")).await;
+    worker.complete(json!("built 1")).await;
     ended(&node, &first).await;
     let second = start("a", "1").await;
     let view = ended(&node, &second).await;
@@ -97,11 +97,11 @@ async fn a_cached_output_is_taken_over_until_the_key_or_the_step_changes() {
 
     for (image, sha) in [("a", "2"), ("b", "1")] {
         let other = start(image, sha).await;
-        assert_eq!(hand.complete(json!("new")).await["payload"]["image"], image);
+        assert_eq!(worker.complete(json!("new")).await["payload"]["image"], image);
         ended(&node, &other).await;
     }
     let again = id_of(&node.post(&format!("/runs/{second}/rerun"), "{}").await.ok(201));
-    hand.complete(json!("built again")).await;
+    worker.complete(json!("built again")).await;
     ended(&node, &again).await;
     let last = start("a", "1").await;
     assert_eq!(ended(&node, &last).await["outputs"], "built again");
@@ -110,7 +110,7 @@ async fn a_cached_output_is_taken_over_until_the_key_or_the_step_changes() {
 #[tokio::test]
 async fn a_failure_skips_dependent_steps_unless_their_if_allows_it() {
     let node = shared().await;
-    let hand = Hand::new(&node, "breaker", &["break-it"]).await;
+    let worker = PollingWorker::new(&node, "breaker", &["break-it"]).await;
     let definition = workflow(
         "broken",
         json!([
@@ -122,7 +122,7 @@ async fn a_failure_skips_dependent_steps_unless_their_if_allows_it() {
             {"id": "after_own", "needs": ["own"], "delay": "1ms"}]),
     );
     let run = start_run(&node, &definition).await;
-    hand.fail().await;
+    worker.fail().await;
     let view = ended(&node, &run).await;
     let statuses = [
         ("next", "skipped"),
@@ -138,6 +138,6 @@ async fn a_failure_skips_dependent_steps_unless_their_if_allows_it() {
         json!([{"id": "first", "action": "break-it", "continueOnError": true}, {"id": "next", "delay": "1ms"}]),
     );
     let run = start_run(&node, &tolerant).await;
-    hand.fail().await;
+    worker.fail().await;
     check(&ended(&node, &run).await, "completed", &[("first", "failed"), ("next", "completed")]);
 }

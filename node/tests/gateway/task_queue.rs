@@ -7,29 +7,29 @@ use orc_client::{Client, TaskCtx, TaskError, Worker};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::node::{Asked, server, shared, start, until};
+use crate::node::{NodeClient, server, shared, start, until};
 
-pub(crate) async fn schedule(node: &Asked, task: Value) -> String {
+pub(crate) async fn schedule(node: &NodeClient, task: Value) -> String {
     let made = node.post("/tasks", &task.to_string()).await.ok(201);
     made["taskId"].as_str().expect("an id").to_owned()
 }
 
-async fn task(node: &Asked, id: &str) -> Value {
+async fn task(node: &NodeClient, id: &str) -> Value {
     node.read(&format!("/tasks/{id}")).await.ok(200)
 }
 
-async fn waiting(node: &Asked, id: &str) -> Value {
+async fn waiting(node: &NodeClient, id: &str) -> Value {
     task(node, id).await["waitingFor"].clone()
 }
 
 /// Registers a component with one slot for one action.
-pub(crate) async fn offer(node: &Asked, component: &str, action: &str) {
+pub(crate) async fn offer(node: &NodeClient, component: &str, action: &str) {
     let body = json!({"capabilities": [action], "slots": 1}).to_string();
     node.put(&format!("/components/{component}"), &body).await.ok(200);
 }
 
 /// Polls until the component receives an attempt. Returns the task id and the fencing token.
-pub(crate) async fn attempt(node: &Asked, component: &str) -> (String, u64) {
+pub(crate) async fn attempt(node: &NodeClient, component: &str) -> (String, u64) {
     let path = format!("/components/{component}/poll");
     let path = &path;
     let polled = until(|| async move {
@@ -40,13 +40,13 @@ pub(crate) async fn attempt(node: &Asked, component: &str) -> (String, u64) {
     (task["taskId"].as_str().expect("an id").to_owned(), task["token"].as_u64().expect("a token"))
 }
 
-pub(crate) async fn fail(node: &Asked, (id, token): &(String, u64), code: &str) -> Value {
+pub(crate) async fn fail(node: &NodeClient, (id, token): &(String, u64), code: &str) -> Value {
     let body = json!({"token": token, "error": {"code": code, "message": "it broke"}}).to_string();
     node.post(&format!("/tasks/{id}/fail"), &body).await.ok(200)
 }
 
 /// Schedules a task and fails its only attempt.
-pub(crate) async fn dead(node: &Asked, component: &str, action: &str) -> String {
+pub(crate) async fn dead(node: &NodeClient, component: &str, action: &str) -> String {
     let once = json!({"name": "dies", "action": action, "payload": [1], "retry": {"limit": 1}});
     let id = schedule(node, once).await;
     assert_eq!(fail(node, &attempt(node, component).await, "BROKEN").await["status"], "failed");
@@ -91,7 +91,7 @@ async fn a_polling_component_without_heartbeats_loses_its_attempt() {
     let beat = json!({ "token": first }).to_string();
     node.post(&format!("/tasks/{id}/heartbeat"), &beat).await.ok(200);
     let (_, second) = attempt(&node, "silent").await;
-    assert!(second > first, "tried again");
+    assert!(second > first, "the task is retried");
     node.post(&format!("/tasks/{id}/heartbeat"), &beat).await.problem(409, "STALE_ATTEMPT");
     let view = task(&node, &id).await;
     let ended = &view["history"][0];
@@ -123,23 +123,27 @@ async fn heartbeats_keep_an_attempt_on_a_session_alive() {
     let ended = node.read(&format!("/tasks/{alive}/wait?timeout=20000")).await.ok(200);
     assert_eq!((&ended["status"], &ended["attempts"]), (&json!("completed"), &json!(1)), "{ended}");
     drop(stop);
-    tokio::time::timeout(Duration::from_secs(20), running).await.expect("it drains").expect("no panic").ok();
+    tokio::time::timeout(Duration::from_secs(20), running)
+        .await
+        .expect("the worker drains")
+        .expect("no panic")
+        .ok();
 }
 
 #[tokio::test]
-async fn only_the_codes_of_on_are_tried_again() {
+async fn only_error_codes_listed_in_retry_on_are_retried() {
     let node = shared().await;
     offer(&node, "picky", "picky").await;
     let task = |code: &str| json!({"name": "a", "action": "picky", "retry": {"on": [code], "delay": "1h"}});
     for (on, expected) in [("FLAKY", "retrying"), ("OTHER", "failed")] {
         schedule(&node, task(on)).await;
-        let told = fail(&node, &attempt(&node, "picky").await, "FLAKY").await;
-        assert_eq!(told["status"], expected, "on {on}");
+        let response = fail(&node, &attempt(&node, "picky").await, "FLAKY").await;
+        assert_eq!(response["status"], expected, "on {on}");
     }
 }
 
 #[tokio::test]
-async fn a_task_that_gave_up_is_listed_requeued_and_dropped() {
+async fn a_dead_letter_task_is_listed_requeued_and_dropped() {
     let node = shared().await;
     offer(&node, "killer", "deadly").await;
     let first = dead(&node, "killer", "deadly").await;
@@ -252,20 +256,24 @@ async fn a_paused_action_is_not_assigned_until_it_is_resumed() {
 }
 
 #[tokio::test]
-async fn an_explanation_goes_to_the_root_of_what_a_task_waits_for() {
+async fn an_explanation_finds_the_root_cause_of_a_wait() {
     let node = shared().await;
     let first = schedule(&node, json!({"name": "first", "action": "nobody-has-this"})).await;
     let second = schedule(&node, json!({"name": "second", "dependencies": [first]})).await;
     let third = schedule(&node, json!({"name": "third", "dependencies": [second]})).await;
-    let told = node.read(&format!("/tasks/{third}/explain")).await.ok(200);
-    assert_eq!((&told["status"], &told["waitingFor"]["on"]), (&json!("blocked"), &json!([second])));
-    let root = &told["because"][0]["because"][0];
-    assert_eq!((&root["id"], &root["waitingFor"]["reason"]), (&json!(first), &json!("component")), "{told}");
+    let response = node.read(&format!("/tasks/{third}/explain")).await.ok(200);
+    assert_eq!((&response["status"], &response["waitingFor"]["on"]), (&json!("blocked"), &json!([second])));
+    let root = &response["because"][0]["because"][0];
+    assert_eq!(
+        (&root["id"], &root["waitingFor"]["reason"]),
+        (&json!(first), &json!("component")),
+        "{response}"
+    );
     assert_eq!(root["unblock"], json!(["start a worker that offers nobody-has-this"]));
     node.post(&format!("/tasks/{first}/cancel"), r#"{"reason":"enough"}"#).await.ok(200);
-    let told = node.read(&format!("/tasks/{third}/explain")).await.ok(200);
-    assert_eq!(told["error"]["code"], "DEPENDENCY_FAILED");
-    assert_eq!(told["because"][0]["because"][0]["summary"], "it was cancelled: CANCELLED: enough");
+    let response = node.read(&format!("/tasks/{third}/explain")).await.ok(200);
+    assert_eq!(response["error"]["code"], "DEPENDENCY_FAILED");
+    assert_eq!(response["because"][0]["because"][0]["summary"], "it was cancelled: CANCELLED: enough");
 }
 
 #[tokio::test]
@@ -280,9 +288,9 @@ async fn an_explanation_of_a_run_names_the_steps_and_their_attempts() {
         fail(&node, &attempt(&node, "breaker").await, "BROKEN").await;
     }
     node.read(&format!("/runs/{run}/wait?timeout=20000")).await.ok(200);
-    let told = node.read(&format!("/runs/{run}/explain")).await.ok(200);
-    assert_eq!(told["summary"], "it failed: BROKEN: it broke", "{told}");
-    let step = &told["because"][0];
+    let response = node.read(&format!("/runs/{run}/explain")).await.ok(200);
+    assert_eq!(response["summary"], "it failed: BROKEN: it broke", "{response}");
+    let step = &response["because"][0];
     assert_eq!(
         (&step["id"], &step["summary"]),
         (&json!("smash"), &json!("it failed after 2 attempts: BROKEN: it broke"))
@@ -297,18 +305,18 @@ async fn an_explanation_of_a_run_names_the_steps_and_their_attempts() {
     let run =
         node.post("/runs", &held.to_string()).await.ok(201)["runId"].as_str().expect("an id").to_owned();
     node.post(&format!("/runs/{run}/pause"), "").await.ok(200);
-    let told = node.read(&format!("/runs/{run}/explain")).await.ok(200);
-    assert_eq!(told["unblock"], json!([format!("`orc runs resume {run}`")]), "{told}");
+    let response = node.read(&format!("/runs/{run}/explain")).await.ok(200);
+    assert_eq!(response["unblock"], json!([format!("`orc runs resume {run}`")]), "{response}");
     node.post(&format!("/runs/{run}/cancel"), "").await.ok(200);
     node.read("/runs/run_00000000000000000000000000/explain").await.problem(404, "NOT_FOUND");
 }
 
 #[tokio::test]
-async fn a_task_says_which_limit_holds_it_back_and_who_holds_that() {
+async fn a_blocked_task_names_the_limit_and_its_holders() {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);
-    let own = start(command).await;
-    let node = own.ask();
+    let process = start(command).await;
+    let node = process.client();
     node.put("/cluster/config", r#"{"maxConcurrentTasks":1,"maxConcurrentWorkflows":1}"#).await.ok(200);
     node.put("/components/busy", r#"{"capabilities":["haul"],"labels":{"zone":"a"},"slots":1}"#)
         .await

@@ -4,10 +4,10 @@
 use reqwest::{Body, Method};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::node::{Answer, PATIENCE, shared};
+use crate::node::{Answer, WAIT_TIMEOUT, shared};
 
 #[tokio::test]
-async fn malformed_json_is_refused_with_its_place() {
+async fn malformed_json_is_refused_with_the_error_location() {
     let node = shared().await;
     let problem =
         node.post("/tasks", "{\"name\": \"a\",\n \"priority\": }").await.problem(400, "BAD_REQUEST");
@@ -27,7 +27,7 @@ async fn malformed_json_is_refused_with_its_place() {
 }
 
 #[tokio::test]
-async fn a_body_beyond_the_limit_is_refused_announced_or_not() {
+async fn an_oversized_body_is_refused_with_or_without_content_length() {
     let node = shared().await;
     let long = format!("{{\"value\":\"{}\"}}", "a".repeat(1024 * 1024));
     node.put("/state/keys/long", &long).await.problem(413, "PAYLOAD_TOO_LARGE");
@@ -69,13 +69,13 @@ async fn paths_methods_and_queries_are_exact() {
 }
 
 #[tokio::test]
-async fn a_broken_workflow_gets_every_mistake_with_its_place() {
+async fn all_errors_of_a_workflow_are_reported_with_their_location() {
     let node = shared().await;
     let body = "{\"definition\": {\n  \"name\": \"broken\",\n  \"steps\": [\n    \
                 {\"name\": \"One\", \"typ\": \"task\"},\n    {\"name\": \"Two\", \"needs\": [\"won\"]}]}}";
     let problem = node.post("/runs", body).await.problem(422, "VALIDATION_FAILED");
     let errors = problem["errors"].as_array().expect("a list");
-    let has = |pointer: &str, line: u32, words: &str| {
+    let assert_contains = |pointer: &str, line: u32, words: &str| {
         let found = errors.iter().any(|error| {
             error["pointer"] == pointer
                 && error["line"] == line
@@ -83,30 +83,30 @@ async fn a_broken_workflow_gets_every_mistake_with_its_place() {
         });
         assert!(found, "{pointer} at line {line} is not in {errors:#?}");
     };
-    has("/definition/steps/0/typ", 4, "did you mean `type`?");
-    has("/definition/steps/1/needs/0", 5, "unknown step `won`");
+    assert_contains("/definition/steps/0/typ", 4, "did you mean `type`?");
+    assert_contains("/definition/steps/1/needs/0", 5, "unknown step `won`");
 
     let yaml = "name: x\nsteps:\n  - name: a\n    typ: task\n";
     let request =
         node.request(Method::POST, "/api/v1/workflows/validate").header("content-type", "application/yaml");
-    let told = Answer::of(request.body(yaml).send().await.expect("an answer")).await.ok(200);
-    assert_eq!((&told["valid"], &told["errors"][0]["line"]), (&false.into(), &4.into()));
+    let response = Answer::of(request.body(yaml).send().await.expect("an answer")).await.ok(200);
+    assert_eq!((&response["valid"], &response["errors"][0]["line"]), (&false.into(), &4.into()));
 }
 
 #[tokio::test]
-async fn a_checked_workflow_shows_what_is_inside_its_steps_and_its_handlers() {
+async fn validation_returns_nested_steps_and_handlers() {
     let node = shared().await;
     let text = "name: x\nsteps:\n- { id: a, foreach: { items: [1, 2] }, run: echo, compensate: { run: undo } }\n\
                 finally: [{ emit: { type: my.end } }]\n";
     let request =
         node.request(Method::POST, "/api/v1/workflows/validate").header("content-type", "application/yaml");
-    let told = Answer::of(request.body(text).send().await.expect("an answer")).await.ok(200);
-    let step = &told["graph"][0];
+    let response = Answer::of(request.body(text).send().await.expect("an answer")).await.ok(200);
+    let step = &response["graph"][0];
     assert_eq!((&step["type"], &step["each"][0]["type"]), (&"foreach".into(), &"task".into()));
     assert_eq!(step["compensate"][0]["id"], "compensate_a");
-    assert_eq!(told["handlers"]["finally"][0]["type"], "emit");
+    assert_eq!(response["handlers"]["finally"][0]["type"], "emit");
     assert!(
-        told["handlers"]["onFailure"].is_null() && step["each"][0]["each"].is_null(),
+        response["handlers"]["onFailure"].is_null() && step["each"][0]["each"].is_null(),
         "absent parts are left out"
     );
 }
@@ -121,6 +121,6 @@ async fn incomplete_headers_time_out() {
         .await
         .expect("the node accepts the bytes");
     let mut rest = Vec::new();
-    let closed = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await;
+    let closed = tokio::time::timeout(WAIT_TIMEOUT, stream.read_to_end(&mut rest)).await;
     assert!(closed.is_ok(), "the node closes the connection");
 }

@@ -15,7 +15,7 @@ use tokio_tungstenite::{
 
 use crate::{
     exposition::Exposition,
-    node::{Asked, Node, PATIENCE, server, shared, start},
+    node::{Node, NodeClient, WAIT_TIMEOUT, server, shared, start},
 };
 
 const PAGE: &str = "http://page.test:8000";
@@ -28,7 +28,7 @@ async fn with(flags: &[&str]) -> Node {
 }
 
 /// Opens a WebSocket with this `Origin` header. If the node refuses, the error contains its response.
-async fn open_socket(node: &Asked, path: &str, origin: &str) -> Result<(), Response<Option<Vec<u8>>>> {
+async fn open_socket(node: &NodeClient, path: &str, origin: &str) -> Result<(), Response<Option<Vec<u8>>>> {
     let address = node.base.trim_start_matches("http://");
     let mut request = format!("ws://{address}/api/v1{path}").into_client_request().expect("a request");
     request.headers_mut().insert("origin", origin.parse().expect("a value"));
@@ -41,12 +41,12 @@ async fn open_socket(node: &Asked, path: &str, origin: &str) -> Result<(), Respo
 }
 
 /// Sends a request exactly as written, and returns the answer.
-async fn answer_to(node: &Asked, request: &str) -> String {
+async fn answer_to(node: &NodeClient, request: &str) -> String {
     let address = node.base.trim_start_matches("http://");
     let mut stream = TcpStream::connect(address).await.expect("the node listens");
     stream.write_all(request.replace('\n', "\r\n").as_bytes()).await.expect("the node accepts the bytes");
     let mut answer = String::new();
-    timeout(PATIENCE, stream.read_to_string(&mut answer))
+    timeout(WAIT_TIMEOUT, stream.read_to_string(&mut answer))
         .await
         .expect("the connection ends")
         .expect("the answer is text");
@@ -76,8 +76,8 @@ async fn a_page_of_another_site_cannot_start_a_run() {
     let count = Exposition::read(&metrics).get("orc_http_requests_total", &refused);
     assert!(count.is_some_and(|count| count >= 4.0), "{count:?}");
 
-    let own = [("origin", node.base.as_str()), ("sec-fetch-site", "same-origin")];
-    node.call_with(Method::POST, "/runs", &run, &own).await.ok(201);
+    let same_origin = [("origin", node.base.as_str()), ("sec-fetch-site", "same-origin")];
+    node.call_with(Method::POST, "/runs", &run, &same_origin).await.ok(201);
     assert_eq!(node.read(started).await.ok(200)["items"].as_array().map(Vec::len), Some(1));
 }
 
@@ -87,7 +87,7 @@ async fn a_page_of_another_site_cannot_open_a_websocket() {
     for path in ["/calls", "/components/of-a-page/connect"] {
         let refused = open_socket(&node, path, PAGE).await.expect_err("the request is rejected");
         assert_eq!(refused.status(), 403, "{path}");
-        open_socket(&node, path, &node.base).await.expect("the node's own page may");
+        open_socket(&node, path, &node.base).await.expect("the node's own origin is allowed");
     }
 }
 
@@ -110,7 +110,7 @@ async fn a_local_node_does_not_answer_under_the_name_of_a_website() {
 }
 
 #[tokio::test]
-async fn the_host_is_that_of_the_target_and_there_is_only_one() {
+async fn the_request_target_sets_the_host_and_duplicate_hosts_are_refused() {
     let node = shared().await;
     for (head, status) in [
         ("GET /healthz HTTP/1.0\n", "200"),
@@ -133,10 +133,10 @@ async fn a_refusal_does_not_wait_for_the_body() {
 }
 
 #[tokio::test]
-async fn a_listed_page_may_call_and_read_and_its_names_are_listed_too() {
-    let own =
+async fn configured_origins_and_hosts_are_allowed() {
+    let process =
         with(&["--browser-origins", "http://page.test:8000/,https://b.test", "--hosts", "Orc.test"]).await;
-    let node = own.ask();
+    let node = process.client();
     let page = [("origin", PAGE), ("sec-fetch-site", "cross-site"), ("host", "orc.test:7420")];
     let answer = node.call_with(Method::PUT, "/state/keys/a", r#"{"value":1}"#, &page).await;
     answer.ok(200);
@@ -145,7 +145,7 @@ async fn a_listed_page_may_call_and_read_and_its_names_are_listed_too() {
     // The page may also read why a call is refused.
     let answer = node.call_with(Method::GET, "/nowhere", "", &page).await;
     assert_eq!((answer.status, answer.header("access-control-allow-origin")), (404, PAGE));
-    open_socket(&node, "/calls", PAGE).await.expect("it may");
+    open_socket(&node, "/calls", PAGE).await.expect("the origin is allowed");
 
     let asks = [
         ("origin", PAGE),

@@ -14,15 +14,16 @@ use tokio_tungstenite::{
     tungstenite::{Message, http::header::CONTENT_TYPE},
 };
 
-use crate::node::{Asked, shared};
+use crate::node::{NodeClient, shared};
 
 type Channel = WebSocketStream<TcpStream>;
 
-async fn open(node: &Asked) -> Channel {
+async fn open(node: &NodeClient) -> Channel {
     let address = node.base.trim_start_matches("http://");
     let stream = TcpStream::connect(address).await.expect("the node listens");
-    let (channel, _) =
-        client_async(format!("ws://{address}/api/v1/calls"), stream).await.expect("it upgrades");
+    let (channel, _) = client_async(format!("ws://{address}/api/v1/calls"), stream)
+        .await
+        .expect("the connection is upgraded");
     channel
 }
 
@@ -44,7 +45,7 @@ fn header<'a>(head: &'a AnswerHead<'_>, name: &str) -> Option<&'a str> {
 }
 
 #[tokio::test]
-async fn a_channel_answers_as_plain_requests_are_answered() {
+async fn a_channel_gives_the_same_answers_as_plain_http() {
     let node = shared().await;
     let mut channel = open(&node).await;
     let key = [("idempotency-key", "calls-both-ways"), ("if-none-match", "*")];
@@ -57,7 +58,7 @@ async fn a_channel_answers_as_plain_requests_are_answered() {
 
     let same =
         node.call_with("PUT".parse().unwrap(), "/state/keys/calls.a", "{\n \"value\": [1]\n}", &key).await;
-    assert_eq!(same.header("idempotent-replayed"), "true", "the key is valid on both ways");
+    assert_eq!(same.header("idempotent-replayed"), "true", "HTTP and the channel share idempotency keys");
     assert_eq!(same.ok(200), body);
 
     for (method, target) in [
@@ -68,13 +69,13 @@ async fn a_channel_answers_as_plain_requests_are_answered() {
         ("GET", "/nowhere"),
     ] {
         channel.send(call(8, method, target, &[("x-request-id", "same")], "")).await.expect("sent");
-        let (head, said) = answer(&mut channel).await;
+        let (head, content) = answer(&mut channel).await;
         let plain = node.request(method.parse().unwrap(), target).header("x-request-id", "same");
         let plain = plain.send().await.expect("an answer");
         assert_eq!((head.id, head.status), (8, plain.status().as_u16()), "{target}");
         let media_type = header(&head, CONTENT_TYPE.as_str()).unwrap_or("application/json").to_owned();
         assert_eq!(plain.headers()["content-type"], *media_type, "{target}");
-        assert_eq!(plain.json::<Value>().await.expect("JSON"), said, "{target}");
+        assert_eq!(plain.json::<Value>().await.expect("JSON"), content, "{target}");
     }
 }
 
@@ -88,14 +89,14 @@ async fn channel_answers_may_be_out_of_order_and_excess_calls_are_refused() {
     let run = answer(&mut channel).await.1["runId"].as_str().expect("an id").to_owned();
     let wait = format!("/api/v1/runs/{run}/wait?timeout=60000");
     for id in 1..CALLS_MAX as u64 {
-        channel.feed(call(id, "GET", &wait, &[], "")).await.expect("taken");
+        channel.feed(call(id, "GET", &wait, &[], "")).await.expect("the node accepts the data");
     }
     for id in 10_000..10_100 {
         channel.send(call(id, "GET", "/api/v1/info", &[], "")).await.expect("sent");
         let (head, _) = answer(&mut channel).await;
         assert_eq!((head.id, head.status), (id, 200), "waiting calls do not delay others");
     }
-    channel.feed(call(CALLS_MAX as u64, "GET", &wait, &[], "")).await.expect("taken");
+    channel.feed(call(CALLS_MAX as u64, "GET", &wait, &[], "")).await.expect("the node accepts the data");
     channel.send(call(20_000, "GET", "/api/v1/info", &[], "")).await.expect("sent");
     let (head, problem) = answer(&mut channel).await;
     assert_eq!((head.id, head.status, &problem["code"]), (20_000, 429, &json!("OVERLOADED")), "{problem}");
@@ -151,6 +152,6 @@ async fn a_run_can_be_started_and_waited_for_in_one_call() {
     assert_eq!(
         runs["items"].as_array().map(Vec::len),
         Some(1),
-        "the key starts one run on both ways: {runs}"
+        "the key starts only one run across both transports: {runs}"
     );
 }
