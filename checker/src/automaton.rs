@@ -7,7 +7,7 @@
 //! delays or timeouts that appear only in the workflow definition.
 
 mod attempts;
-pub(crate) mod facts;
+pub(crate) mod fields;
 mod runs;
 mod timers;
 
@@ -17,7 +17,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    lines::Shown,
+    lines::Quote,
     log::Log,
     verdict::{Findings, Rule},
 };
@@ -66,16 +66,16 @@ pub struct Expected {
 pub fn check(log: &Log, expected: &Expected, findings: &mut Findings) -> Result<()> {
     let (mut runs, mut attempts, mut timers) =
         (runs::Runs::default(), attempts::Attempts::default(), timers::Timers::default());
-    for (index, event) in log.events.iter().enumerate().filter(|(_, event)| facts::concerns(&event.kind)) {
-        let facts: facts::Facts = event.data().with_context(|| log.place(index).to_string())?;
-        let mut now = Now { log, index, findings, plans: &expected.plans };
+    for (index, event) in log.events.iter().enumerate().filter(|(_, event)| fields::concerns(&event.kind)) {
+        let fields: fields::EventData = event.data().with_context(|| log.place(index).to_string())?;
+        let mut cursor = Cursor { log, index, findings, plans: &expected.plans };
         if event.kind == "deadlock.detected" {
-            now.violated(NOTHING_CAN_WAKE, facts.work.as_deref().unwrap_or("something"), []);
+            cursor.violated(NOTHING_CAN_WAKE, fields.work.as_deref().unwrap_or("something"), []);
             continue;
         }
-        runs.note(&facts, &mut now);
-        attempts.note(&facts, &runs, &mut now);
-        timers.note(&facts, &mut now);
+        runs.observe(&fields, &mut cursor);
+        attempts.observe(&fields, &runs, &mut cursor);
+        timers.observe(&fields, &mut cursor);
     }
     if expected.everything_ended {
         runs.end(log, findings);
@@ -85,14 +85,14 @@ pub fn check(log: &Log, expected: &Expected, findings: &mut Findings) -> Result<
 }
 
 /// The current event, and where to report violations.
-struct Now<'a> {
+struct Cursor<'a> {
     log: &'a Log,
     index: usize,
     findings: &'a mut Findings,
     plans: &'a Plans,
 }
 
-impl<'a> Now<'a> {
+impl<'a> Cursor<'a> {
     fn kind(&self) -> &'a str {
         &self.log.events[self.index].kind
     }
@@ -112,7 +112,7 @@ impl<'a> Now<'a> {
     /// Reports that the current event breaks a rule, citing the `earlier` events as evidence.
     fn violated(&mut self, rule: Rule, what: impl Into<String>, earlier: impl IntoIterator<Item = usize>) {
         let places = earlier.into_iter().chain([self.index]);
-        let lines: Vec<Shown> = places.map(|index| self.log.shown(index)).collect();
+        let lines: Vec<Quote> = places.map(|index| self.log.quote(index)).collect();
         self.findings.violated(rule, what.into(), lines);
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     history::{History, Op},
-    lines::{self, Torn},
+    lines::{self, TornLine},
     verdict::Findings,
 };
 
@@ -78,8 +78,8 @@ pub struct Guards {
 /// Fails at the first line that is not an injection.
 pub fn read_injections(path: &Path) -> Result<Vec<Injection>> {
     let mut injections = Vec::new();
-    lines::read(path, Torn::Skipped, |_, injection: Injection| {
-        ensure!(injection.end.is_none_or(|end| end >= injection.at), "it ends before it begins");
+    lines::read(path, TornLine::Skipped, |_, injection: Injection| {
+        ensure!(injection.end.is_none_or(|end| end >= injection.at), "the fault ends before it begins");
         injections.push(injection);
         Ok(())
     })?;
@@ -89,7 +89,8 @@ pub fn read_injections(path: &Path) -> Result<Vec<Injection>> {
 /// Checks whether a history is meaningful. `nodes` lists the nodes that exported a log.
 pub fn check(
     guards: &Guards,
-    (history, injections): (&History, &[Injection]),
+    history: &History,
+    injections: &[Injection],
     nodes: &BTreeSet<String>,
     findings: &mut Findings,
 ) {
@@ -162,11 +163,11 @@ mod tests {
     fn check_void(guards: &Guards, last: Outcome, expected: &str) {
         let injections = [injected("kill", 100, None), injected("partition", 120, Some(200))];
         let (mut findings, nodes) = (Findings::default(), BTreeSet::from(["n1".to_owned()]));
-        check(guards, (&ops(last), &injections), &nodes, &mut findings);
+        check(guards, &ops(last), &injections, &nodes, &mut findings);
         let void = findings.void.join("; ");
         assert_eq!(void.is_empty(), expected.is_empty(), "{void}");
         assert!(void.contains(expected), "{void}");
-        assert_eq!(findings.broken(), [], "void is no violation");
+        assert_eq!(findings.broken(), [], "a void recording is not a violation");
     }
 
     fn at_least(before: u64, during: u64, after: u64) -> Guards {
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn enough_happened() {
+    fn a_recording_that_meets_all_guards_is_not_void() {
         check_void(&at_least(1, 1, 1), done(3, 3), "");
     }
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
-    lines::{self, Place, Shown, Torn},
+    lines::{self, Place, Quote, TornLine},
     verdict::Counts,
 };
 
@@ -80,7 +80,7 @@ impl Call {
     }
 
     /// The key that identifies repetitions of this call. Together they take effect only once.
-    pub fn once(&self) -> Option<&str> {
+    pub fn deduplication_key(&self) -> Option<&str> {
         match self {
             Call::Start { idempotency_key, .. } => Some(idempotency_key),
             Call::Report { mark, .. } | Call::Send { mark, .. } => Some(mark),
@@ -169,17 +169,17 @@ impl Op {
     }
 
     /// The lines that record the operation.
-    pub fn shown(&self) -> Vec<Shown> {
+    pub fn quote(&self) -> Vec<Quote> {
         let (process, op) = (self.process.clone(), self.number);
         let (node, call) = (Some(self.node.clone()), Some(self.call.clone()));
         let called = Line { process: process.clone(), op, at: self.called_at, node, call, outcome: None };
-        let mut shown = vec![Shown::new(&self.called, &called)];
+        let mut quoted = vec![Quote::new(&self.called, &called)];
         if let Some((at, place)) = &self.returned {
             let outcome = Some(self.outcome.clone());
             let returned = Line { process, op, at: *at, node: None, call: None, outcome };
-            shown.push(Shown::new(place, &returned));
+            quoted.push(Quote::new(place, &returned));
         }
-        shown
+        quoted
     }
 }
 
@@ -213,7 +213,7 @@ impl<W: Write> Recorder<W> {
     ///
     /// # Errors
     /// Fails if the line cannot be written.
-    pub fn called(&self, process: &str, op: u64, at: u64, (node, call): (&str, &Call)) -> io::Result<()> {
+    pub fn called(&self, process: &str, op: u64, at: u64, node: &str, call: &Call) -> io::Result<()> {
         let (node, call) = (Some(node.to_owned()), Some(call.clone()));
         self.write(&Line { process: process.to_owned(), op, at, node, call, outcome: None })
     }
@@ -252,7 +252,7 @@ impl History {
     pub fn read(paths: &[PathBuf]) -> Result<History> {
         let mut reader = Reader::default();
         for path in paths {
-            lines::read(path, Torn::Skipped, |place, line: Line| reader.line(place, line))?;
+            lines::read(path, TornLine::Skipped, |place, line: Line| reader.line(place, line))?;
         }
         let mut ops = reader.ops;
         ops.sort_by(|one, other| (one.called_at, &one.called).cmp(&(other.called_at, &other.called)));

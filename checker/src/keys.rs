@@ -44,7 +44,7 @@ pub struct Change {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Acknowledged {
+struct StateChanged {
     key: String,
     version: u64,
     #[serde(default)]
@@ -74,32 +74,32 @@ impl Keys {
         let mut ends: HashMap<String, String> = HashMap::new();
         for (index, event) in log.events.iter().enumerate().filter(|(_, event)| event.kind == "state.changed")
         {
-            let told: Acknowledged = event.data().with_context(|| log.place(index).to_string())?;
-            let changes = keys.changes.entry(told.key.clone()).or_default();
+            let changed: StateChanged = event.data().with_context(|| log.place(index).to_string())?;
+            let changes = keys.changes.entry(changed.key.clone()).or_default();
             let before = changes.last();
             let lines = || {
-                before.map(|before| before.index).into_iter().chain([index]).map(|at| log.shown(at)).collect()
+                before.map(|before| before.index).into_iter().chain([index]).map(|at| log.quote(at)).collect()
             };
             let version = before.map_or(0, |change| change.version);
             // The cluster may purge a deleted key. If the key is written again, its version starts above the
             // versions of all purged keys.
-            let may_skip = told.version > version && before.is_none_or(|change| change.value.is_none());
-            if told.version != version + 1 && !may_skip {
-                let what = format!("{} went from version {version} to {}", told.key, told.version);
+            let may_skip = changed.version > version && before.is_none_or(|change| change.value.is_none());
+            if changed.version != version + 1 && !may_skip {
+                let what = format!("{} went from version {version} to {}", changed.key, changed.version);
                 findings.violated(VERSION_SKIPPED, what, lines());
             }
-            if told.old_value != before.and_then(|change| change.value.clone()) {
-                findings.violated(OLD_VALUE_WRONG, format!("of {}", told.key), lines());
+            if changed.old_value != before.and_then(|change| change.value.clone()) {
+                findings.violated(OLD_VALUE_WRONG, format!("of {}", changed.key), lines());
             }
-            if told.expired && ends.get(&told.key).is_some_and(|end| event.at < *end) {
-                findings.violated(EXPIRED_EARLY, format!("{} at {}", told.key, event.at), lines());
+            if changed.expired && ends.get(&changed.key).is_some_and(|end| event.at < *end) {
+                findings.violated(EXPIRED_EARLY, format!("{} at {}", changed.key, event.at), lines());
             }
-            ends.remove(&told.key);
-            if let Some(end) = told.expires_at {
+            ends.remove(&changed.key);
+            if let Some(end) = changed.expires_at {
                 check_time(&end).with_context(|| log.place(index).to_string())?;
-                ends.insert(told.key, end);
+                ends.insert(changed.key, end);
             }
-            let origin = match (told.expired, told.restored_from) {
+            let origin = match (changed.expired, changed.restored_from) {
                 (true, _) => Origin::Expiry,
                 (false, Some(_)) => Origin::Restore,
                 (false, None) => Origin::Write,
@@ -107,8 +107,8 @@ impl Keys {
             changes.push(Change {
                 index,
                 rev: event.rev,
-                version: told.version,
-                value: told.new_value,
+                version: changed.version,
+                value: changed.new_value,
                 origin,
             });
         }
@@ -141,32 +141,35 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Logged;
+    use crate::testing::LogBuilder;
 
-    fn check(logged: &Logged, expected: &[(u8, &str)]) {
+    fn check(logged: &LogBuilder, expected: &[(u8, &str)]) {
         let mut findings = Findings::default();
         Keys::read(&logged.log(), &mut findings).expect("events");
         assert_eq!(findings.broken(), expected);
     }
 
     #[test]
-    fn p6_versions_count_up_and_tell_what_was_before() {
-        check(Logged::default().write(5, "k", 1, "a").write(6, "k", 2, "b"), &[]);
-        check(Logged::default().write(5, "k", 1, "a").write(6, "k", 3, "b"), &[(6, VERSION_SKIPPED.name)]);
-        let mut forgotten = Logged::default();
+    fn p6_versions_count_up_and_old_values_match() {
+        check(LogBuilder::default().write(5, "k", 1, "a").write(6, "k", 2, "b"), &[]);
+        check(
+            LogBuilder::default().write(5, "k", 1, "a").write(6, "k", 3, "b"),
+            &[(6, VERSION_SKIPPED.name)],
+        );
+        let mut forgotten = LogBuilder::default();
         forgotten.write(5, "k", 7, "a").delete(6, "k", 8).write(7, "k", 12, "b");
         check(&forgotten, &[]);
         check(forgotten.delete(8, "k", 13).write(9, "k", 13, "c"), &[(6, VERSION_SKIPPED.name)]);
-        let mut forgetful = Logged::default();
+        let mut forgetful = LogBuilder::default();
         forgetful.write(5, "k", 1, "a");
         forgetful.event(6, "state.changed", r#"{"key":"k","version":2,"oldValue":"z","newValue":"b"}"#);
         check(&forgetful, &[(6, OLD_VALUE_WRONG.name)]);
     }
 
     #[test]
-    fn p14_a_key_goes_away_on_time() {
+    fn p14_a_key_does_not_expire_early() {
         let with_end = |end: &str| {
-            let mut logged = Logged::default();
+            let mut logged = LogBuilder::default();
             let data = format!(r#"{{"key":"k","version":1,"newValue":"a","expiresAt":"{end}"}}"#);
             logged.event(5, "state.changed", &data);
             logged.event(6, "state.changed", r#"{"key":"k","version":2,"oldValue":"a","expired":true}"#);
@@ -178,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_value_is_found_at_any_rev() {
-        let log = Logged::default().write(5, "k", 1, "a").write(7, "k", 2, "b").log();
+        let log = LogBuilder::default().write(5, "k", 1, "a").write(7, "k", 2, "b").log();
         let keys = Keys::read(&log, &mut Findings::default()).expect("events");
         let at = |rev| keys.at("k", rev).and_then(|change| change.value.clone());
         assert_eq!(

@@ -51,8 +51,8 @@ pub fn check(history: &History, skipped: &dyn Fn(&str) -> bool, limits: Limits, 
             Verdict::Invalid(Stuck { op, after, placed }) => {
                 let what =
                     format!("{key}: {placed} operations have an order, but this one does not fit into it");
-                let after = after.map(|after| ops[after].shown()).unwrap_or_default();
-                findings.violated(NOT_LINEARIZABLE, what, [after, ops[op].shown()].concat());
+                let after = after.map(|after| ops[after].quote()).unwrap_or_default();
+                findings.violated(NOT_LINEARIZABLE, what, [after, ops[op].quote()].concat());
             }
         }
     }
@@ -60,7 +60,7 @@ pub fn check(history: &History, skipped: &dyn Fn(&str) -> bool, limits: Limits, 
 
 /// Converts operations to the form that the search needs. `ops` must be sorted by call time.
 fn intervals<'a>(ops: &[&'a Op]) -> (Vec<&'a Op>, Vec<Interval>) {
-    let mut names = Names::default();
+    let mut names = ValueIds::default();
     let mut found = (Vec::new(), Vec::new());
     for op in ops {
         let ended = op.returned_at();
@@ -83,7 +83,7 @@ fn intervals<'a>(ops: &[&'a Op]) -> (Vec<&'a Op>, Vec<Interval>) {
 /// are unknown and no read returned their values. If only some of these writes took effect, the search can
 /// assume that the earliest did.
 fn rank(intervals: &mut [Interval]) {
-    let seen: HashSet<u32> = intervals.iter().filter_map(|one| one.action.shown()).collect();
+    let seen: HashSet<u32> = intervals.iter().filter_map(|one| one.action.read_value()).collect();
     let mut last: HashMap<Action, usize> = HashMap::new();
     for (index, one) in intervals.iter_mut().enumerate() {
         let (rank, alike) = match one.action {
@@ -104,7 +104,7 @@ fn rank(intervals: &mut [Interval]) {
 }
 
 /// The effect of an operation on the register, or `None` if its outcome says nothing about the register.
-fn action(op: &Op, ended: bool, names: &mut Names) -> Option<Action> {
+fn action(op: &Op, ended: bool, names: &mut ValueIds) -> Option<Action> {
     let answer = op.ok().filter(|_| ended);
     let refused = matches!(op.outcome, Outcome::Rejected { .. });
     let conflict = ended && op.outcome == Outcome::Rejected { conflict: true };
@@ -130,9 +130,9 @@ fn action(op: &Op, ended: bool, names: &mut Names) -> Option<Action> {
 
 /// Maps values to numbers.
 #[derive(Default)]
-struct Names(HashMap<String, u32>);
+struct ValueIds(HashMap<String, u32>);
 
-impl Names {
+impl ValueIds {
     fn of(&mut self, value: &Value) -> u32 {
         let next = u32::try_from(self.0.len()).unwrap_or(u32::MAX);
         *self.0.entry(value.to_string()).or_insert(next)

@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// The maximum number of characters that a report quotes from a line.
-const SHOWN_MAX: usize = 300;
+const QUOTE_CHARS_MAX: usize = 300;
 
 /// A line in a file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +31,7 @@ impl fmt::Display for Place {
 
 /// How to handle an incomplete last line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Torn {
+pub enum TornLine {
     /// Ignore the line, because the recorder may have been killed.
     Skipped,
     /// Report an error: the file is incomplete.
@@ -49,7 +49,7 @@ pub fn name_of(path: &Path) -> Arc<str> {
 /// Fails if a line is not a `T` or if `each` rejects it. The error names the file and line.
 pub fn read<T: DeserializeOwned>(
     path: &Path,
-    torn: Torn,
+    torn: TornLine,
     mut each: impl FnMut(Place, T) -> Result<()>,
 ) -> Result<()> {
     let file = name_of(path);
@@ -66,7 +66,7 @@ pub fn read<T: DeserializeOwned>(
         }
         match serde_json::from_slice(&text) {
             Ok(document) => each(place.clone(), document).with_context(|| place.to_string())?,
-            Err(_) if torn == Torn::Skipped && !text.ends_with(b"\n") => return Ok(()),
+            Err(_) if torn == TornLine::Skipped && !text.ends_with(b"\n") => return Ok(()),
             Err(error) => return Err(error).with_context(|| place.to_string()),
         }
     }
@@ -83,20 +83,20 @@ pub fn read_whole<T: DeserializeOwned>(path: &Path) -> Result<T> {
 
 /// A line that a report quotes. Long lines are truncated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Shown {
+pub struct Quote {
     /// The file and line, such as `history-1.jsonl:17`.
     pub at: String,
     pub text: String,
 }
 
-impl Shown {
-    pub fn new(place: &Place, document: &impl Serialize) -> Shown {
+impl Quote {
+    pub fn new(place: &Place, document: &impl Serialize) -> Quote {
         let whole = serde_json::to_string(document).unwrap_or_else(|error| error.to_string());
-        let mut text: String = whole.chars().take(SHOWN_MAX).collect();
+        let mut text: String = whole.chars().take(QUOTE_CHARS_MAX).collect();
         if text.len() < whole.len() {
             text.push('…');
         }
-        Shown { at: place.to_string(), text }
+        Quote { at: place.to_string(), text }
     }
 }
 
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
     use crate::testing::Folder;
 
-    fn check(text: &str, torn: Torn) -> Result<Vec<(usize, Value)>> {
+    fn check(text: &str, torn: TornLine) -> Result<Vec<(usize, Value)>> {
         let folder = Folder::new("lines");
         folder.write("a.jsonl", text);
         let mut found = Vec::new();
@@ -120,25 +120,25 @@ mod tests {
 
     #[test]
     fn lines_are_numbered_from_one() {
-        let found = check("1\n2\n", Torn::Refused).expect("two documents");
+        let found = check("1\n2\n", TornLine::Refused).expect("two documents");
         assert_eq!(found, [(1, 1.into()), (2, 2.into())]);
     }
 
     #[test]
     fn a_torn_last_line_is_skipped_where_its_writer_may_be_killed() {
-        assert_eq!(check("1\n{\"a\":", Torn::Skipped).expect("one document").len(), 1);
-        assert!(check("1\n{\"a\":", Torn::Refused).is_err());
+        assert_eq!(check("1\n{\"a\":", TornLine::Skipped).expect("one document").len(), 1);
+        assert!(check("1\n{\"a\":", TornLine::Refused).is_err());
     }
 
     #[test]
-    fn anything_else_is_refused_with_its_line() {
-        let error = check("1\n{\"a\":\n2\n", Torn::Skipped).expect_err("the second line is invalid");
+    fn an_invalid_line_is_reported_with_its_number() {
+        let error = check("1\n{\"a\":\n2\n", TornLine::Skipped).expect_err("the second line is invalid");
         assert!(format!("{error:#}").starts_with("a.jsonl:2"), "{error:#}");
     }
 
     #[test]
     fn long_lines_are_cut() {
-        let shown = Shown::new(&Place { file: "a".into(), line: 1 }, &"x".repeat(1000));
-        assert_eq!(shown.text.chars().count(), SHOWN_MAX + 1);
+        let quoted = Quote::new(&Place { file: "a".into(), line: 1 }, &"x".repeat(1000));
+        assert_eq!(quoted.text.chars().count(), QUOTE_CHARS_MAX + 1);
     }
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, value::RawValue};
 
 use crate::{
-    lines::{self, Place, Shown, Torn},
+    lines::{self, Place, Quote, TornLine},
     verdict::{Findings, Rule},
 };
 
@@ -60,16 +60,16 @@ impl Event {
     }
 
     /// Whether two nodes exported the same event. A name that only one node could look up is ignored.
-    pub fn is_like(&self, other: &Event) -> bool {
-        let told = |event: &Event| (event.seq, event.rev);
-        let same = told(self) == told(other)
+    pub fn is_equivalent(&self, other: &Event) -> bool {
+        let position = |event: &Event| (event.seq, event.rev);
+        let same = position(self) == position(other)
             && self.kind == other.kind
             && self.at == other.at
             && self.subject == other.subject;
-        same && (self.data.get() == other.data.get() || self.says_like(other))
+        same && (self.data.get() == other.data.get() || self.has_equivalent_data(other))
     }
 
-    fn says_like(&self, other: &Event) -> bool {
+    fn has_equivalent_data(&self, other: &Event) -> bool {
         let values = (serde_json::from_str(self.data.get()), serde_json::from_str(other.data.get()));
         let (Ok(Value::Object(mut one)), Ok(Value::Object(mut two))) = values else { return false };
         for name in LOOKED_UP {
@@ -118,15 +118,15 @@ impl Log {
 
     fn read_node(&mut self, path: &Path, findings: &mut Findings) -> Result<()> {
         let (mut before, mut diverged): (Option<(Place, Event)>, bool) = (None, false);
-        lines::read(path, Torn::Refused, |place, event: Event| {
+        lines::read(path, TornLine::Refused, |place, event: Event| {
             check_time(&event.at)?;
             if before.is_none() && event.seq != 1 {
                 let what = "earlier events cannot be checked";
                 findings.void.push(format!("{} begins with event {}: {what}", place.file, event.seq));
             }
             if let Some((earlier_place, earlier)) = &before {
-                let lines = || vec![Shown::new(earlier_place, earlier), Shown::new(&place, &event)];
-                for (rule, what) in steps_wrong(earlier, &event) {
+                let lines = || vec![Quote::new(earlier_place, earlier), Quote::new(&place, &event)];
+                for (rule, what) in sequence_violations(earlier, &event) {
                     findings.violated(rule, what, lines());
                 }
             }
@@ -150,11 +150,11 @@ impl Log {
         }
         let Some(index) = self.find(event.seq) else { return false };
         // A repeated number in one file is reported as a gap, not as a difference.
-        let differs = self.files[index].file != place.file && !self.events[index].is_like(event);
+        let differs = self.files[index].file != place.file && !self.events[index].is_equivalent(event);
         if differs {
             let what =
                 format!("event {} differs between two nodes; later events are not compared", event.seq);
-            findings.violated(DIVERGENT, what, vec![self.shown(index), Shown::new(place, event)]);
+            findings.violated(DIVERGENT, what, vec![self.quote(index), Quote::new(place, event)]);
         }
         differs
     }
@@ -170,8 +170,8 @@ impl Log {
     }
 
     /// The line of an event for a report.
-    pub fn shown(&self, index: usize) -> Shown {
-        Shown::new(&self.files[index], &self.events[index])
+    pub fn quote(&self, index: usize) -> Quote {
+        Quote::new(&self.files[index], &self.events[index])
     }
 
     pub fn place(&self, index: usize) -> &Place {
@@ -189,7 +189,7 @@ fn node_of(path: &Path) -> String {
     name.trim_start_matches("events-").trim_end_matches(".jsonl").to_owned()
 }
 
-fn steps_wrong(earlier: &Event, event: &Event) -> Vec<(Rule, String)> {
+fn sequence_violations(earlier: &Event, event: &Event) -> Vec<(Rule, String)> {
     let mut wrong = Vec::new();
     if event.seq != earlier.seq + 1 {
         wrong.push((GAP, format!("event {} follows event {}", event.seq, earlier.seq)));
@@ -219,7 +219,7 @@ pub fn check_ends(log: &Log, hashes: &BTreeMap<String, StateHash>, findings: &mu
         let (has, due) = (log.count_up_to(*end), log.events.partition_point(|event| event.rev <= *rev));
         if has < due {
             let what = format!("{node} is at rev {rev} but exported nothing after event {end}");
-            findings.violated(CUT_OFF, what, vec![log.shown(has), log.shown(due - 1)]);
+            findings.violated(CUT_OFF, what, vec![log.quote(has), log.quote(due - 1)]);
         }
     }
 }
@@ -234,7 +234,7 @@ pub fn check_hashes(file: &Arc<str>, hashes: &BTreeMap<String, StateHash>, findi
     for (rev, nodes) in &by_rev {
         compared += nodes.len() - 1;
         if nodes.iter().any(|(_, hash)| *hash != nodes[0].1) {
-            findings.violated(HASHES_DIFFER, format!("at rev {rev}"), vec![Shown::new(&place, nodes)]);
+            findings.violated(HASHES_DIFFER, format!("at rev {rev}"), vec![Quote::new(&place, nodes)]);
         }
     }
     if hashes.len() > 1 && compared == 0 {

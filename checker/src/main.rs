@@ -58,7 +58,7 @@ fn main() -> ExitCode {
 }
 
 fn replay(dir: &std::path::Path, output: Output, limits: Limits) -> Result<u8> {
-    let report = Folder::look(dir)?.judge(limits)?;
+    let report = Folder::scan(dir)?.check(limits)?;
     match output {
         Output::Text => print!("{report}"),
         Output::Json => println!("{}", serde_json::to_string_pretty(&report)?),

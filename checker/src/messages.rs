@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::{
     history::{Call, History, Op, Outcome},
     log::Log,
-    receipts::{Got, Receipt},
+    receipts::{Delivery, Receipt},
     verdict::{Findings, Harm, Rule},
 };
 
@@ -30,7 +30,7 @@ pub const NEVER_SENT: Rule = Rule::new(18, "message that the log does not have")
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Acknowledged {
+struct MessageEvent {
     message_id: String,
     #[serde(default)]
     component_id: String,
@@ -46,7 +46,7 @@ struct Message {
     component: String,
     number: u64,
     acknowledged: bool,
-    given_up: bool,
+    dead_lettered: bool,
 }
 
 /// Checks every message whose payload is a text.
@@ -54,8 +54,10 @@ struct Message {
 /// # Errors
 /// Fails if the data of an event cannot be parsed.
 pub fn check(
-    (history, receipts): (&History, &[Receipt]),
-    (log, everything_ended): (&Log, bool),
+    history: &History,
+    receipts: &[Receipt],
+    log: &Log,
+    everything_ended: bool,
     findings: &mut Findings,
 ) -> Result<()> {
     let mut marks: BTreeMap<&str, Vec<&Op>> = BTreeMap::new();
@@ -68,22 +70,22 @@ pub fn check(
     }
     let messages = queues(log)?;
     for (mark, ops) in &marks {
-        sent(mark, ops, &messages, (log, findings));
+        sent(mark, ops, &messages, log, findings);
     }
-    received(receipts, &messages, (log, findings));
+    received(receipts, &messages, log, findings);
     let got: BTreeSet<(&str, &str)> = receipts
         .iter()
         .filter_map(|receipt| match &receipt.got {
-            Got::Message { mark } => Some((receipt.component.as_str(), mark.as_str())),
-            Got::Attempt { .. } => None,
+            Delivery::Message { mark } => Some((receipt.component.as_str(), mark.as_str())),
+            Delivery::Attempt { .. } => None,
         })
         .collect();
     for (mark, message) in messages.iter().flat_map(|(mark, all)| all.iter().map(move |one| (mark, one))) {
-        let is_due = message.acknowledged || everything_ended && !message.given_up;
+        let is_due = message.acknowledged || everything_ended && !message.dead_lettered;
         let is_watched = components.contains(message.component.as_str());
         if is_due && is_watched && !got.contains(&(&*message.component, mark)) {
             let what = format!("{mark} to {}", message.component);
-            findings.violated(NEVER_DELIVERED, what, vec![log.shown(message.index)]);
+            findings.violated(NEVER_DELIVERED, what, vec![log.quote(message.index)]);
         }
     }
     Ok(())
@@ -98,23 +100,23 @@ fn queues(log: &Log) -> Result<BTreeMap<String, Vec<Message>>> {
         if !matches!(kind, "message.queued" | "message.acknowledged" | "message.deadLettered") {
             continue;
         }
-        let told: Acknowledged = event.data().with_context(|| log.place(index).to_string())?;
-        if let ("message.queued", Value::String(mark)) = (kind, told.payload) {
-            marks.insert(told.message_id.clone(), mark.clone());
+        let parsed: MessageEvent = event.data().with_context(|| log.place(index).to_string())?;
+        if let ("message.queued", Value::String(mark)) = (kind, parsed.payload) {
+            marks.insert(parsed.message_id.clone(), mark.clone());
             messages.entry(mark).or_default().push(Message {
                 index,
-                id: told.message_id,
-                component: told.component_id,
-                number: told.number,
+                id: parsed.message_id,
+                component: parsed.component_id,
+                number: parsed.number,
                 acknowledged: false,
-                given_up: false,
+                dead_lettered: false,
             });
             continue;
         }
-        let known = marks.get(&told.message_id).and_then(|mark| messages.get_mut(mark));
-        for message in known.into_iter().flatten().filter(|message| message.id == told.message_id) {
+        let known = marks.get(&parsed.message_id).and_then(|mark| messages.get_mut(mark));
+        for message in known.into_iter().flatten().filter(|message| message.id == parsed.message_id) {
             message.acknowledged |= kind == "message.acknowledged";
-            message.given_up |= kind == "message.deadLettered";
+            message.dead_lettered |= kind == "message.deadLettered";
         }
     }
     Ok(messages)
@@ -125,10 +127,11 @@ fn sent(
     mark: &str,
     ops: &[&Op],
     messages: &BTreeMap<String, Vec<Message>>,
-    (log, findings): (&Log, &mut Findings),
+    log: &Log,
+    findings: &mut Findings,
 ) {
     let queued = messages.get(mark).map_or(&[][..], Vec::as_slice);
-    let lines = || ops[0].shown().into_iter().chain(queued.iter().map(|one| log.shown(one.index))).collect();
+    let lines = || ops[0].quote().into_iter().chain(queued.iter().map(|one| log.quote(one.index))).collect();
     let answers: Vec<(u64, &str)> = ops
         .iter()
         .filter_map(|op| op.ok().map(|ok| (ok.rev, ok.id.as_deref().unwrap_or_default())))
@@ -151,16 +154,17 @@ fn sent(
 fn received(
     receipts: &[Receipt],
     messages: &BTreeMap<String, Vec<Message>>,
-    (log, findings): (&Log, &mut Findings),
+    log: &Log,
+    findings: &mut Findings,
 ) {
     let mut last: HashMap<&str, &Message> = HashMap::new();
     let mut seen: BTreeSet<(&str, &str)> = BTreeSet::new();
     for receipt in receipts {
-        let Got::Message { mark } = &receipt.got else { continue };
+        let Delivery::Message { mark } = &receipt.got else { continue };
         let component = receipt.component.as_str();
         let of_component = messages.get(mark).into_iter().flatten().find(|one| one.component == component);
         let Some(message) = of_component else {
-            findings.violated(NEVER_SENT, format!("{mark} to {component}"), vec![receipt.shown()]);
+            findings.violated(NEVER_SENT, format!("{mark} to {component}"), vec![receipt.quote()]);
             continue;
         };
         if !seen.insert((component, mark)) {
@@ -169,7 +173,7 @@ fn received(
         }
         if let Some(before) = last.get(component).filter(|before| before.number > message.number) {
             let what = format!("{component} received {mark} after a later message");
-            let lines = vec![log.shown(message.index), log.shown(before.index), receipt.shown()];
+            let lines = vec![log.quote(message.index), log.quote(before.index), receipt.quote()];
             findings.violated(OUT_OF_ORDER, what, lines);
             continue;
         }

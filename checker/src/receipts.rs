@@ -10,11 +10,11 @@ use std::{
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::lines::{self, Place, Shown, Torn};
+use crate::lines::{self, Place, Quote, TornLine};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum Got {
+pub enum Delivery {
     /// An attempt to execute.
     Attempt {
         task: String,
@@ -32,7 +32,7 @@ pub enum Got {
 struct Line {
     component: String,
     at: u64,
-    got: Got,
+    got: Delivery,
 }
 
 /// An attempt or message that a component received.
@@ -41,15 +41,15 @@ pub struct Receipt {
     pub component: String,
     /// The time of arrival, in nanoseconds on the history's clock.
     pub at: u64,
-    pub got: Got,
+    pub got: Delivery,
     place: Place,
 }
 
 impl Receipt {
     /// The line for a report.
-    pub fn shown(&self) -> Shown {
+    pub fn quote(&self) -> Quote {
         let Receipt { component, at, got, place } = self.clone();
-        Shown::new(&place, &Line { component, at, got })
+        Quote::new(&place, &Line { component, at, got })
     }
 }
 
@@ -68,7 +68,7 @@ impl<W: Write> Recorder<W> {
     ///
     /// # Errors
     /// Fails if the line cannot be written.
-    pub fn got(&self, component: &str, at: u64, got: Got) -> io::Result<()> {
+    pub fn record(&self, component: &str, at: u64, got: Delivery) -> io::Result<()> {
         let mut text = serde_json::to_vec(&Line { component: component.to_owned(), at, got })?;
         text.push(b'\n');
         self.sink.lock().unwrap_or_else(PoisonError::into_inner).write_all(&text)
@@ -82,7 +82,7 @@ impl<W: Write> Recorder<W> {
 pub fn read(paths: &[PathBuf]) -> Result<Vec<Receipt>> {
     let mut receipts = Vec::new();
     for path in paths {
-        lines::read(path, Torn::Skipped, |place, Line { component, at, got }| {
+        lines::read(path, TornLine::Skipped, |place, Line { component, at, got }| {
             receipts.push(Receipt { component, at, got, place });
             Ok(())
         })?;
@@ -96,19 +96,19 @@ mod tests {
     use crate::testing::Folder;
 
     #[test]
-    fn what_is_recorded_is_read_in_its_order() {
+    fn receipts_are_read_back_in_order() {
         let folder = Folder::new("receipts");
         let path = folder.path().join("receipts.jsonl");
         let recorder = Recorder::new(std::fs::File::create(&path).expect("a file"));
-        let attempt = Got::Attempt { task: "task_1".to_owned(), token: 7 };
-        recorder.got("x", 5, attempt.clone()).expect("a line");
-        recorder.got("y", 4, Got::Message { mark: "m".to_owned() }).expect("a line");
+        let attempt = Delivery::Attempt { task: "task_1".to_owned(), token: 7 };
+        recorder.record("x", 5, attempt.clone()).expect("a line");
+        recorder.record("y", 4, Delivery::Message { mark: "m".to_owned() }).expect("a line");
         let read = read(&[path]).expect("receipts");
         assert_eq!((&*read[0].component, read[0].at, &read[0].got), ("x", 5, &attempt));
         assert_eq!(
-            read[1].shown().text,
+            read[1].quote().text,
             r#"{"component":"y","at":4,"got":{"message":{"mark":"m"}}}"#,
-            "the form of a line stays"
+            "the line format is stable"
         );
     }
 }

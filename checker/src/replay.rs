@@ -49,7 +49,7 @@ impl Folder {
     ///
     /// # Errors
     /// Fails if the folder cannot be read.
-    pub fn look(path: &Path) -> Result<Folder> {
+    pub fn scan(path: &Path) -> Result<Folder> {
         let mut folder = Folder::default();
         let unread = || format!("{} cannot be read", path.display());
         let mut paths = Vec::new();
@@ -80,7 +80,7 @@ impl Folder {
     ///
     /// # Errors
     /// Fails if a file has invalid content. The error names the file and line.
-    pub fn judge(&self, limits: Limits) -> Result<Report> {
+    pub fn check(&self, limits: Limits) -> Result<Report> {
         let mut findings = Findings::default();
         let history = History::read(&self.histories)?;
         history.count(&mut findings.counts);
@@ -90,19 +90,19 @@ impl Folder {
             self.injections.as_deref().map(guards::read_injections).transpose()?.unwrap_or_default();
         let log = Log::read(&self.logs, &mut findings)?;
         let keys = Keys::read(&log, &mut findings)?;
-        self.check_nodes(&log, (&guards, &history, &injections), &mut findings)?;
+        self.check_nodes(&log, &guards, &history, &injections, &mut findings)?;
         witness::check(&history, &log, &keys, &mut findings)?;
         let by_others =
             |key: &str| keys.skips(key) || keys.of(key).iter().any(|change| change.origin != Origin::Write);
         linear::check(&history, &by_others, limits, &mut findings);
         let receipts = receipts::read(&self.receipts)?;
         results::check(&history, &receipts, &log, &mut findings)?;
-        messages::check((&history, &receipts), (&log, guards.everything_ended), &mut findings)?;
+        messages::check(&history, &receipts, &log, guards.everything_ended, &mut findings)?;
         let expected = Expected { plans, everything_ended: guards.everything_ended };
         automaton::check(&log, &expected, &mut findings)?;
         guards::check_work(&guards, &mut findings);
         for path in &self.watches {
-            watch::check(path, (&log, guards.watched_to_the_end), &mut findings)?;
+            watch::check(path, &log, guards.watched_to_the_end, &mut findings)?;
         }
         Ok(findings.report())
     }
@@ -110,14 +110,16 @@ impl Folder {
     fn check_nodes(
         &self,
         log: &Log,
-        (guards, history, injections): (&Guards, &History, &[Injection]),
+        guards: &Guards,
+        history: &History,
+        injections: &[Injection],
         findings: &mut Findings,
     ) -> Result<()> {
         let nodes: BTreeSet<String> = log.ends.keys().cloned().collect();
         if self.guards.is_none() {
             findings.void.push("guards.json is missing: the expected operations are unknown".to_owned());
         }
-        guards::check(guards, (history, injections), &nodes, findings);
+        guards::check(guards, history, injections, &nodes, findings);
         let ends: BTreeSet<u64> = log.ends.values().copied().collect();
         if ends.len() > 1 {
             findings.notes.push(format!("the logs end with different events: {:?}", log.ends));
@@ -127,14 +129,14 @@ impl Folder {
                 .void
                 .push("only one node exported its log: there is nothing to compare it with".to_owned());
         }
-        let mut told = BTreeSet::new();
+        let mut hashed = BTreeSet::new();
         for path in &self.hashes {
             let hashes: BTreeMap<String, StateHash> = lines::read_whole(path)?;
             log::check_hashes(&lines::name_of(path), &hashes, findings);
             log::check_ends(log, &hashes, findings);
-            told.extend(hashes.into_keys());
+            hashed.extend(hashes.into_keys());
         }
-        for node in nodes.difference(&told).filter(|_| nodes.len() > 1) {
+        for node in nodes.difference(&hashed).filter(|_| nodes.len() > 1) {
             findings.void.push(format!("no hashes.json has the state of {node}"));
         }
         Ok(())

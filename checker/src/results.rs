@@ -10,11 +10,11 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{
-    automaton::facts::{Facts, ending},
+    automaton::fields::{EventData, ending},
     history::{Call, History, Op, Outcome},
-    lines::Shown,
+    lines::Quote,
     log::Log,
-    receipts::{Got, Receipt},
+    receipts::{Delivery, Receipt},
     verdict::{Findings, Harm, Rule},
 };
 
@@ -43,15 +43,19 @@ pub fn check(history: &History, receipts: &[Receipt], log: &Log, findings: &mut 
     if marks.is_empty() && receipts.is_empty() {
         return Ok(());
     }
-    let mut judge =
-        Judge { log, told: Acknowledged::read(log)?, known: Known::of(history, receipts), findings };
+    let mut checker = Checker {
+        log,
+        logged: LoggedAttempts::read(log)?,
+        known: Observations::of(history, receipts),
+        findings,
+    };
     let mut reported = HashSet::new();
     for (mark, ops) in marks {
         let Call::Report { task, token, .. } = &ops[0].call else { continue };
-        judge.findings.counts.repeated += u64::from(!reported.insert((task, *token)));
-        judge.mark(mark, (task, *token), &ops);
+        checker.findings.counts.repeated += u64::from(!reported.insert((task, *token)));
+        checker.mark(mark, task, *token, &ops);
     }
-    receipts.iter().for_each(|receipt| judge.receipt(receipt));
+    receipts.iter().for_each(|receipt| checker.receipt(receipt));
     Ok(())
 }
 
@@ -72,14 +76,14 @@ struct Effect {
 
 /// The attempts according to the log.
 #[derive(Default)]
-struct Acknowledged {
+struct LoggedAttempts {
     attempts: HashMap<(String, u64), Attempt>,
     effects: HashMap<String, Vec<Effect>>,
     running: HashMap<String, u64>,
 }
 
 #[derive(Deserialize)]
-struct Shows {
+struct ResultData {
     #[serde(default)]
     output: Value,
     #[serde(default)]
@@ -92,9 +96,9 @@ struct Message {
     message: String,
 }
 
-impl Acknowledged {
-    fn read(log: &Log) -> Result<Acknowledged> {
-        let mut told = Acknowledged::default();
+impl LoggedAttempts {
+    fn read(log: &Log) -> Result<LoggedAttempts> {
+        let mut logged = LoggedAttempts::default();
         for (index, event) in log.events.iter().enumerate() {
             let kind = event.kind.as_str();
             let ends = kind == "step.returned" || ending(kind).is_some();
@@ -102,34 +106,36 @@ impl Acknowledged {
             if !of_task || !(ends || matches!(kind, "task.assigned" | "task.attemptFailed")) {
                 continue;
             }
-            let facts: Facts = event.data().with_context(|| log.place(index).to_string())?;
-            let Some(task) = facts.task() else { continue };
+            let fields: EventData = event.data().with_context(|| log.place(index).to_string())?;
+            let Some(task) = fields.task() else { continue };
             if kind == "task.assigned" {
-                told.assigned(task, &facts, index);
+                logged.assigned(task, &fields, index);
                 continue;
             }
-            let shows: Shows = event.data().with_context(|| log.place(index).to_string())?;
-            let (mark, token) = match (kind, shows) {
-                ("task.attemptFailed", shows) => {
-                    told.running.remove(&task);
-                    (shows.error.map(|error| error.message), facts.token)
+            let result: ResultData = event.data().with_context(|| log.place(index).to_string())?;
+            let (mark, token) = match (kind, result) {
+                ("task.attemptFailed", result) => {
+                    logged.running.remove(&task);
+                    (result.error.map(|error| error.message), fields.token)
                 }
-                (_, Shows { output: Value::String(mark), .. }) => (Some(mark), told.running.remove(&task)),
-                _ => (None, told.running.remove(&task)),
+                (_, ResultData { output: Value::String(mark), .. }) => {
+                    (Some(mark), logged.running.remove(&task))
+                }
+                _ => (None, logged.running.remove(&task)),
             };
-            let attempt = token.and_then(|token| told.attempts.get_mut(&(task.clone(), token)));
+            let attempt = token.and_then(|token| logged.attempts.get_mut(&(task.clone(), token)));
             if let Some(attempt) = attempt {
                 attempt.ended.get_or_insert(index);
             }
             if let Some(mark) = mark {
-                told.effects.entry(mark).or_default().push(Effect { index, task, token });
+                logged.effects.entry(mark).or_default().push(Effect { index, task, token });
             }
         }
-        Ok(told)
+        Ok(logged)
     }
 
-    fn assigned(&mut self, task: String, facts: &Facts, index: usize) {
-        let (token, component) = (facts.token.unwrap_or_default(), facts.component_id.clone());
+    fn assigned(&mut self, task: String, fields: &EventData, index: usize) {
+        let (token, component) = (fields.token.unwrap_or_default(), fields.component_id.clone());
         self.running.insert(task.clone(), token);
         let attempt = Attempt { component: component.unwrap_or_default(), assigned: index, ended: None };
         self.attempts.entry((task, token)).or_insert(attempt);
@@ -137,15 +143,15 @@ impl Acknowledged {
 }
 
 /// The revs and assignments that clients and components observed over time.
-struct Known {
+struct Observations {
     /// Pairs of a time and the highest rev observed by then, in ascending order.
     revs: Vec<(u64, u64)>,
     /// For each task, the arrival time and token of every attempt that a component received.
-    given: HashMap<String, Vec<(u64, u64)>>,
+    received: HashMap<String, Vec<(u64, u64)>>,
 }
 
-impl Known {
-    fn of(history: &History, receipts: &[Receipt]) -> Known {
+impl Observations {
+    fn of(history: &History, receipts: &[Receipt]) -> Observations {
         let answers = history.ops.iter().filter_map(|op| Some((op.returned_at()?, op.ok()?.rev)));
         let mut revs: Vec<(u64, u64)> = answers.collect();
         revs.sort_unstable();
@@ -154,13 +160,13 @@ impl Known {
             newest = newest.max(*rev);
             *rev = newest;
         }
-        let mut given: HashMap<String, Vec<(u64, u64)>> = HashMap::new();
+        let mut received: HashMap<String, Vec<(u64, u64)>> = HashMap::new();
         for receipt in receipts {
-            if let Got::Attempt { task, token } = &receipt.got {
-                given.entry(task.clone()).or_default().push((receipt.at, *token));
+            if let Delivery::Attempt { task, token } = &receipt.got {
+                received.entry(task.clone()).or_default().push((receipt.at, *token));
             }
         }
-        Known { revs, given }
+        Observations { revs, received }
     }
 
     /// The newest rev that any answer contained before this time.
@@ -169,27 +175,27 @@ impl Known {
         before.checked_sub(1).map_or(0, |last| self.revs[last].1)
     }
 
-    fn newer_given_before(&self, (task, token): (&str, u64), at: u64) -> bool {
-        let given = self.given.get(task).into_iter().flatten();
-        { given }.any(|(when, newer)| *when < at && *newer > token)
+    fn newer_received_before(&self, task: &str, token: u64, at: u64) -> bool {
+        let received = self.received.get(task).into_iter().flatten();
+        { received }.any(|(when, newer)| *when < at && *newer > token)
     }
 }
 
-struct Judge<'a> {
+struct Checker<'a> {
     log: &'a Log,
-    told: Acknowledged,
-    known: Known,
+    logged: LoggedAttempts,
+    known: Observations,
     findings: &'a mut Findings,
 }
 
-impl Judge<'_> {
+impl Checker<'_> {
     /// Checks all calls that reported the same result.
-    fn mark(&mut self, mark: &str, (task, token): (&str, u64), ops: &[&Op]) {
+    fn mark(&mut self, mark: &str, task: &str, token: u64, ops: &[&Op]) {
         let begin = ops.iter().map(|op| op.called_at).min().unwrap_or_default();
-        let effects = self.told.effects.get(mark).map_or(&[][..], Vec::as_slice);
-        let lines = || -> Vec<Shown> {
-            let shown = effects.iter().take(3).map(|effect| self.log.shown(effect.index));
-            ops[0].shown().into_iter().chain(shown).collect()
+        let effects = self.logged.effects.get(mark).map_or(&[][..], Vec::as_slice);
+        let lines = || -> Vec<Quote> {
+            let quoted = effects.iter().take(3).map(|effect| self.log.quote(effect.index));
+            ops[0].quote().into_iter().chain(quoted).collect()
         };
         let mut broken: Vec<(Rule, String)> = Vec::new();
         let answers: Vec<u64> = ops.iter().filter_map(|op| op.ok()).map(|answer| answer.rev).collect();
@@ -202,7 +208,7 @@ impl Judge<'_> {
         if effects.len() > kinds.len() {
             broken.push((DOUBLED_RESULT, format!("{mark} of {task} has {} effects", effects.len())));
         }
-        let is_over = self.was_over((task, token), begin);
+        let is_over = self.was_over(task, token, begin);
         let of_another = effects.first().filter(|effect| effect.token != Some(token) || effect.task != task);
         let is_accepted = !answers.is_empty() || !effects.is_empty();
         let is_stale_accepted = of_another.is_some() || is_over && is_accepted;
@@ -214,7 +220,7 @@ impl Judge<'_> {
         if all_rejected && !effects.is_empty() {
             broken.push((REJECTED_RESULT, format!("{mark} of {task}")));
         }
-        let broken: Vec<(Rule, String, Vec<Shown>)> =
+        let broken: Vec<(Rule, String, Vec<Quote>)> =
             broken.into_iter().map(|(rule, what)| (rule, what, lines())).collect();
         let counts = &mut self.findings.counts;
         counts.results += u64::from(!answers.is_empty());
@@ -235,25 +241,26 @@ impl Judge<'_> {
         let from = self.log.events.partition_point(|event| event.rev < rev);
         let then = self.log.events[from..].iter().take_while(|event| event.rev == rev);
         let ends = then.filter(|event| matches!(&*event.kind, "task.cancelled" | "step.cancelled"));
-        { ends }.any(|event| event.data::<Facts>().is_ok_and(|facts| facts.task().as_deref() == Some(task)))
+        { ends }
+            .any(|event| event.data::<EventData>().is_ok_and(|fields| fields.task().as_deref() == Some(task)))
     }
 
     /// Whether an attempt had certainly ended by this time, or never existed.
-    fn was_over(&self, (task, token): (&str, u64), at: u64) -> bool {
-        let Some(attempt) = self.told.attempts.get(&(task.to_owned(), token)) else { return true };
+    fn was_over(&self, task: &str, token: u64, at: u64) -> bool {
+        let Some(attempt) = self.logged.attempts.get(&(task.to_owned(), token)) else { return true };
         let ended = attempt.ended.is_some_and(|index| self.rev(index) <= self.known.rev_before(at));
-        ended || self.known.newer_given_before((task, token), at)
+        ended || self.known.newer_received_before(task, token, at)
     }
 
     fn receipt(&mut self, receipt: &Receipt) {
-        let Got::Attempt { task, token } = &receipt.got else { return };
-        let attempt = self.told.attempts.get(&(task.clone(), *token));
+        let Delivery::Attempt { task, token } = &receipt.got else { return };
+        let attempt = self.logged.attempts.get(&(task.clone(), *token));
         if attempt.is_some_and(|attempt| attempt.component == receipt.component) {
             return;
         }
-        let assigned = attempt.map(|attempt| self.log.shown(attempt.assigned));
+        let assigned = attempt.map(|attempt| self.log.quote(attempt.assigned));
         let what = format!("{} was given {task} with token {token}", receipt.component);
-        let lines = assigned.into_iter().chain([receipt.shown()]).collect();
+        let lines = assigned.into_iter().chain([receipt.quote()]).collect();
         self.findings.violated(NEVER_ASSIGNED, what, lines);
     }
 }

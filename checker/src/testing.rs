@@ -48,13 +48,13 @@ pub fn at(second: u64) -> String {
 
 /// Builds the log of a node. An event with rev n happens at second n.
 #[derive(Clone, Default)]
-pub struct Logged {
+pub struct LogBuilder {
     pub lines: Vec<String>,
     values: Vec<(String, String)>,
 }
 
-impl Logged {
-    pub fn event(&mut self, rev: u64, kind: &str, data: &str) -> &mut Logged {
+impl LogBuilder {
+    pub fn event(&mut self, rev: u64, kind: &str, data: &str) -> &mut LogBuilder {
         let (seq, at) = (self.lines.len() + 1, at(rev));
         self.lines.push(format!(
             r#"{{"seq":{seq},"rev":{rev},"type":"{kind}","at":"{at}","subject":"s","data":{data}}}"#
@@ -63,8 +63,8 @@ impl Logged {
     }
 
     /// Parses one event per line: rev, type and data.
-    pub fn events(text: &str) -> Logged {
-        let mut logged = Logged::default();
+    pub fn events(text: &str) -> LogBuilder {
+        let mut logged = LogBuilder::default();
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let mut words = line.splitn(3, ' ');
             let mut word = || words.next().expect("rev, type and data");
@@ -74,15 +74,15 @@ impl Logged {
         logged
     }
 
-    pub fn write(&mut self, rev: u64, key: &str, version: u64, value: &str) -> &mut Logged {
+    pub fn write(&mut self, rev: u64, key: &str, version: u64, value: &str) -> &mut LogBuilder {
         self.changed(rev, key, version, Some(value))
     }
 
-    pub fn delete(&mut self, rev: u64, key: &str, version: u64) -> &mut Logged {
+    pub fn delete(&mut self, rev: u64, key: &str, version: u64) -> &mut LogBuilder {
         self.changed(rev, key, version, None)
     }
 
-    fn changed(&mut self, rev: u64, key: &str, version: u64, value: Option<&str>) -> &mut Logged {
+    fn changed(&mut self, rev: u64, key: &str, version: u64, value: Option<&str>) -> &mut LogBuilder {
         let old = self.values.iter().position(|(known, _)| known == key).map(|at| self.values.remove(at).1);
         let old = old.map(|value| format!(r#","oldValue":"{value}""#)).unwrap_or_default();
         self.values.extend(value.map(|value| (key.to_owned(), value.to_owned())));
@@ -176,11 +176,11 @@ pub const REJECTED: Outcome = Outcome::Rejected { conflict: false };
 pub const CONFLICT: Outcome = Outcome::Rejected { conflict: true };
 
 /// The random generator SplitMix64.
-pub struct Dice(pub u64);
+pub struct SplitMix64(pub u64);
 
-impl Dice {
+impl SplitMix64 {
     /// Returns a number below `sides`.
-    pub fn roll(&mut self, sides: u64) -> u64 {
+    pub fn below(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

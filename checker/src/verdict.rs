@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::Serialize;
 
-use crate::lines::Shown;
+use crate::lines::Quote;
 
 /// The maximum number of violations that a report shows for each rule. Further violations are only counted.
-const KEPT_MAX: usize = 10;
+const EXAMPLES_MAX: usize = 10;
 
 /// The effect of a violation on users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub struct Violation {
     /// What happened, in a sentence.
     pub what: String,
     /// The recorded lines that prove the violation.
-    pub lines: Vec<Shown>,
+    pub lines: Vec<Quote>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -102,7 +102,7 @@ pub struct Counts {
 
 impl Counts {
     /// Writes a line about results and one about messages, if there were any.
-    fn tell_work(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_work(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Counts { results, repeated, stale_offered, stale_refused, stale_accepted, .. } = self;
         if results + repeated + stale_offered > 0 {
             write!(formatter, "{results} results acknowledged, {repeated} repeated; ")?;
@@ -135,7 +135,7 @@ pub struct Findings {
 
 impl Findings {
     /// Reports a violation.
-    pub fn violated(&mut self, rule: Rule, what: String, lines: Vec<Shown>) {
+    pub fn violated(&mut self, rule: Rule, what: String, lines: Vec<Quote>) {
         let count = self.broken.entry((rule.promise, rule.name)).or_default();
         *count += 1;
         match rule.harm {
@@ -144,7 +144,7 @@ impl Findings {
             Harm::Stale => self.counts.stale += 1,
             Harm::Wrong => {}
         }
-        if *count <= KEPT_MAX as u64 {
+        if *count <= EXAMPLES_MAX as u64 {
             let promise = format!("P{}", rule.promise);
             self.violations.push(Violation { promise, rule: rule.name, what, lines });
         }
@@ -235,13 +235,13 @@ impl fmt::Display for Report {
         writeln!(formatter, "{operations} operations: {ok} ok, {rejected} rejected, {unknown} unknown")?;
         writeln!(formatter, "{events} events in the log, {watched} delivered to watchers")?;
         writeln!(formatter, "{lost} lost, {duplicated} duplicated, {stale} stale")?;
-        self.counts.tell_work(formatter)?;
+        self.counts.write_work(formatter)?;
         for Broken { promise, rule, count } in &self.broken {
             writeln!(formatter, "{promise} {rule}: {count} times")?;
         }
         for Violation { promise, rule, what, lines } in &self.violations {
             writeln!(formatter, "\n{promise} {rule}: {what}")?;
-            for Shown { at, text } in lines {
+            for Quote { at, text } in lines {
                 writeln!(formatter, "  {at}: {text}")?;
             }
         }
@@ -269,7 +269,7 @@ mod tests {
         let report = findings.report();
         assert_eq!(
             (report.violations.len(), report.broken[0].count, report.counts.lost),
-            (KEPT_MAX, 100, 100)
+            (EXAMPLES_MAX, 100, 100)
         );
         assert!(report.to_string().contains("P1 lost: 100 times"), "{report}");
     }

@@ -11,7 +11,7 @@ use anyhow::{Result, bail};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    lines::{self, Place, Shown, Torn},
+    lines::{self, Place, Quote, TornLine},
     log::{Event, Log},
     verdict::{Findings, Harm, Rule},
 };
@@ -87,10 +87,10 @@ impl Open {
 ///
 /// # Errors
 /// Fails at the first line that is not part of a watch.
-pub fn check(path: &Path, (log, to_the_end): (&Log, bool), findings: &mut Findings) -> Result<()> {
+pub fn check(path: &Path, log: &Log, to_the_end: bool, findings: &mut Findings) -> Result<()> {
     let mut stream: Option<Stream<'_>> = None;
     let mut delivered = 0;
-    lines::read(path, Torn::Skipped, |place, line: Line| {
+    lines::read(path, TornLine::Skipped, |place, line: Line| {
         if let Line::Open(open) = line {
             stream = Some(Stream::open(log, open));
             return Ok(());
@@ -130,57 +130,57 @@ impl<'a> Stream<'a> {
     }
 
     fn event(&mut self, event: &Event, place: &Place, findings: &mut Findings) {
-        let shown = || Shown::new(place, event);
+        let quoted = || Quote::new(place, event);
         let Some(index) = self.log.find(event.seq) else {
-            return findings.violated(NOT_IN_THE_LOG, format!("event {}", event.seq), vec![shown()]);
+            return findings.violated(NOT_IN_THE_LOG, format!("event {}", event.seq), vec![quoted()]);
         };
-        if !self.log.events[index].is_like(event) {
-            let lines = vec![self.log.shown(index), shown()];
+        if !self.log.events[index].is_equivalent(event) {
+            let lines = vec![self.log.quote(index), quoted()];
             return findings.violated(DIFFERS_FROM_LOG, format!("event {}", event.seq), lines);
         }
         if !self.open.wants(event) {
-            findings.violated(NOT_ASKED_FOR, format!("event {}", event.seq), vec![shown()]);
+            findings.violated(NOT_ASKED_FOR, format!("event {}", event.seq), vec![quoted()]);
         }
         match self.after {
             Some(after) if event.seq == after => {
-                findings.violated(TWICE, format!("event {after}"), vec![shown()]);
+                findings.violated(TWICE, format!("event {after}"), vec![quoted()]);
             }
             Some(after) if event.seq < after => {
                 findings.violated(
                     REORDERED,
                     format!("event {} after event {after}", event.seq),
-                    vec![shown()],
+                    vec![quoted()],
                 );
             }
-            _ => self.reach(event.seq, event.seq, shown(), findings),
+            _ => self.reach(event.seq, event.seq, quoted(), findings),
         }
     }
 
     fn bookmark(&mut self, seq: u64, place: &Place, findings: &mut Findings) {
-        let shown = Shown::new(place, &Line::Bookmark(seq));
+        let quoted = Quote::new(place, &Line::Bookmark(seq));
         if self.after.is_some_and(|after| seq < after) {
-            return findings.violated(REORDERED, format!("the bookmark {seq} falls"), vec![shown]);
+            return findings.violated(REORDERED, format!("the bookmark {seq} falls"), vec![quoted]);
         }
         if let Some(index) = self.log.find(seq) {
             let rev = self.log.events[index].rev;
             let rest = self.log.events[index + 1..].iter().take_while(|event| event.rev == rev);
             if { rest }.any(|event| self.open.wants(event)) {
-                let lines = vec![self.log.shown(index), self.log.shown(index + 1), shown.clone()];
+                let lines = vec![self.log.quote(index), self.log.quote(index + 1), quoted.clone()];
                 findings.violated(REV_SPLIT, format!("rev {rev} continues after the bookmark {seq}"), lines);
             }
         }
-        self.reach(seq, seq + 1, shown, findings);
+        self.reach(seq, seq + 1, quoted, findings);
     }
 
     /// Handles a reset, which skips the events before `first_seq`. The skipped events count as missing,
     /// because the exported log shows that they were never deleted.
     fn reset(&mut self, first_seq: u64, place: &Place, findings: &mut Findings) {
-        let shown = Shown::new(place, &Line::Reset(first_seq));
+        let quoted = Quote::new(place, &Line::Reset(first_seq));
         let first_seq = first_seq.max(1);
         if self.after.is_some_and(|after| first_seq <= after) {
-            return findings.violated(REORDERED, format!("the reset {first_seq} falls"), vec![shown]);
+            return findings.violated(REORDERED, format!("the reset {first_seq} falls"), vec![quoted]);
         }
-        self.reach(first_seq - 1, first_seq, shown, findings);
+        self.reach(first_seq - 1, first_seq, quoted, findings);
     }
 
     /// Checks that no requested event is missing at the end.
@@ -192,19 +192,19 @@ impl<'a> Stream<'a> {
             let after = self.after.unwrap_or(0);
             let what =
                 format!("{} events after event {after} never came from {}", 1 + left.count(), self.open.node);
-            findings.violated(STOPPED_SHORT, what, vec![self.log.shown(missing)]);
+            findings.violated(STOPPED_SHORT, what, vec![self.log.quote(missing)]);
         }
     }
 
     /// Moves the stream to event `seq`, and checks that no requested event before `end` was skipped.
-    fn reach(&mut self, seq: u64, end: u64, shown: Shown, findings: &mut Findings) {
+    fn reach(&mut self, seq: u64, end: u64, quoted: Quote, findings: &mut Findings) {
         if let Some(after) = self.after {
             let (first, last) = (self.log.count_up_to(after), self.log.count_up_to(end - 1));
             let mut skipped =
                 (first..last.max(first)).filter(|index| self.open.wants(&self.log.events[*index]));
             if let Some(missing) = skipped.next() {
                 let what = format!("{} events after event {after} are missing", 1 + skipped.count());
-                findings.violated(GAP, what, vec![self.log.shown(missing), shown]);
+                findings.violated(GAP, what, vec![self.log.quote(missing), quoted]);
             }
         }
         self.after = Some(seq);

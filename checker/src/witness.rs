@@ -27,7 +27,7 @@ pub use starts::{ANSWERS_DIFFER, DOUBLED_START, LOST_START, REJECTED_START};
 pub fn check(history: &History, log: &Log, keys: &Keys, findings: &mut Findings) -> Result<()> {
     effects::check(history, log, keys, findings);
     starts::check(history, log, findings)?;
-    order::check(history, (log, keys), findings);
+    order::check(history, log, keys, findings);
     Ok(())
 }
 

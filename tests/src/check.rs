@@ -29,8 +29,8 @@ pub fn no_process_panicked(folder: &Path) -> Result<()> {
         let text = fs::read(&log)?;
         let text = String::from_utf8_lossy(&text);
         if let Some(at) = text.find("panicked at ") {
-            let told: Vec<&str> = text[at..].lines().take(PANIC_LINES).collect();
-            bail!("{}: {}", log.display(), told.join("\n"));
+            let excerpt: Vec<&str> = text[at..].lines().take(PANIC_LINES).collect();
+            bail!("{}: {}", log.display(), excerpt.join("\n"));
         }
     }
     Ok(())
@@ -110,13 +110,13 @@ pub async fn started_once(client: &Client, kind: &str, workflow: &str, within: D
         sleep(Duration::from_millis(100)).await;
         started = runs_of(client, workflow).await?;
     }
-    let set_off_by = |id: String| async move {
+    let trigger_of = |id: String| async move {
         let trigger =
             client.runs().get(&id).await?.trigger.with_context(|| format!("{id} has no trigger"))?;
         let trigger: serde_json::Value = serde_json::from_str(trigger.get())?;
-        trigger["event"]["seq"].as_u64().with_context(|| format!("{id} was set off by {trigger}"))
+        trigger["event"]["seq"].as_u64().with_context(|| format!("{id} was triggered by {trigger}"))
     };
-    let mut found = stream::iter(started.into_iter().map(set_off_by)).buffer_unordered(32);
+    let mut found = stream::iter(started.into_iter().map(trigger_of)).buffer_unordered(32);
     let mut counts: BTreeMap<u64, u32> = BTreeMap::new();
     while let Some(seq) = found.next().await {
         *counts.entry(seq?).or_default() += 1;
@@ -124,7 +124,7 @@ pub async fn started_once(client: &Client, kind: &str, workflow: &str, within: D
     if let Some((seq, count)) = counts.iter().find(|(_, count)| **count != 1) {
         bail!("event {seq} started {count} runs");
     }
-    ensure!(counts.keys().eq(&events), "runs were set off by other events than those of {kind}");
+    ensure!(counts.keys().eq(&events), "runs were triggered by other events than those of {kind}");
     Ok(events.len())
 }
 

@@ -36,7 +36,7 @@ struct Member {
     /// The program that the node runs. The default is the current build.
     program: Option<PathBuf>,
     /// Whether the node bootstraps the cluster instead of joining it when it has no data.
-    founds: bool,
+    bootstraps: bool,
 }
 
 impl Member {
@@ -48,7 +48,7 @@ impl Member {
             peer: format!("{host}:{}", ports[1]),
             process: None,
             program: None,
-            founds: id == 1,
+            bootstraps: id == 1,
         }
     }
 }
@@ -83,8 +83,10 @@ impl Cluster {
     pub fn launch(name: &str, count: u64, options: Options) -> Result<Self> {
         let folder = TempDir::new(name)?;
         let count_all = count + options.spares;
-        let machines =
-            options.machines.map(|disk| Machines::new(folder.path(), count_all, disk)).transpose()?;
+        let machines = options
+            .machines
+            .map(|(file_systems, mebibytes)| Machines::new(folder.path(), count_all, file_systems, mebibytes))
+            .transpose()?;
         let ports = free_ports(2 * count as usize)?;
         let member = |(id, ports): (u64, &[u16])| match &machines {
             Some(_) => Member::new(id, &Network::address(id), &PORTS),
@@ -187,7 +189,7 @@ impl Cluster {
 
     /// Deletes the data of a node that does not run.
     pub fn wipe_node(&mut self, id: u64) -> Result<()> {
-        self.member(id)?.founds = false;
+        self.member(id)?.bootstraps = false;
         Ok(std::fs::remove_dir_all(self.data(id))?)
     }
 
@@ -221,7 +223,7 @@ impl Cluster {
         let more = self.options.arguments.clone();
         let member = self.member(id)?;
         command.args(["--listen", &member.http, "--peer-listen", &member.peer]);
-        match member.founds {
+        match member.bootstraps {
             true => command.arg("--bootstrap"),
             false => command.args(["--join", &others.join(",")]),
         };
@@ -367,9 +369,9 @@ impl Cluster {
     pub async fn until(
         &self,
         what: &str,
-        wish: impl Fn(&wire::ClusterStatus) -> bool,
+        condition: impl Fn(&wire::ClusterStatus) -> bool,
     ) -> Result<wire::ClusterStatus> {
-        self.until_at(&self.client()?, what, wish).await
+        self.until_at(&self.client()?, what, condition).await
     }
 
     /// Waits until the cluster status, as seen by `client`, meets a condition.
@@ -377,13 +379,13 @@ impl Cluster {
         &self,
         client: &Client,
         what: &str,
-        wish: impl Fn(&wire::ClusterStatus) -> bool,
+        condition: impl Fn(&wire::ClusterStatus) -> bool,
     ) -> Result<wire::ClusterStatus> {
         let deadline = Instant::now() + READY_WITHIN;
         let mut last = None;
         while Instant::now() < deadline {
             match client.cluster().status().await {
-                Ok(status) if wish(&status) => return Ok(status),
+                Ok(status) if condition(&status) => return Ok(status),
                 other => last = Some(other),
             }
             sleep(Duration::from_millis(50)).await;

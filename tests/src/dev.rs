@@ -117,7 +117,7 @@ impl DevCluster {
                 return Ok(((leader, status.term), Instant::now()));
             }
             if Instant::now() > deadline {
-                bail!("the cluster did not become whole again within 30 s\n{}", self.supervisor.output());
+                bail!("the cluster did not recover within 30 s\n{}", self.supervisor.output());
             }
             sleep(Duration::from_millis(100)).await;
         }

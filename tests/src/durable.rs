@@ -19,12 +19,12 @@ use tokio::{
 const COMPONENT: &str = "inbox";
 
 /// The received messages as sender and number, in the order of their arrival.
-type Notes = Arc<Mutex<Vec<(u32, u32)>>>;
+type Arrivals = Arc<Mutex<Vec<(u32, u32)>>>;
 
 /// The running senders and the component.
 pub struct DurableLoad {
     client: Client,
-    notes: Notes,
+    arrivals: Arrivals,
     senders: Vec<JoinHandle<Result<()>>>,
     each: u32,
     stop: Option<oneshot::Sender<()>>,
@@ -48,11 +48,11 @@ impl DurableLoad {
     pub async fn start(client: Client, worker: Client, senders: u32, each: u32) -> Result<Self> {
         client.components().register(COMPONENT, &Default::default()).await?;
         client.cluster().set_config(&json!({"components": {"maxQueueSize": senders * each}})).await?;
-        let notes = Notes::default();
-        let noted = notes.clone();
+        let arrivals = Arrivals::default();
+        let recorded = arrivals.clone();
         let worker =
             Worker::new(worker).id(COMPONENT).slots(0).on_message("n", move |numbers: (u32, u32)| {
-                noted.lock().expect("no thread panics while it has the lock").push(numbers);
+                recorded.lock().expect("no thread panics while it has the lock").push(numbers);
                 async { Ok::<_, TaskError>(()) }
             });
         let (stop, stopped) = oneshot::channel::<()>();
@@ -74,12 +74,12 @@ impl DurableLoad {
         };
         let senders = (0..senders).map(send).collect();
         let begun = Instant::now();
-        Ok(DurableLoad { client, notes, senders, each, stop: Some(stop), worker, begun })
+        Ok(DurableLoad { client, arrivals, senders, each, stop: Some(stop), worker, begun })
     }
 
     /// The number of messages received so far.
     pub fn handled(&self) -> usize {
-        self.notes.lock().expect("no thread panics while it has the lock").len()
+        self.arrivals.lock().expect("no thread panics while it has the lock").len()
     }
 
     /// Waits until all messages were sent and received, and checks their order.
@@ -99,18 +99,18 @@ impl DurableLoad {
         self.worker.await?;
         let dead = self.client.components().dead_messages(&query).await?;
         ensure!(dead.items.is_empty(), "given up: {:?}", dead.items);
-        let notes = self.notes.lock().expect("no thread panics while it has the lock");
-        let doubled = in_order(&notes, senders, self.each)?;
+        let arrivals = self.arrivals.lock().expect("no thread panics while it has the lock");
+        let doubled = in_order(&arrivals, senders, self.each)?;
         Ok(DurableReport { sent: senders * self.each, doubled, lasted })
     }
 }
 
 /// Checks that the messages of each sender arrived completely and in order, apart from redeliveries. Returns
 /// the number of redeliveries.
-fn in_order(notes: &[(u32, u32)], senders: u32, each: u32) -> Result<usize> {
+fn in_order(arrivals: &[(u32, u32)], senders: u32, each: u32) -> Result<usize> {
     let mut next: BTreeMap<u32, u32> = BTreeMap::new();
     let mut doubled = 0;
-    for (sender, number) in notes {
+    for (sender, number) in arrivals {
         let expected = next.entry(*sender).or_default();
         ensure!(number <= expected, "sender {sender}: {number} came before {expected}");
         match number == expected {
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gaps_losses_and_doubles_are_told_apart() {
+    fn duplicates_are_counted_and_gaps_are_errors() {
         assert_eq!(in_order(&[(0, 0), (1, 0), (0, 1), (0, 0), (1, 1)], 2, 2).expect("in order"), 1);
         assert!(in_order(&[(0, 1), (0, 0)], 1, 2).is_err(), "out of order");
         assert!(in_order(&[(0, 0)], 1, 2).is_err(), "lost");

@@ -35,7 +35,7 @@ pub async fn run_example(name: &str, urls: &[String]) -> Result<String> {
         command.env("ORC_ADDR", urls).stdin(Stdio::null()).output()
     };
     let Output { status, stdout, stderr } = tokio::task::spawn_blocking(run).await??;
-    let (said, wrong) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-    ensure!(status.success(), "{name} ended with {status}\n{said}\n{wrong}");
-    Ok(said.into_owned())
+    let (printed, errors) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+    ensure!(status.success(), "{name} ended with {status}\n{printed}\n{errors}");
+    Ok(printed.into_owned())
 }

@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 
 /// The time limit for stopping a process with SIGSTOP.
-const STANDS_WITHIN: std::time::Duration = std::time::Duration::from_secs(30);
+const STOP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// The path of the `orc` binary. It comes from `ORC_BIN` if that is set, and otherwise from the current
 /// build.
@@ -129,15 +129,15 @@ impl Process {
     /// continues it.
     pub async fn stand_still(&self) -> Result<()> {
         self.signal("STOP")?;
-        let deadline = tokio::time::Instant::now() + STANDS_WITHIN;
-        while !self.stands_still()? {
+        let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;
+        while !self.is_stopped()? {
             ensure!(tokio::time::Instant::now() < deadline, "{} did not stop", self.name);
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
         Ok(())
     }
 
-    fn stands_still(&self) -> Result<bool> {
+    fn is_stopped(&self) -> Result<bool> {
         for thread in fs::read_dir(format!("/proc/{}/task", self.pid()))? {
             if !fs::read_to_string(thread?.path().join("status"))?.contains("State:\tT") {
                 return Ok(false);

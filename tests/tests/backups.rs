@@ -42,7 +42,7 @@ fn worker(cluster: &Cluster, name: &str, action: &str, node: u64) -> Result<Proc
 }
 
 /// Starts a run whose only step takes several seconds, and waits until that step is assigned.
-async fn under_way(client: &Client) -> Result<RunHandle> {
+async fn start_slow_run(client: &Client) -> Result<RunHandle> {
     let nap = json!({"name": "nap", "steps": [{"name": "nap", "action": "sleep", "config": {"ms": 6000}}]});
     let run = client.runs().start(Workflow::definition(nap)).send().await?;
     let deadline = Instant::now() + Duration::from_secs(20);
@@ -79,7 +79,7 @@ fn with_a_flipped_bit(file: &Path) -> Result<std::path::PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_of_a_follower_under_load_becomes_a_cluster_that_goes_on() -> Result<()> {
+async fn a_backup_of_a_follower_under_load_restores_to_a_working_cluster() -> Result<()> {
     let mut new = Cluster::launch("restored", 0, Options::default())?;
     let file = new.folder().join("orc.backup");
     let path = |path: &Path| path.to_string_lossy().into_owned();
@@ -90,7 +90,7 @@ async fn a_backup_of_a_follower_under_load_becomes_a_cluster_that_goes_on() -> R
     let near = worker(&old, "near", "echo", 1)?;
     let far = worker(&old, "far", "sleep", 3)?;
     let load = Load::start(client.clone(), 50, three_echo_steps());
-    let nap = under_way(&client).await?;
+    let nap = start_slow_run(&client).await?;
     let follower = if old.leader().await? == 2 { 3 } else { 2 };
     let written = document(&["--addr", &old.url(follower), "cluster", "backup", &path(&file), "-o", "json"])?;
     sleep(Duration::from_secs(1)).await;
@@ -122,10 +122,10 @@ async fn a_backup_of_a_follower_under_load_becomes_a_cluster_that_goes_on() -> R
     let status = client.cluster().status().await?;
     ensure!(json!(status.cluster_id) == made["newClusterId"], "{status:#?} is another cluster than {made}");
     let runs = runs_of(&client, "three steps").await?;
-    ensure!(!runs.is_empty() && runs.len() < report.accepted.len(), "{} runs are in it", runs.len());
+    ensure!(!runs.is_empty() && runs.len() < report.accepted.len(), "{} runs are in the backup", runs.len());
     new.start_worker("new", 32)?;
     every_run_completed(&client, &runs, Duration::from_secs(60)).await?;
-    counted_once(&client, &runs, 3).await.context("the results of before and after count once")?;
+    counted_once(&client, &runs, 3).await.context("results from before and after the backup count once")?;
     // The worker that holds the attempt is not connected to the new cluster. The attempt is lost after the
     // grace period, and the task is retried.
     let result = client.runs().handle(nap.id().to_owned()).wait().timeout(Duration::from_secs(60)).await?;

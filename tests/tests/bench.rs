@@ -19,8 +19,8 @@ fn a_bench_starts_a_cluster_measures_it_and_clears_it_up() -> Result<()> {
         .spawn()?;
     let folder = std::env::temp_dir().join(format!("orc-bench-{}", bench.id()));
     let output = bench.wait_with_output()?;
-    let told = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "it ended with {}\n{told}", output.status);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "the process ended with {}\n{errors}", output.status);
     let report: Value =
         serde_json::from_slice(&output.stdout).context("the bench prints one JSON document")?;
     ensure!(report["work"] == "w3" && report["op"] == "put", "{report}");
@@ -36,7 +36,7 @@ fn a_bench_starts_a_cluster_measures_it_and_clears_it_up() -> Result<()> {
 }
 
 #[test]
-fn a_bench_that_makes_no_sense_is_a_mistake_of_the_command_line() -> Result<()> {
+fn invalid_bench_options_are_a_usage_error() -> Result<()> {
     for words in
         [&["w6"][..], &["w1", "--in-flight", "0"], &["w1", "--op", "get"], &["w5", "--addr", "127.0.0.1:1"]]
     {

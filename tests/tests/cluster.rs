@@ -76,9 +76,9 @@ async fn each_event_starts_one_run_across_leader_changes() -> Result<()> {
                           "steps": [{"name": "it", "delay": "1ms"}]});
     client.workflows().apply(&listener, None).await?;
     // The burst emits all events at once, so that the leader dies while their runs are in progress.
-    let told: Vec<_> =
+    let emits: Vec<_> =
         (0..200).map(|at| json!({"id": format!("t{at}"), "emit": {"type": "load.told"}})).collect();
-    let burst = json!({"name": "burst", "steps": [{"name": "all", "parallel": told}]});
+    let burst = json!({"name": "burst", "steps": [{"name": "all", "parallel": emits}]});
     for _ in 0..3 {
         let leader = cluster.leader().await?;
         client.runs().start(Workflow::definition(&burst)).send().await?;
@@ -173,7 +173,7 @@ async fn a_follower_that_fell_behind_the_log_catches_up_by_snapshot_while_writes
     };
     println!("{writes} writes, then equal: {hash}");
     let output = cluster.process(follower)?.output();
-    ensure!(output.contains("a snapshot arrives"), "it came by snapshot:\n{output}");
+    ensure!(output.contains("a snapshot arrives"), "the follower caught up by snapshot:\n{output}");
     Ok(())
 }
 
@@ -205,15 +205,23 @@ async fn the_leader_moves_and_every_node_is_restarted_under_load_and_no_call_fai
     for id in [other, 1, 5 - other] {
         cluster.process(id)?.signal("TERM")?;
         let status = cluster.process(id)?.ended(Duration::from_secs(25)).await?;
-        ensure!(status.code() == Some(0), "it ended with {status}\n{}", cluster.process(id)?.output());
+        ensure!(
+            status.code() == Some(0),
+            "the process ended with {status}\n{}",
+            cluster.process(id)?.output()
+        );
         cluster.start_node(id)?;
         cluster.ready(id).await?;
         cluster.voters(3).await?;
     }
     let elections = client.cluster().status().await?.term - term;
     if elections > 4 {
-        let said: Vec<String> = (1..=3).map(|id| Ok(cluster.process(id)?.output())).collect::<Result<_>>()?;
-        bail!("one for the move and at most one for each restart: {elections}\n{}", said.join("\n"));
+        let outputs: Vec<String> =
+            (1..=3).map(|id| Ok(cluster.process(id)?.output())).collect::<Result<_>>()?;
+        bail!(
+            "expected one election for the transfer and at most one per restart: {elections}\n{}",
+            outputs.join("\n")
+        );
     }
     let report = load.finish().await?;
     ensure!(report.failed.is_empty() && !report.accepted.is_empty(), "{:#?}", report.failed);
@@ -240,7 +248,7 @@ async fn a_damaged_or_foreign_data_folder_stops_the_node_with_exit_code_74() -> 
     cluster.start_node(node)?;
     let status = cluster.process(node)?.ended(Duration::from_secs(20)).await?;
     let output = cluster.process(node)?.output();
-    ensure!(status.code() == Some(74), "it ended with {status}\n{output}");
+    ensure!(status.code() == Some(74), "the process ended with {status}\n{output}");
     ensure!(output.contains("--join"), "the error names the next step:\n{output}");
     client.state().set("x", "the other nodes accept writes").await?;
 

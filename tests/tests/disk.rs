@@ -58,21 +58,21 @@ impl Drop for SmallDisk {
 fn free(folder: &Path) -> Result<u64> {
     let found = Command::new("df").args(["--output=avail", "-B1"]).arg(folder).output()?;
     let text = String::from_utf8(found.stdout)?;
-    let bytes: u64 = text.lines().nth(1).context("df says something")?.trim().parse()?;
+    let bytes: u64 = text.lines().nth(1).context("df prints the free space")?.trim().parse()?;
     Ok(bytes / MIB)
 }
 
 /// Waits until a node accepts new state, or rejects it with this code.
-async fn until_it_says(client: &Client, code: Option<&str>) -> Result<()> {
+async fn until_write_returns(client: &Client, code: Option<&str>) -> Result<()> {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        let said = client.state().set("disk", 1).await;
+        let written = client.state().set("disk", 1).await;
         let refused =
-            said.as_ref().err().and_then(|error| error.problem()).map(|problem| problem.code.clone());
-        if refused.as_deref() == code && (code.is_some() || said.is_ok()) {
+            written.as_ref().err().and_then(|error| error.problem()).map(|problem| problem.code.clone());
+        if refused.as_deref() == code && (code.is_some() || written.is_ok()) {
             return Ok(());
         }
-        ensure!(Instant::now() < deadline, "the node never answers {code:?}: {said:?}");
+        ensure!(Instant::now() < deadline, "the node never answers {code:?}: {written:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -80,7 +80,7 @@ async fn until_it_says(client: &Client, code: Option<&str>) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Result<()> {
     if fs::metadata("/proc/self")?.uid() != 0 {
-        println!("left out: only root mounts a small disk");
+        println!("skipped: only root can mount a small disk");
         return Ok(());
     }
     let limits = ["--set=disk.low-percent=50", "--set=disk.full-percent=20"].map(str::to_owned).to_vec();
@@ -97,7 +97,7 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
     let run = client.runs().start(Workflow::definition(definition)).send().await?;
 
     disk.leave(150)?;
-    until_it_says(&client, Some("INSUFFICIENT_STORAGE")).await?;
+    until_write_returns(&client, Some("INSUFFICIENT_STORAGE")).await?;
     let again = client
         .runs()
         .start(Workflow::definition(json!({"name": "more", "steps": [{"name": "it", "delay": "1ms"}]})));
@@ -110,7 +110,7 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
     ensure!((refused.status, refused.executed) == (507, Some(false)), "{refused:?}");
     // Running work can complete, and data can be deleted.
     fs::write(&gate, "")?;
-    ensure!(run.wait().timeout(Duration::from_secs(30)).await.is_ok(), "it completes");
+    ensure!(run.wait().timeout(Duration::from_secs(30)).await.is_ok(), "the run completes");
     client.state().delete("disk", None).await?;
     let status = client.status().await?;
     let unwell = status.health.unhealthy_components;
@@ -127,7 +127,7 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
     disk.clear()?;
     cluster.start_node(id)?;
     cluster.ready(id).await?;
-    until_it_says(&client, None).await?;
+    until_write_returns(&client, None).await?;
     ensure!(run.get().await?.status.is_terminal(), "the run has ended");
     Ok(())
 }

@@ -18,29 +18,29 @@ const EXAMPLES: [&str; 6] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_example_does_what_it_says() -> Result<()> {
+async fn every_example_succeeds() -> Result<()> {
     let cluster = Cluster::start("examples", 3, Options::default()).await?;
     for name in EXAMPLES {
         for _ in 0..2 {
             let begun = Instant::now();
-            let said = run_example(name, &cluster.urls()).await?;
-            println!("--- {name}, {:?}\n{said}", begun.elapsed());
-            ensure!(said.lines().count() > 3, "{name} prints its steps: {said}");
+            let output = run_example(name, &cluster.urls()).await?;
+            println!("--- {name}, {:?}\n{output}", begun.elapsed());
+            ensure!(output.lines().count() > 3, "{name} prints its steps: {output}");
         }
     }
     Ok(())
 }
 
 #[test]
-fn every_example_is_run_and_told_of() -> Result<()> {
+fn every_example_is_tested_and_documented() -> Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the root");
     let mut programs = BTreeSet::new();
     for entry in std::fs::read_dir(root.join("client/examples"))? {
         programs.extend(entry?.path().file_stem().map(|stem| stem.to_string_lossy().into_owned()));
     }
     ensure!(programs == EXAMPLES.map(str::to_owned).into(), "examples that are not run here: {programs:?}");
-    let told = std::fs::read_to_string(root.join("examples/README.md"))?;
-    let untold: Vec<&str> = EXAMPLES.into_iter().filter(|name| !told.contains(name)).collect();
-    ensure!(untold.is_empty(), "examples/README.md does not mention {untold:?}");
+    let readme = std::fs::read_to_string(root.join("examples/README.md"))?;
+    let undocumented: Vec<&str> = EXAMPLES.into_iter().filter(|name| !readme.contains(name)).collect();
+    ensure!(undocumented.is_empty(), "examples/README.md does not mention {undocumented:?}");
     Ok(())
 }

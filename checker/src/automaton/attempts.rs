@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 
 use super::{
-    Now,
-    facts::{Ending, Facts, ending},
+    Cursor,
+    fields::{Ending, EventData, ending},
     runs::{
         AFTER_ITS_END, COMPLETED_TWICE, ENDED_TWICE, NEVER_CREATED, NEVER_ENDED, Runs, STARTED_AFTER_STOP,
         STARTED_TWICE,
@@ -74,88 +74,92 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    pub(super) fn note(&mut self, facts: &Facts, runs: &Runs, now: &mut Now<'_>) {
-        let kind = now.kind();
-        if let (Some(component), Some(slots)) = (&facts.component_id, facts.slots) {
+    pub(super) fn observe(&mut self, fields: &EventData, runs: &Runs, cursor: &mut Cursor<'_>) {
+        let kind = cursor.kind();
+        if let (Some(component), Some(slots)) = (&fields.component_id, fields.slots) {
             self.slots.insert(component.clone(), slots);
         }
-        if let Some(settings) = facts.settings(kind) {
+        if let Some(settings) = fields.settings(kind) {
             self.running_max = settings.max_concurrent_tasks;
         }
-        let Some(id) = facts.task() else { return };
+        let Some(id) = fields.task() else { return };
         match kind {
-            "task.created" => self.created(&id, facts, now),
-            "task.assigned" => self.assigned(&id, facts, (runs, now)),
-            "task.attemptFailed" => self.attempt_failed(&id, facts, now),
-            "task.dependencyCompleted" => self.dependency_completed(facts, now),
+            "task.created" => self.created(&id, fields, cursor),
+            "task.assigned" => self.assigned(&id, fields, runs, cursor),
+            "task.attemptFailed" => self.attempt_failed(&id, fields, cursor),
+            "task.dependencyCompleted" => self.dependency_completed(fields, cursor),
             "task.cancelling" => {
                 if let Some(task) = self.tasks.get_mut(&id) {
-                    task.cancelled = Some((now.rev(), now.index));
+                    task.cancelled = Some((cursor.rev(), cursor.index));
                 }
             }
-            "error.recovered" | "error.recoveryFailed" => self.counted(&id, facts, now),
-            "step.returned" => self.returned(&id, None, now),
+            "error.recovered" | "error.recoveryFailed" => self.check_count(&id, fields, cursor),
+            "step.returned" => self.returned(&id, None, cursor),
             _ => {
                 if let Some(how) = ending(kind).filter(|_| !kind.starts_with("workflow.")) {
-                    self.returned(&id, Some(how), now);
+                    self.returned(&id, Some(how), cursor);
                 }
             }
         }
     }
 
-    fn created(&mut self, id: &str, facts: &Facts, now: &mut Now<'_>) {
+    fn created(&mut self, id: &str, fields: &EventData, cursor: &mut Cursor<'_>) {
         if let Some(known) = self.tasks.get(id) {
-            return now.violated(STARTED_TWICE, id, [known.begun]);
+            return cursor.violated(STARTED_TWICE, id, [known.begun]);
         }
-        let task = Task { begun: now.index, dependencies: facts.dependencies.clone(), ..Task::default() };
+        let task = Task { begun: cursor.index, dependencies: fields.dependencies.clone(), ..Task::default() };
         self.tasks.insert(id.to_owned(), task);
     }
 
-    fn assigned(&mut self, id: &str, facts: &Facts, (runs, now): (&Runs, &mut Now<'_>)) {
-        let (run, component) = (facts.run_id.as_deref(), facts.component_id.as_deref().unwrap_or_default());
+    fn assigned(&mut self, id: &str, fields: &EventData, runs: &Runs, cursor: &mut Cursor<'_>) {
+        let (run, component) = (fields.run_id.as_deref(), fields.component_id.as_deref().unwrap_or_default());
         if run.is_none() && !self.tasks.contains_key(id) {
-            now.violated(NEVER_CREATED, id, []);
+            cursor.violated(NEVER_CREATED, id, []);
         }
-        self.check_dependencies(id, now);
-        let token = facts.token.unwrap_or_default();
+        self.check_dependencies(id, cursor);
+        let token = fields.token.unwrap_or_default();
         if token <= self.token {
-            now.violated(TOKEN_DOES_NOT_RISE, format!("{token} after {}", self.token), []);
+            cursor.violated(TOKEN_DOES_NOT_RISE, format!("{token} after {}", self.token), []);
         }
         self.token = self.token.max(token);
-        if let Some(stop) = run.and_then(|run| runs.held(run, now.rev())) {
-            now.violated(STARTED_AFTER_STOP, id, [stop]);
+        if let Some(stop) = run.and_then(|run| runs.blocked_by(run, cursor.rev())) {
+            cursor.violated(STARTED_AFTER_STOP, id, [stop]);
         }
-        let new = Task { begun: now.index, ..Task::default() };
+        let new = Task { begun: cursor.index, ..Task::default() };
         let task = self.tasks.entry(id.to_owned()).or_insert(new);
-        task.check_start(id, now);
-        let plan = run.and_then(|run| now.plan(runs.workflow(run), facts.step_id.as_deref()));
+        task.check_start(id, cursor);
+        let plan = run.and_then(|run| cursor.plan(runs.workflow(run), fields.step_id.as_deref()));
         if let Some(plan) = plan {
             let over = |count: u64, max: Option<u64>| max.is_some_and(|max| count > max);
             if over(task.failed + 1, plan.attempts_max) || over(task.lost, plan.lost_max) {
                 let what = format!("{id} after {} failed and {} lost ones", task.failed, task.lost);
-                now.violated(TOO_MANY_ATTEMPTS, what, task.stopped);
+                cursor.violated(TOO_MANY_ATTEMPTS, what, task.stopped);
             }
         }
         task.started += 1;
         task.not_before = None;
-        let (component, deadline) = (component.to_owned(), facts.deadline.clone());
-        let before =
-            task.running.replace(Attempt { token, component: component.clone(), deadline, index: now.index });
-        self.freed(before);
+        let (component, deadline) = (component.to_owned(), fields.deadline.clone());
+        let before = task.running.replace(Attempt {
+            token,
+            component: component.clone(),
+            deadline,
+            index: cursor.index,
+        });
+        self.release_slot(before);
         self.running += 1;
         let on = self.running_on.entry(component.clone()).or_default();
         *on += 1;
         let slots = self.slots.get(&component);
         if slots.is_some_and(|slots| *on > *slots) || self.running_max.is_some_and(|max| self.running > max) {
             let what = format!("{on} on {component}, {} in all", self.running);
-            now.violated(TOO_MANY_RUNNING, what, []);
+            cursor.violated(TOO_MANY_RUNNING, what, []);
         }
     }
 
-    fn check_dependencies(&self, id: &str, now: &mut Now<'_>) {
+    fn check_dependencies(&self, id: &str, cursor: &mut Cursor<'_>) {
         let dependencies = self.tasks.get(id).map_or(&[][..], |task| &task.dependencies);
         if let Some(open) = dependencies.iter().find(|needed| !self.is_done(needed)) {
-            now.violated(BEFORE_ITS_NEEDS, format!("{id} started before {open} had completed"), []);
+            cursor.violated(BEFORE_ITS_NEEDS, format!("{id} started before {open} had completed"), []);
         }
     }
 
@@ -163,47 +167,47 @@ impl Attempts {
         self.tasks.get(id).is_some_and(|task| task.done)
     }
 
-    fn dependency_completed(&self, facts: &Facts, now: &mut Now<'_>) {
-        if let Some(needed) = facts.dependency.as_deref().filter(|needed| !self.is_done(needed)) {
-            now.violated(BEFORE_ITS_NEEDS, format!("{needed} had not completed"), []);
+    fn dependency_completed(&self, fields: &EventData, cursor: &mut Cursor<'_>) {
+        if let Some(needed) = fields.dependency.as_deref().filter(|needed| !self.is_done(needed)) {
+            cursor.violated(BEFORE_ITS_NEEDS, format!("{needed} had not completed"), []);
         }
     }
 
-    fn attempt_failed(&mut self, id: &str, facts: &Facts, now: &mut Now<'_>) {
-        let Some(task) = self.tasks.get_mut(id) else { return now.violated(NEVER_CREATED, id, []) };
+    fn attempt_failed(&mut self, id: &str, fields: &EventData, cursor: &mut Cursor<'_>) {
+        let Some(task) = self.tasks.get_mut(id) else { return cursor.violated(NEVER_CREATED, id, []) };
         if let Some((ended, _)) = task.ended {
-            return now.violated(AFTER_ITS_END, id, [ended]);
+            return cursor.violated(AFTER_ITS_END, id, [ended]);
         }
-        let current = task.running.as_ref().is_some_and(|attempt| Some(attempt.token) == facts.token);
+        let current = task.running.as_ref().is_some_and(|attempt| Some(attempt.token) == fields.token);
         if !current {
-            return now.violated(STALE_RESULT, format!("{id} failed by an old token"), task.stopped);
+            return cursor.violated(STALE_RESULT, format!("{id} failed by an old token"), task.stopped);
         }
         let ended = task.running.take();
-        let timed_out = facts.error.as_ref().is_some_and(|error| error.code == "TASK_TIMEOUT");
+        let timed_out = fields.error.as_ref().is_some_and(|error| error.code == "TASK_TIMEOUT");
         let deadline = ended.as_ref().and_then(|attempt| attempt.deadline.as_deref());
-        if timed_out && deadline.is_some_and(|deadline| now.at() < deadline) {
-            now.violated(TIMED_OUT_EARLY, id, ended.as_ref().map(|attempt| attempt.index));
+        if timed_out && deadline.is_some_and(|deadline| cursor.at() < deadline) {
+            cursor.violated(TIMED_OUT_EARLY, id, ended.as_ref().map(|attempt| attempt.index));
         }
-        task.stopped = Some(now.index);
-        task.gave_up = facts.retry_at.is_none().then_some(now.index);
-        task.not_before.clone_from(&facts.retry_at);
-        if facts.lost {
+        task.stopped = Some(cursor.index);
+        task.gave_up = fields.retry_at.is_none().then_some(cursor.index);
+        task.not_before.clone_from(&fields.retry_at);
+        if fields.lost {
             task.lost += 1;
         } else {
             task.failed += 1;
         }
-        self.freed(ended);
+        self.release_slot(ended);
     }
 
     /// Records that the work of a task is done. If `how` is set, the task itself has ended too.
-    fn returned(&mut self, id: &str, how: Option<Ending>, now: &mut Now<'_>) {
-        let of_step = now.kind().starts_with("step.");
+    fn returned(&mut self, id: &str, how: Option<Ending>, cursor: &mut Cursor<'_>) {
+        let of_step = cursor.kind().starts_with("step.");
         if !self.tasks.contains_key(id) {
             if !of_step {
-                return now.violated(NEVER_CREATED, id, []);
+                return cursor.violated(NEVER_CREATED, id, []);
             }
             // The step has no attempts, but other tasks may depend on it.
-            let begun = Task { begun: now.index, ..Task::default() };
+            let begun = Task { begun: cursor.index, ..Task::default() };
             self.tasks.insert(id.to_owned(), begun);
         }
         let Some(task) = self.tasks.get_mut(id) else { return };
@@ -211,29 +215,29 @@ impl Attempts {
             let twice = before == Ending::Completed && how == Ending::Completed;
             // If a step ends twice, the `runs` module has already reported the violation.
             if !of_step {
-                now.violated(if twice { COMPLETED_TWICE } else { ENDED_TWICE }, id, [ended]);
+                cursor.violated(if twice { COMPLETED_TWICE } else { ENDED_TWICE }, id, [ended]);
             }
             return;
         }
         let completes = matches!(how, None | Some(Ending::Completed));
         let attempt = task.running.take();
         if completes && task.started > 0 && attempt.is_none() && !task.done {
-            now.violated(STALE_RESULT, format!("{id} completed while no attempt ran"), task.stopped);
+            cursor.violated(STALE_RESULT, format!("{id} completed while no attempt ran"), task.stopped);
         }
         task.done |= completes;
-        task.stopped = Some(now.index);
-        task.ended = how.map(|how| (now.index, how));
-        self.freed(attempt);
+        task.stopped = Some(cursor.index);
+        task.ended = how.map(|how| (cursor.index, how));
+        self.release_slot(attempt);
     }
 
-    fn counted(&self, id: &str, facts: &Facts, now: &mut Now<'_>) {
+    fn check_count(&self, id: &str, fields: &EventData, cursor: &mut Cursor<'_>) {
         let Some(task) = self.tasks.get(id) else { return };
-        if facts.attempts.is_some_and(|told| told != task.started) {
-            now.violated(MISCOUNTED, format!("{id} had {} attempts", task.started), [task.begun]);
+        if fields.attempts.is_some_and(|reported| reported != task.started) {
+            cursor.violated(MISCOUNTED, format!("{id} had {} attempts", task.started), [task.begun]);
         }
     }
 
-    fn freed(&mut self, attempt: Option<Attempt>) {
+    fn release_slot(&mut self, attempt: Option<Attempt>) {
         let Some(attempt) = attempt else { return };
         self.running -= 1;
         if let Some(on) = self.running_on.get_mut(&attempt.component) {
@@ -247,27 +251,27 @@ impl Attempts {
             self.tasks.iter().filter(|(_, task)| task.ended.is_none()).collect();
         open.sort_by_key(|(_, task)| task.begun);
         for (id, task) in open {
-            findings.violated(NEVER_ENDED, id.clone(), vec![log.shown(task.begun)]);
+            findings.violated(NEVER_ENDED, id.clone(), vec![log.quote(task.begun)]);
         }
     }
 }
 
 impl Task {
-    fn check_start(&self, id: &str, now: &mut Now<'_>) {
+    fn check_start(&self, id: &str, cursor: &mut Cursor<'_>) {
         if let Some((ended, _)) = self.ended {
-            now.violated(AFTER_ITS_END, id, [ended]);
+            cursor.violated(AFTER_ITS_END, id, [ended]);
         }
         if let Some(attempt) = &self.running {
-            now.violated(TWO_AT_ONCE, id, [attempt.index]);
+            cursor.violated(TWO_AT_ONCE, id, [attempt.index]);
         }
         if let Some(gave_up) = self.gave_up {
-            now.violated(TOO_MANY_ATTEMPTS, format!("{id} had no attempts left"), [gave_up]);
+            cursor.violated(TOO_MANY_ATTEMPTS, format!("{id} had no attempts left"), [gave_up]);
         }
-        if self.not_before.as_deref().is_some_and(|time| now.at() < time) {
-            now.violated(STARTED_EARLY, id, self.stopped);
+        if self.not_before.as_deref().is_some_and(|time| cursor.at() < time) {
+            cursor.violated(STARTED_EARLY, id, self.stopped);
         }
-        if let Some((_, index)) = self.cancelled.filter(|(rev, _)| *rev < now.rev()) {
-            now.violated(STARTED_AFTER_STOP, id, [index]);
+        if let Some((_, index)) = self.cancelled.filter(|(rev, _)| *rev < cursor.rev()) {
+            cursor.violated(STARTED_AFTER_STOP, id, [index]);
         }
     }
 }

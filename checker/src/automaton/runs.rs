@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::{
-    Now,
+    Cursor,
     attempts::{BEFORE_ITS_NEEDS, TOO_MANY_RUNNING},
-    facts::{Ending, Facts, ending},
+    fields::{Ending, EventData, ending},
 };
 use crate::{
     log::Log,
@@ -42,7 +42,7 @@ struct Run {
     /// The run counts against the limit of concurrent runs.
     is_active: bool,
     paused: Option<(u64, usize)>,
-    winds_down: Option<(u64, usize)>,
+    stopping: Option<(u64, usize)>,
     ended: Option<usize>,
     steps: BTreeMap<u64, Step>,
 }
@@ -53,7 +53,7 @@ struct Step {
     started: Option<usize>,
     decided: Option<usize>,
     ended: Option<(usize, Ending)>,
-    lets_go_on: bool,
+    satisfies_needs: bool,
 }
 
 #[derive(Default)]
@@ -63,34 +63,34 @@ pub(super) struct Runs {
     active_max: Option<u64>,
     /// Whether paused runs are exempt from the concurrency limit. They are exempt in every rules version
     /// except the first.
-    pauses_free_places: bool,
+    paused_runs_are_exempt: bool,
 }
 
 impl Runs {
-    pub(super) fn note(&mut self, facts: &Facts, now: &mut Now<'_>) {
-        let kind = now.kind();
-        if let Some(settings) = facts.settings(kind) {
+    pub(super) fn observe(&mut self, fields: &EventData, cursor: &mut Cursor<'_>) {
+        let kind = cursor.kind();
+        if let Some(settings) = fields.settings(kind) {
             self.active_max = settings.max_concurrent_workflows;
         }
-        self.pauses_free_places |= kind == "cluster.rulesRaised" && facts.rules > Some(0);
-        let Some(id) = facts.run_id.as_deref() else { return };
+        self.paused_runs_are_exempt |= kind == "cluster.rulesRaised" && fields.rules > Some(0);
+        let Some(id) = fields.run_id.as_deref() else { return };
         // These events name a run, but do not change it.
         if kind.starts_with("schedule.") || kind.starts_with("error") {
             return;
         }
         if matches!(kind, "workflow.created" | "workflow.childCreated") {
-            return self.created(id, facts, now);
+            return self.created(id, fields, cursor);
         }
         let Some(run) = self.runs.get_mut(id) else {
-            return now.violated(NEVER_CREATED, id, []);
+            return cursor.violated(NEVER_CREATED, id, []);
         };
         if let Some(ended) = run.ended {
             let of_run = kind.starts_with("workflow.") && ending(kind).is_some();
             let rule = if of_run { ENDED_TWICE } else { AFTER_ITS_END };
-            return now.violated(rule, id, [ended]);
+            return cursor.violated(rule, id, [ended]);
         }
-        let moment = Some((now.rev(), now.index));
-        if kind == "workflow.waiting" || kind == "workflow.paused" && self.pauses_free_places {
+        let moment = Some((cursor.rev(), cursor.index));
+        if kind == "workflow.waiting" || kind == "workflow.paused" && self.paused_runs_are_exempt {
             self.active -= u64::from(std::mem::take(&mut run.is_active));
         }
         match kind {
@@ -99,31 +99,31 @@ impl Runs {
                 run.is_active = true;
                 self.active += 1;
                 if self.active_max.is_some_and(|max| self.active > max) {
-                    now.violated(TOO_MANY_RUNNING, format!("{} runs", self.active), []);
+                    cursor.violated(TOO_MANY_RUNNING, format!("{} runs", self.active), []);
                 }
             }
             "workflow.paused" => run.paused = moment,
             "workflow.resumed" => run.paused = None,
-            "workflow.cancelling" | "workflow.timingOut" => (run.paused, run.winds_down) = (None, moment),
+            "workflow.cancelling" | "workflow.timingOut" => (run.paused, run.stopping) = (None, moment),
             _ if kind.starts_with("workflow.") && ending(kind).is_some() => {
-                run.ended = Some(now.index);
+                run.ended = Some(cursor.index);
                 self.active -= u64::from(std::mem::take(&mut run.is_active));
             }
-            _ if kind.starts_with("step.") => run.step(facts, now),
+            _ if kind.starts_with("step.") => run.step(fields, cursor),
             _ => {}
         }
     }
 
-    fn created(&mut self, id: &str, facts: &Facts, now: &mut Now<'_>) {
+    fn created(&mut self, id: &str, fields: &EventData, cursor: &mut Cursor<'_>) {
         if let Some(known) = self.runs.get(id) {
-            return now.violated(STARTED_TWICE, id, [known.created]);
+            return cursor.violated(STARTED_TWICE, id, [known.created]);
         }
         let run = Run {
-            created: now.index,
-            workflow: facts.workflow.clone(),
-            parent: facts.parent_run_id.clone(),
-            is_handler: facts.handler.is_some(),
-            is_part: now.kind() == "workflow.childCreated",
+            created: cursor.index,
+            workflow: fields.workflow.clone(),
+            parent: fields.parent_run_id.clone(),
+            is_handler: fields.handler.is_some(),
+            is_part: cursor.kind() == "workflow.childCreated",
             ..Run::default()
         };
         self.runs.insert(id.to_owned(), run);
@@ -132,15 +132,15 @@ impl Runs {
     /// Returns the event that forbids new attempts in this run at `rev`, if there is one. Such an event
     /// pauses or stops the run or one of its ancestors. While a run is stopping, its handlers may start
     /// attempts even if an ancestor is paused.
-    pub(super) fn held(&self, id: &str, rev: u64) -> Option<usize> {
+    pub(super) fn blocked_by(&self, id: &str, rev: u64) -> Option<usize> {
         let (mut at, mut ends_with) = (id, true);
         // The limit prevents an endless loop if a corrupt log makes a run its own ancestor.
         for _ in 0..self.runs.len() {
             let run = self.runs.get(at)?;
-            if !ends_with && run.winds_down.is_some() {
+            if !ends_with && run.stopping.is_some() {
                 return None;
             }
-            let stopped = run.winds_down.filter(|_| ends_with);
+            let stopped = run.stopping.filter(|_| ends_with);
             let holds = run.paused.into_iter().chain(stopped).find(|(since, _)| *since < rev);
             if let Some((_, index)) = holds {
                 return Some(index);
@@ -161,20 +161,24 @@ impl Runs {
             self.runs.iter().filter(|(_, run)| run.ended.is_none()).collect();
         open.sort_by_key(|(_, run)| run.created);
         for (id, run) in open {
-            findings.violated(NEVER_ENDED, id.clone(), vec![log.shown(run.created)]);
+            findings.violated(NEVER_ENDED, id.clone(), vec![log.quote(run.created)]);
         }
     }
 }
 
 impl Run {
-    fn step(&mut self, facts: &Facts, now: &mut Now<'_>) {
-        let (Some(place), kind) = (facts.step, now.kind()) else { return };
-        let needed = (kind == "step.started").then(|| self.missing_need(facts, now)).flatten();
+    fn step(&mut self, fields: &EventData, cursor: &mut Cursor<'_>) {
+        let (Some(place), kind) = (fields.step, cursor.kind()) else { return };
+        let needed = (kind == "step.started").then(|| self.missing_need(fields, cursor)).flatten();
         if let Some(need) = needed {
-            now.violated(BEFORE_ITS_NEEDS, format!("step {place} started before `{need}` had completed"), []);
+            cursor.violated(
+                BEFORE_ITS_NEEDS,
+                format!("step {place} started before `{need}` had completed"),
+                [],
+            );
         }
         let step = self.steps.entry(place).or_default();
-        step.id = step.id.take().or_else(|| facts.step_id.clone());
+        step.id = step.id.take().or_else(|| fields.step_id.clone());
         if let Some((ended, how)) = step.ended {
             let rule = match ending(kind) {
                 Some(Ending::Completed) if how == Ending::Completed => COMPLETED_TWICE,
@@ -183,27 +187,28 @@ impl Run {
                 None if kind == "step.outputKept" => return,
                 None => AFTER_ITS_END,
             };
-            return now.violated(rule, format!("step {place}"), [ended]);
+            return cursor.violated(rule, format!("step {place}"), [ended]);
         }
         if let Some(how) = ending(kind) {
-            step.ended = Some((now.index, how));
-            let chosen = how == Ending::Skipped && facts.why.as_deref() == Some("chosen");
-            step.lets_go_on = how == Ending::Completed || chosen;
+            step.ended = Some((cursor.index, how));
+            let chosen = how == Ending::Skipped && fields.why.as_deref() == Some("chosen");
+            step.satisfies_needs = how == Ending::Completed || chosen;
         }
         let (once, rule) = match kind {
             "step.started" => (&mut step.started, STARTED_TWICE),
             "step.decided" => (&mut step.decided, DECIDED_TWICE),
             _ => return,
         };
-        if let Some(before) = once.replace(now.index) {
-            now.violated(rule, format!("step {place}"), [before]);
+        if let Some(before) = once.replace(cursor.index) {
+            cursor.violated(rule, format!("step {place}"), [before]);
         }
     }
 
-    fn missing_need(&self, facts: &Facts, now: &Now<'_>) -> Option<String> {
-        let plan = now.plan(self.workflow.as_deref(), facts.step_id.as_deref()).filter(|_| !self.is_part)?;
+    fn missing_need(&self, fields: &EventData, cursor: &Cursor<'_>) -> Option<String> {
+        let plan =
+            cursor.plan(self.workflow.as_deref(), fields.step_id.as_deref()).filter(|_| !self.is_part)?;
         let passed = |need: &&String| {
-            self.steps.values().any(|step| step.id.as_ref() == Some(need) && step.lets_go_on)
+            self.steps.values().any(|step| step.id.as_ref() == Some(need) && step.satisfies_needs)
         };
         plan.needs.iter().find(|need| !passed(need)).cloned()
     }

@@ -3,15 +3,15 @@
 //! happens at second n.
 
 use super::*;
-use crate::testing::{Logged, at};
+use crate::testing::{LogBuilder, at};
 
 fn check_as(expected: &Expected, text: &str, broken: &[(u8, &str)]) {
     let mut findings = Findings::default();
-    check(&Logged::events(text).log(), expected, &mut findings).expect("events");
+    check(&LogBuilder::events(text).log(), expected, &mut findings).expect("events");
     assert_eq!(findings.broken(), broken, "{}", findings.report());
 }
 
-fn caught(text: &str, rule: Rule) {
+fn assert_violates(text: &str, rule: Rule) {
     check_as(&Expected::default(), text, &[(rule.promise, rule.name)]);
 }
 
@@ -70,30 +70,33 @@ fn a_good_log_passes() {
 
 #[test]
 fn p7_ended_twice() {
-    caught(&then(r#"10 workflow.failed {"runId":"run_1","status":"failed"}"#), ENDED_TWICE);
-    caught(&then(r#"10 task.cancelled {"taskId":"task_9"}"#), ENDED_TWICE);
+    assert_violates(&then(r#"10 workflow.failed {"runId":"run_1","status":"failed"}"#), ENDED_TWICE);
+    assert_violates(&then(r#"10 task.cancelled {"taskId":"task_9"}"#), ENDED_TWICE);
     let step =
         GOOD.replace("8 step.completed", "8 step.failed {\"runId\":\"run_1\",\"step\":1}\n8 step.completed");
-    caught(&step, ENDED_TWICE);
+    assert_violates(&step, ENDED_TWICE);
 }
 
 #[test]
 fn p7_changed_after_its_end() {
-    caught(&then(r#"10 workflow.paused {"runId":"run_1"}"#), AFTER_ITS_END);
-    caught(&then(r#"10 step.started {"runId":"run_1","step":2}"#), AFTER_ITS_END);
-    caught(&then(r#"10 task.assigned {"taskId":"task_9","componentId":"c","token":9}"#), AFTER_ITS_END);
+    assert_violates(&then(r#"10 workflow.paused {"runId":"run_1"}"#), AFTER_ITS_END);
+    assert_violates(&then(r#"10 step.started {"runId":"run_1","step":2}"#), AFTER_ITS_END);
+    assert_violates(
+        &then(r#"10 task.assigned {"taskId":"task_9","componentId":"c","token":9}"#),
+        AFTER_ITS_END,
+    );
 }
 
 #[test]
 fn p7_started_twice_or_never_created() {
-    caught(&then(r#"10 workflow.created {"runId":"run_1","workflow":"w"}"#), STARTED_TWICE);
-    caught(&then(r#"10 task.created {"taskId":"task_9"}"#), STARTED_TWICE);
-    caught(
+    assert_violates(&then(r#"10 workflow.created {"runId":"run_1","workflow":"w"}"#), STARTED_TWICE);
+    assert_violates(&then(r#"10 task.created {"taskId":"task_9"}"#), STARTED_TWICE);
+    assert_violates(
         &GOOD.replace("7 step.time", "6 step.started {\"runId\":\"run_1\",\"step\":1}\n7 step.time"),
         STARTED_TWICE,
     );
-    caught(r#"5 workflow.started {"runId":"run_7"}"#, NEVER_CREATED);
-    caught(r#"5 task.completed {"taskId":"task_7"}"#, NEVER_CREATED);
+    assert_violates(r#"5 workflow.started {"runId":"run_7"}"#, NEVER_CREATED);
+    assert_violates(r#"5 task.completed {"taskId":"task_7"}"#, NEVER_CREATED);
 }
 
 #[test]
@@ -101,12 +104,12 @@ fn p8_work_that_never_ended() {
     check_as(&plans(), &without("workflow.completed"), &[(8, NEVER_ENDED.name)]);
     check_as(&plans(), &without("task.completed"), &[(8, NEVER_ENDED.name)]);
     check_as(&Expected::default(), &without("workflow.completed"), &[]);
-    caught(r#"1 deadlock.detected {"work":"run_1"}"#, NOTHING_CAN_WAKE);
+    assert_violates(r#"1 deadlock.detected {"work":"run_1"}"#, NOTHING_CAN_WAKE);
 }
 
 #[test]
 fn p9_start_before_its_needs() {
-    caught(
+    assert_violates(
         &without("5 step.completed")
             .replace("5 task.dep", "5 workflow.signalled {\"runId\":\"run_1\"}\n5 task.dep"),
         BEFORE_ITS_NEEDS,
@@ -137,7 +140,7 @@ fn p9_a_step_skipped_by_its_own_condition_lets_the_next_start() {
 }
 
 #[test]
-fn an_item_has_steps_of_its_own_that_may_have_the_same_ids() {
+fn steps_of_a_foreach_item_may_reuse_step_ids() {
     let item = r#"
         1 workflow.created {"runId":"run_1","workflow":"w"}
         2 step.started {"runId":"run_1","step":0,"stepId":"a"}
@@ -163,8 +166,8 @@ fn p10_more_attempts_than_slots_or_than_the_cluster_allows() {
         4 task.assigned {"taskId":"task_2","componentId":"c","token":2}"#;
     let with = |first: &str| attempts(&format!("{first}{two}"));
     check_as(&Expected::default(), &with(r#"2 component.registered {"componentId":"c","slots":2}"#), &[]);
-    caught(&with(r#"2 component.registered {"componentId":"c","slots":1}"#), TOO_MANY_RUNNING);
-    caught(&with(r#"2 cluster.configured {"config":{"maxConcurrentTasks":1}}"#), TOO_MANY_RUNNING);
+    assert_violates(&with(r#"2 component.registered {"componentId":"c","slots":1}"#), TOO_MANY_RUNNING);
+    assert_violates(&with(r#"2 cluster.configured {"config":{"maxConcurrentTasks":1}}"#), TOO_MANY_RUNNING);
 }
 
 #[test]
@@ -185,38 +188,38 @@ fn p10_more_runs_than_the_cluster_allows() {
         )
     };
     check_as(&Expected::default(), &runs(2), &[]);
-    caught(&runs(1), TOO_MANY_RUNNING);
+    assert_violates(&runs(1), TOO_MANY_RUNNING);
 }
 
 #[test]
-fn p10_runs_that_wait_leave_their_places_to_others() {
-    let runs = |freed: &str, again: &str| {
+fn p10_waiting_runs_do_not_count_against_the_limit() {
+    let runs = |release_slot: &str, again: &str| {
         format!(
             r#"
             1 cluster.configured {{"config":{{"maxConcurrentWorkflows":1}}}}
             1 cluster.rulesRaised {{"rules":1}}
             2 workflow.created {{"runId":"run_1"}}
             2 workflow.started {{"runId":"run_1"}}
-            3 {freed} {{"runId":"run_1"}}
+            3 {release_slot} {{"runId":"run_1"}}
             4 workflow.created {{"runId":"run_2"}}
             4 workflow.started {{"runId":"run_2"}}
             5 {again} {{"runId":"run_1"}}"#
         )
     };
-    for freed in ["workflow.waiting", "workflow.paused"] {
-        check_as(&Expected::default(), &runs(freed, "workflow.completed"), &[]);
-        caught(&runs(freed, "workflow.continued"), TOO_MANY_RUNNING);
+    for release_slot in ["workflow.waiting", "workflow.paused"] {
+        check_as(&Expected::default(), &runs(release_slot, "workflow.completed"), &[]);
+        assert_violates(&runs(release_slot, "workflow.continued"), TOO_MANY_RUNNING);
     }
     let older = runs("workflow.paused", "workflow.resumed").replace("\"rules\":1", "\"rules\":0");
-    caught(&older, TOO_MANY_RUNNING);
+    assert_violates(&older, TOO_MANY_RUNNING);
 }
 
 #[test]
 fn p11_completed_twice() {
-    caught(&then(r#"10 task.completed {"taskId":"task_9"}"#), COMPLETED_TWICE);
+    assert_violates(&then(r#"10 task.completed {"taskId":"task_9"}"#), COMPLETED_TWICE);
     let step = GOOD
         .replace("6 task.completed", "6 step.completed {\"runId\":\"run_1\",\"step\":0}\n6 task.completed");
-    caught(&step, COMPLETED_TWICE);
+    assert_violates(&step, COMPLETED_TWICE);
 }
 
 #[test]
@@ -225,14 +228,14 @@ fn p11_completion_of_a_lost_attempt() {
         2 task.assigned {"taskId":"task_1","componentId":"c","token":1}
         3 task.attemptFailed {"taskId":"task_1","token":1,"lost":true,"retryAt":"2026-01-01T00:00:03.000Z"}
         4 task.completed {"taskId":"task_1"}"#;
-    caught(&attempts(lost), STALE_RESULT);
+    assert_violates(&attempts(lost), STALE_RESULT);
     let of_step = without("token\":2").replace("\"attempts\":2", "\"attempts\":1");
-    caught(&of_step, STALE_RESULT);
+    assert_violates(&of_step, STALE_RESULT);
     let twice = lost.replace(
         "4 task.completed",
         "4 task.attemptFailed {\"taskId\":\"task_1\",\"token\":1}\n5 task.failed",
     );
-    caught(&attempts(&twice), STALE_RESULT);
+    assert_violates(&attempts(&twice), STALE_RESULT);
 }
 
 #[test]
@@ -251,8 +254,8 @@ fn p11_two_attempts_at_once_and_tokens_that_do_not_rise() {
             if token == 6 { 1 } else { 2 }
         )
     };
-    caught(&attempts(&two(6)), TWO_AT_ONCE);
-    caught(&attempts(&two(5)), TOKEN_DOES_NOT_RISE);
+    assert_violates(&attempts(&two(6)), TWO_AT_ONCE);
+    assert_violates(&attempts(&two(5)), TOKEN_DOES_NOT_RISE);
 }
 
 #[test]
@@ -261,7 +264,7 @@ fn p12_an_attempt_too_many() {
         2 task.assigned {"taskId":"task_1","componentId":"c","token":1}
         3 task.attemptFailed {"taskId":"task_1","token":1,"lost":false}
         4 task.assigned {"taskId":"task_1","componentId":"c","token":2}"#;
-    caught(&attempts(again), TOO_MANY_ATTEMPTS);
+    assert_violates(&attempts(again), TOO_MANY_ATTEMPTS);
     let one_more = GOOD.replace("\"lost\":true", "\"lost\":false");
     check_as(&plans(), &one_more, &[(12, TOO_MANY_ATTEMPTS.name)]);
     check_as(&Expected::default(), &one_more, &[]);
@@ -269,21 +272,24 @@ fn p12_an_attempt_too_many() {
 
 #[test]
 fn p12_attempts_are_miscounted() {
-    caught(&GOOD.replace("\"attempts\":2", "\"attempts\":3"), MISCOUNTED);
+    assert_violates(&GOOD.replace("\"attempts\":2", "\"attempts\":3"), MISCOUNTED);
 }
 
 #[test]
 fn p14_attempts_before_their_time() {
     let retry = GOOD.replace("\"retryAt\":\"2026-01-01T00:00:04", "\"retryAt\":\"2026-01-01T00:00:05");
-    caught(&retry, STARTED_EARLY);
+    assert_violates(&retry, STARTED_EARLY);
     let timed_out = GOOD.replace("COMPONENT_LOST", "TASK_TIMEOUT");
-    caught(&timed_out, TIMED_OUT_EARLY);
+    assert_violates(&timed_out, TIMED_OUT_EARLY);
     check_as(&plans(), &timed_out.replace("00:05:00", "00:00:04"), &[]);
 }
 
 #[test]
-fn p14_what_waits_for_a_time_is_not_early() {
-    caught(&GOOD.replace("\"until\":\"2026-01-01T00:00:08", "\"until\":\"2026-01-01T00:00:09"), FIRED_EARLY);
+fn p14_timers_do_not_fire_early() {
+    assert_violates(
+        &GOOD.replace("\"until\":\"2026-01-01T00:00:08", "\"until\":\"2026-01-01T00:00:09"),
+        FIRED_EARLY,
+    );
     let grace = |until: u64| {
         format!(
             "2 component.lost {{\"componentId\":\"c\",\"until\":\"{}\"}}\n5 component.disconnected {{\"componentId\":\"c\"}}",
@@ -291,7 +297,7 @@ fn p14_what_waits_for_a_time_is_not_early() {
         )
     };
     check_as(&Expected::default(), &grace(5), &[]);
-    caught(&grace(6), FIRED_EARLY);
+    assert_violates(&grace(6), FIRED_EARLY);
 }
 
 #[test]
@@ -303,8 +309,8 @@ fn p14_each_instant_of_a_schedule_fires_once_and_not_early() {
         )
     };
     check_as(&Expected::default(), &(fired(5, 5, false) + &fired(6, 5, true) + &fired(7, 6, false)), &[]);
-    caught(&(fired(5, 5, false) + &fired(6, 5, false)), FIRED_TWICE);
-    caught(&fired(5, 6, false), FIRED_EARLY);
+    assert_violates(&(fired(5, 5, false) + &fired(6, 5, false)), FIRED_TWICE);
+    assert_violates(&fired(5, 6, false), FIRED_EARLY);
 }
 
 /// A log in which an attempt starts after an event that should have prevented it.
@@ -323,12 +329,12 @@ fn stopped(how: &str) -> String {
 fn p15_attempt_after_a_pause_or_cancel() {
     for how in ["paused", "cancelling", "timingOut"] {
         let how = format!("workflow.{how} {{\"runId\":\"run_1\"}}");
-        caught(&stopped(&how), STARTED_AFTER_STOP);
+        assert_violates(&stopped(&how), STARTED_AFTER_STOP);
         let of_child = |child| {
             stopped(&how)
                 .replace("task_1-0\",\"runId\":\"run_1", &format!("task_{child}-0\",\"runId\":\"run_{child}"))
         };
-        caught(&of_child(2), STARTED_AFTER_STOP);
+        assert_violates(&of_child(2), STARTED_AFTER_STOP);
         let handler = if how.contains("paused") { vec![(15, STARTED_AFTER_STOP.name)] } else { vec![] };
         check_as(&Expected::default(), &of_child(3), &handler);
         let in_its_entry = stopped(&how).replace("3 task", "2 task");
@@ -345,7 +351,7 @@ fn p15_attempt_after_a_pause_or_cancel() {
     let own = r#"
         2 task.cancelling {"taskId":"task_1","deadline":"2026-01-01T00:00:09.000Z"}
         3 task.assigned {"taskId":"task_1","componentId":"c","token":1}"#;
-    caught(&attempts(own), STARTED_AFTER_STOP);
+    assert_violates(&attempts(own), STARTED_AFTER_STOP);
 }
 
 #[test]
@@ -354,12 +360,12 @@ fn p16_decided_twice() {
         "8 step.completed",
         "8 step.decided {\"runId\":\"run_1\",\"step\":1,\"value\":false}\n8 step.completed",
     );
-    caught(&again, DECIDED_TWICE);
+    assert_violates(&again, DECIDED_TWICE);
 }
 
 #[test]
-fn an_event_of_another_shape_is_refused_with_its_place() {
-    let log = Logged::events(r#"5 task.assigned {"taskId":"t","token":"one"}"#).log();
+fn a_malformed_event_is_reported_with_its_line() {
+    let log = LogBuilder::events(r#"5 task.assigned {"taskId":"t","token":"one"}"#).log();
     let error = check(&log, &Expected::default(), &mut Findings::default()).expect_err("a token is a number");
     assert!(format!("{error:#}").starts_with("events-n1.jsonl:1"), "{error:#}");
 }

@@ -4,7 +4,7 @@
 
 use std::collections::HashMap;
 
-use super::{Now, facts::Facts};
+use super::{Cursor, fields::EventData};
 use crate::verdict::{Harm, Rule};
 
 pub const FIRED_EARLY: Rule = Rule::new(14, "happened early");
@@ -19,53 +19,53 @@ pub(super) struct Timers {
 }
 
 impl Timers {
-    pub(super) fn note(&mut self, facts: &Facts, now: &mut Now<'_>) {
-        match now.kind() {
+    pub(super) fn observe(&mut self, fields: &EventData, cursor: &mut Cursor<'_>) {
+        match cursor.kind() {
             "step.timeAwaited" => {
-                if let (Some((run, step)), Some(until)) = (facts.step(), &facts.until) {
-                    self.waits.insert((run.to_owned(), step), (until.clone(), now.index));
+                if let (Some((run, step)), Some(until)) = (fields.step(), &fields.until) {
+                    self.waits.insert((run.to_owned(), step), (until.clone(), cursor.index));
                 }
             }
             "step.completed" => {
-                if let Some((run, step)) = facts.step() {
+                if let Some((run, step)) = fields.step() {
                     let due = self.waits.remove(&(run.to_owned(), step));
-                    not_before(due, now);
+                    not_before(due, cursor);
                 }
             }
             "component.lost" => {
-                if let (Some(component), Some(until)) = (facts.component_id.as_deref(), &facts.until) {
-                    self.graces.insert(component.to_owned(), (until.clone(), now.index));
+                if let (Some(component), Some(until)) = (fields.component_id.as_deref(), &fields.until) {
+                    self.graces.insert(component.to_owned(), (until.clone(), cursor.index));
                 }
             }
             "component.connected" => {
-                self.graces.remove(facts.component_id.as_deref().unwrap_or_default());
+                self.graces.remove(fields.component_id.as_deref().unwrap_or_default());
             }
             "component.disconnected" => {
-                let due = self.graces.remove(facts.component_id.as_deref().unwrap_or_default());
-                not_before(due, now);
+                let due = self.graces.remove(fields.component_id.as_deref().unwrap_or_default());
+                not_before(due, cursor);
             }
             "schedule.deleted" => {
-                self.fired.remove(facts.schedule.as_deref().unwrap_or_default());
+                self.fired.remove(fields.schedule.as_deref().unwrap_or_default());
             }
-            "schedule.fired" if !facts.manual => self.fired(facts, now),
+            "schedule.fired" if !fields.manual => self.fired(fields, cursor),
             _ => {}
         }
     }
 
-    fn fired(&mut self, facts: &Facts, now: &mut Now<'_>) {
-        let (Some(schedule), Some(instant)) = (&facts.schedule, &facts.instant) else { return };
-        if now.at() < instant.as_str() {
-            now.violated(FIRED_EARLY, format!("{instant} of {schedule}"), []);
+    fn fired(&mut self, fields: &EventData, cursor: &mut Cursor<'_>) {
+        let (Some(schedule), Some(instant)) = (&fields.schedule, &fields.instant) else { return };
+        if cursor.at() < instant.as_str() {
+            cursor.violated(FIRED_EARLY, format!("{instant} of {schedule}"), []);
         }
         let instants = self.fired.entry(schedule.clone()).or_default();
-        if let Some(before) = instants.insert(instant.clone(), now.index) {
-            now.violated(FIRED_TWICE, format!("{instant} of {schedule}"), [before]);
+        if let Some(before) = instants.insert(instant.clone(), cursor.index) {
+            cursor.violated(FIRED_TWICE, format!("{instant} of {schedule}"), [before]);
         }
     }
 }
 
-fn not_before(due: Option<(String, usize)>, now: &mut Now<'_>) {
-    if let Some((until, since)) = due.filter(|(until, _)| now.at() < until.as_str()) {
-        now.violated(FIRED_EARLY, format!("the step had to wait until {until}"), [since]);
+fn not_before(due: Option<(String, usize)>, cursor: &mut Cursor<'_>) {
+    if let Some((until, since)) = due.filter(|(until, _)| cursor.at() < until.as_str()) {
+        cursor.violated(FIRED_EARLY, format!("the step had to wait until {until}"), [since]);
     }
 }

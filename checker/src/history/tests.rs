@@ -12,7 +12,7 @@ fn of_text(text: &str) -> Result<History> {
 
 fn recorded() -> Vec<u8> {
     let recorder = Recorder::new(Vec::new());
-    let called = |op, at, call: &Call| recorder.called("c1", op, at, ("n2", call)).expect("memory");
+    let called = |op, at, call: &Call| recorder.called("c1", op, at, "n2", call).expect("memory");
     called(1, 10, &write("k", "a"));
     recorder.returned("c1", 1, 20, &done(7, 1)).expect("memory");
     called(2, 30, &read("k"));
@@ -24,7 +24,7 @@ fn recorded() -> Vec<u8> {
 }
 
 #[test]
-fn what_a_recorder_writes_is_read() {
+fn a_recorded_history_can_be_read_back() {
     let text = String::from_utf8(recorded()).expect("JSON");
     let history = of_text(&text).expect("a history");
     let outcomes: Vec<&Outcome> = history.ops.iter().map(|op| &op.outcome).collect();
@@ -39,7 +39,7 @@ fn what_a_recorder_writes_is_read() {
 }
 
 #[test]
-fn the_form_of_a_line_stays() {
+fn the_line_format_is_stable() {
     let text = String::from_utf8(recorded()).expect("JSON");
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(
@@ -65,7 +65,7 @@ fn a_killed_recorder_tears_its_last_line_only() {
 }
 
 #[test]
-fn what_is_no_history_is_refused_with_its_line() {
+fn an_invalid_history_is_rejected_with_its_line() {
     let called = |op: u64, value: &str| {
         format!(
             "{{\"process\":\"c\",\"op\":{op},\"at\":5,\"node\":\"n\",\"call\":{{\"write\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}}}\n"

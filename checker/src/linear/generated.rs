@@ -8,14 +8,14 @@ use super::*;
 use crate::{
     history::Answer,
     keys::Keys,
-    testing::{Dice, Logged, history, op},
+    testing::{LogBuilder, SplitMix64, history, op},
     witness,
 };
 
 /// A history with its log.
-struct Made {
+struct Generated {
     ops: Vec<Op>,
-    logged: Logged,
+    logged: LogBuilder,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -27,17 +27,17 @@ enum Fault {
 
 /// Generates a history of concurrent clients on one key. Each operation takes effect at a random time between
 /// its call and its return.
-fn make(dice: &mut Dice, (clients, operations): (u64, u64), fault: Fault) -> Made {
+fn make(rng: &mut SplitMix64, clients: u64, operations: u64, fault: Fault) -> Generated {
     let mut moments: Vec<(u64, usize)> = Vec::new();
     let mut ops: Vec<Op> = Vec::new();
     let mut free = vec![0_u64; clients as usize];
     for number in 0..operations {
-        let client = dice.roll(clients) as usize;
-        let called_at = free[client] + 1 + dice.roll(20);
-        let moment = called_at + 1 + dice.roll(30);
-        let returned_at = moment + 1 + dice.roll(30);
+        let client = rng.below(clients) as usize;
+        let called_at = free[client] + 1 + rng.below(20);
+        let moment = called_at + 1 + rng.below(30);
+        let returned_at = moment + 1 + rng.below(30);
         free[client] = returned_at;
-        let call = match dice.roll(10) {
+        let call = match rng.below(10) {
             0..4 => Call::Read { key: "k".to_owned() },
             4..7 => Call::Write { key: "k".to_owned(), value: number.into() },
             7..9 => Call::CompareAndSet { key: "k".to_owned(), version: 0, value: number.into() },
@@ -48,24 +48,24 @@ fn make(dice: &mut Dice, (clients, operations): (u64, u64), fault: Fault) -> Mad
     }
     moments.sort_unstable();
     let mut store = Store {
-        dice,
+        rng,
         register: (0, None),
         rev: 1,
-        logged: Logged::default(),
+        logged: LogBuilder::default(),
         forgets: fault == Fault::Forgets,
     };
     for (_, index) in moments {
         store.happen(&mut ops[index]);
     }
-    Made { logged: store.logged, ops }
+    Generated { logged: store.logged, ops }
 }
 
 /// The register, which also writes the log.
 struct Store<'a> {
-    dice: &'a mut Dice,
+    rng: &'a mut SplitMix64,
     register: (u64, Option<u64>),
     rev: u64,
-    logged: Logged,
+    logged: LogBuilder,
     forgets: bool,
 }
 
@@ -81,7 +81,7 @@ impl Store<'_> {
             }
             Call::CompareAndSet { version, value, .. } => {
                 // Usually expect the current version, so that most writes succeed.
-                *version = if self.dice.roll(3) > 0 { current } else { self.dice.roll(4) };
+                *version = if self.rng.below(3) > 0 { current } else { self.rng.below(4) };
                 if *version != current {
                     op.outcome = Outcome::Rejected { conflict: true };
                     return;
@@ -96,7 +96,7 @@ impl Store<'_> {
             Call::Write { value, .. } => value.as_u64(),
             Call::Start { .. } | Call::Report { .. } | Call::Send { .. } => return,
         };
-        match self.dice.roll(10) {
+        match self.rng.below(10) {
             // The outcome stays unknown in cases 0 and 1. The write takes effect only in case 1.
             0 => return,
             1 => {}
@@ -121,7 +121,7 @@ impl Store<'_> {
     }
 }
 
-fn by_witness(made: &Made) -> bool {
+fn by_witness(made: &Generated) -> bool {
     let mut findings = Findings::default();
     let log = made.logged.read(&mut findings);
     let keys = Keys::read(&log, &mut findings).expect("events");
@@ -165,19 +165,19 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
 #[test]
 fn histories_of_a_register_that_works_are_accepted() {
     for seed in seeds(100) {
-        let made = make(&mut Dice(seed), (1 + seed % 10, 100), Fault::Nothing);
+        let made = make(&mut SplitMix64(seed), 1 + seed % 10, 100, Fault::Nothing);
         assert!(by_search(&made.ops), "SEED={seed}");
         assert!(by_witness(&made), "SEED={seed}");
     }
 }
 
 #[test]
-fn the_search_says_what_trying_every_order_says() {
+fn the_search_agrees_with_brute_force() {
     let mut illegal = 0;
     for seed in seeds(3_000) {
-        let dice = &mut Dice(seed);
-        let mut made = make(dice, (3, 7), Fault::Nothing);
-        let value = dice.roll(7);
+        let rng = &mut SplitMix64(seed);
+        let mut made = make(rng, 3, 7, Fault::Nothing);
+        let value = rng.below(7);
         let is_read = |op: &&mut Op| op.call.is_read();
         if let Some(Op { outcome: Outcome::Ok(answer), .. }) = made.ops.iter_mut().find(is_read) {
             answer.value = (value > 0).then(|| value.into());
@@ -203,7 +203,7 @@ fn the_search_says_what_trying_every_order_says() {
 fn a_write_that_a_store_forgets_is_found() {
     let (mut forgotten, mut seen) = (0, 0);
     for seed in seeds(1_000) {
-        let made = make(&mut Dice(seed), (3, 7), Fault::Forgets);
+        let made = make(&mut SplitMix64(seed), 3, 7, Fault::Forgets);
         let legal = by_brute_force(&sorted(&made.ops), Register::default());
         assert_eq!(by_search(&made.ops), legal, "SEED={seed}");
         assert!(legal || !by_witness(&made), "SEED={seed}");
@@ -218,7 +218,7 @@ fn a_write_that_a_store_forgets_is_found() {
 fn many_operations_of_many_clients_are_decided() {
     for operations in [1_000, 5_000] {
         for faulty in [false, true] {
-            let mut made = make(&mut Dice(7), (10, operations), Fault::Nothing);
+            let mut made = make(&mut SplitMix64(7), 10, operations, Fault::Nothing);
             if faulty {
                 let last = made.ops.iter_mut().rfind(|op| op.call.is_read()).expect("there are reads");
                 last.outcome = Outcome::Ok(Answer { value: Some(1.into()), ..Answer::default() });

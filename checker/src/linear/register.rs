@@ -44,7 +44,7 @@ impl Action {
     }
 
     /// The version and value that the outcome reports. A deletion has no value.
-    pub fn told(self) -> Option<(u64, Option<u32>)> {
+    pub fn reported_version(self) -> Option<(u64, Option<u32>)> {
         match self {
             Action::Read { value: Some(value), version }
             | Action::Write { value, version }
@@ -55,7 +55,7 @@ impl Action {
     }
 
     /// The value that a read returned.
-    pub fn shown(self) -> Option<u32> {
+    pub fn read_value(self) -> Option<u32> {
         match self {
             Action::Read { value, .. } => value,
             Action::Write { .. }
@@ -78,10 +78,10 @@ pub struct Register {
 impl Register {
     /// The register after an operation, or `None` if the operation is impossible in this state.
     pub fn after(self, action: Action) -> Option<Register> {
-        let is_told = |version: Option<u64>, is: u64| version.is_none_or(|told| told == is);
+        let agrees = |version: Option<u64>, is: u64| version.is_none_or(|reported| reported == is);
         match action {
             Action::Read { value, version } => {
-                (value == self.value && is_told(version, self.current())).then_some(self)
+                (value == self.value && agrees(version, self.current())).then_some(self)
             }
             Action::Refused { version } => (version != self.current()).then_some(self),
             Action::Absent => self.value.is_none().then_some(self),
@@ -95,7 +95,7 @@ impl Register {
 
     fn change(self, value: Option<u32>, version: Option<u64>) -> Option<Register> {
         let made = self.version + 1;
-        version.is_none_or(|told| told == made).then_some(Register { version: made, value })
+        version.is_none_or(|reported| reported == made).then_some(Register { version: made, value })
     }
 
     /// The version that a compare-and-set sees. It is 0 if the key is absent.

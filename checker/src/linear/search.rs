@@ -10,7 +10,7 @@ use std::{
 use super::register::{Action, Register};
 
 /// The number of steps between two checks of the time limit.
-const STEPS_PER_LOOK: u64 = 4096;
+const STEPS_PER_TIME_CHECK: u64 = 4096;
 /// The size of a cache entry in bytes, excluding its bit set.
 const ENTRY_BYTES: usize = 64;
 
@@ -64,7 +64,7 @@ pub fn search(ops: &[Interval], limits: Limits) -> Verdict {
     let (mut steps, started) = (0_u64, Instant::now());
     while search.list.open_returns > 0 {
         steps += 1;
-        if steps.is_multiple_of(STEPS_PER_LOOK) && started.elapsed() > limits.time {
+        if steps.is_multiple_of(STEPS_PER_TIME_CHECK) && started.elapsed() > limits.time {
             return Verdict::Undecided("the time limit was reached");
         }
         if search.cache.bytes > limits.cache_bytes {
@@ -83,7 +83,7 @@ struct Search<'a> {
     cache: Cache,
     /// The value of each version, where an answer reports it. A write of another value cannot have created
     /// that version.
-    told: HashMap<u64, Option<u32>>,
+    known_values: HashMap<u64, Option<u32>>,
     /// The placed operations, each with the state before it.
     placed: Vec<(usize, Register)>,
     state: Register,
@@ -99,7 +99,7 @@ impl<'a> Search<'a> {
         Search {
             ops,
             cache: Cache::new(ops),
-            told: ops.iter().filter_map(|one| one.action.told()).collect(),
+            known_values: ops.iter().filter_map(|one| one.action.reported_version()).collect(),
             placed: Vec::new(),
             state: Register::default(),
             at: list.first(),
@@ -122,7 +122,7 @@ impl<'a> Search<'a> {
                 }
                 // Placing an operation that changes nothing never rules out a valid order. This placement has
                 // failed before, so the alternatives would fail too.
-                Some(next) if next == self.state => return self.take_back(),
+                Some(next) if next == self.state => return self.backtrack(),
                 Some(_) | None => self.at = self.list.next[self.at],
             }
             return true;
@@ -135,7 +135,7 @@ impl<'a> Search<'a> {
             let after = self.placed.last().map(|(op, _)| *op);
             self.best = Stuck { op, after, placed: self.placed.len() };
         }
-        self.take_back()
+        self.backtrack()
     }
 
     /// The state after an operation, if it can be placed next.
@@ -146,15 +146,16 @@ impl<'a> Search<'a> {
         }
         let next = self.state.after(action)?;
         let changes = next != self.state;
-        let contradicts = changes && self.told.get(&next.version).is_some_and(|value| *value != next.value);
+        let contradicts =
+            changes && self.known_values.get(&next.version).is_some_and(|value| *value != next.value);
         (!contradicts).then_some(next)
     }
 
     /// Undoes placements until it has undone one that changed the state. The search then tries the next
     /// candidate for that position.
-    fn take_back(&mut self) -> bool {
+    fn backtrack(&mut self) -> bool {
         while let Some((op, before)) = self.placed.pop() {
-            self.cache.take_back(op, before, self.state);
+            self.cache.backtrack(op, before, self.state);
             self.list.put_back(op);
             let changed = before != self.state;
             self.state = before;
@@ -300,12 +301,12 @@ impl Cache {
         if fresh {
             self.bytes += ENTRY_BYTES + 8 * length;
         } else {
-            self.take_back(op, state, next);
+            self.backtrack(op, state, next);
         }
         fresh
     }
 
-    fn take_back(&mut self, op: usize, state: Register, next: Register) {
+    fn backtrack(&mut self, op: usize, state: Register, next: Register) {
         self.uncover(op);
         if next.version > state.version {
             for open in self.bound_to.get(&state.version).cloned().unwrap_or_default() {

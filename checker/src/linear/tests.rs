@@ -104,7 +104,7 @@ fn compare_and_set_happens_on_its_version_and_is_refused_on_others() {
 }
 
 #[test]
-fn what_is_deleted_is_absent_and_its_version_goes_on() {
+fn a_deleted_key_is_absent_and_keeps_its_version_counter() {
     let ops = |outcome: Outcome, version| {
         vec![
             op("p", (10, 20), write("k", "a"), done(0, 1)),
@@ -132,7 +132,7 @@ fn keys_are_checked_separately_and_some_are_skipped() {
 }
 
 #[test]
-fn a_limit_that_is_reached_is_no_pass() {
+fn reaching_a_limit_is_not_a_pass() {
     let limits = Limits { cache_bytes: 0, ..Limits::default() };
     let ops = vec![op("p", (10, 20), write("k", "a"), yes()), op("p", (30, 40), read("k"), sees(Some("a")))];
     let mut findings = Findings::default();
@@ -141,7 +141,7 @@ fn a_limit_that_is_reached_is_no_pass() {
 }
 
 #[test]
-fn many_unknown_writes_do_not_multiply() {
+fn many_unknown_writes_do_not_blow_up_the_search() {
     let unknown = (0..40).map(|n| op("p", (n, n + 1), write("k", &n.to_string()), Outcome::Unknown));
     let never = op("q", (90, 99), read("k"), sees(Some("never")));
     refused(unknown.chain([never]).collect());

@@ -1,10 +1,10 @@
 //! Tests that valid logs are accepted, and that gaps, decreasing revs or times and differing nodes are found.
 
 use super::*;
-use crate::testing::{Folder, Logged};
+use crate::testing::{Folder, LogBuilder};
 
-fn good() -> Logged {
-    let mut logged = Logged::default();
+fn good() -> LogBuilder {
+    let mut logged = LogBuilder::default();
     logged.write(5, "k", 1, "a").write(6, "k", 2, "b").write(6, "l", 1, "c");
     logged
 }
@@ -22,7 +22,7 @@ fn check_nodes(nodes: &[&str], expected: &[(u8, &str)]) -> Log {
 }
 
 #[test]
-fn the_longest_log_of_equal_nodes_is_the_log() {
+fn the_longest_log_is_used_when_nodes_agree() {
     let (whole, mut short) = (good(), good());
     short.lines.pop();
     let log = check_nodes(&[&short.text(), &whole.text()], &[]);
@@ -41,14 +41,14 @@ fn p5_divergent_nodes() {
 
 #[test]
 fn names_missing_on_one_node_are_no_difference() {
-    let with = Logged::events(r#"5 workflow.started {"runId":"run_1","workflow":"w"}"#).text();
-    let without = Logged::events(r#"5 workflow.started {"runId":"run_1"}"#).text();
+    let with = LogBuilder::events(r#"5 workflow.started {"runId":"run_1","workflow":"w"}"#).text();
+    let without = LogBuilder::events(r#"5 workflow.started {"runId":"run_1"}"#).text();
     check_nodes(&[&with, &without], &[]);
     check_nodes(&[&with, &with.replace("\"w\"", "\"x\"")], &[(5, DIVERGENT.name)]);
 }
 
 #[test]
-fn p5_a_gap_or_a_double_in_the_log() {
+fn p5_a_gap_or_a_duplicate_in_the_log() {
     let mut gap = good();
     gap.lines.remove(1);
     check_nodes(&[&gap.text()], &[(5, GAP.name)]);
@@ -59,7 +59,7 @@ fn p5_a_gap_or_a_double_in_the_log() {
 
 #[test]
 fn p5_rev_falls_and_p14_time_falls() {
-    let mut falls = Logged::default();
+    let mut falls = LogBuilder::default();
     falls.write(6, "k", 1, "a").write(5, "l", 1, "c");
     check_nodes(&[&falls.text()], &[(5, REV_FALLS.name), (14, TIME_FALLS.name)]);
 }

@@ -3,14 +3,14 @@
 use super::*;
 use crate::{
     history::{Outcome, Recorder},
-    testing::{self, Logged, done, read, saw, write},
+    testing::{self, LogBuilder, done, read, saw, write},
     verdict::Verdict,
 };
 
 fn recorded(ops: &[(u64, &str, crate::history::Call, Outcome)]) -> String {
     let recorder = Recorder::new(Vec::new());
     for (number, (at, node, call, outcome)) in (0..).zip(ops) {
-        recorder.called("c1", number, *at, (node, call)).expect("memory");
+        recorder.called("c1", number, *at, node, call).expect("memory");
         recorder.returned("c1", number, at + 5, outcome).expect("memory");
     }
     String::from_utf8(recorder.into_inner()).expect("JSON")
@@ -24,7 +24,7 @@ fn good() -> testing::Folder {
         (50, "n1", write("k", "b"), done(6, 2)),
         (70, "n2", read("k"), saw(6, Some(("b", 2)))),
     ];
-    let log = Logged::default().write(5, "k", 1, "a").write(6, "k", 2, "b").text();
+    let log = LogBuilder::default().write(5, "k", 1, "a").write(6, "k", 2, "b").text();
     folder.write("history-1.jsonl", &recorded(&ops));
     folder.write("events-n1.jsonl", &log);
     folder.write("events-n2.jsonl", &log);
@@ -42,12 +42,12 @@ fn good() -> testing::Folder {
     folder
 }
 
-fn judge(folder: &testing::Folder) -> Result<Report> {
-    Folder::look(folder.path())?.judge(Limits::default())
+fn report_of(folder: &testing::Folder) -> Result<Report> {
+    Folder::scan(folder.path())?.check(Limits::default())
 }
 
 fn check(folder: &testing::Folder, verdict: Verdict) -> Report {
-    let report = judge(folder).expect("the recording can be read");
+    let report = report_of(folder).expect("the recording can be read");
     assert_eq!(report.verdict, verdict, "{report}");
     report
 }
@@ -65,7 +65,7 @@ fn a_good_folder_is_valid() {
 fn a_lost_write_is_a_violation_with_its_lines() {
     let folder = good();
     for node in ["events-n1.jsonl", "events-n2.jsonl"] {
-        folder.write(node, &Logged::default().write(5, "k", 1, "a").text());
+        folder.write(node, &LogBuilder::default().write(5, "k", 1, "a").text());
     }
     let report = check(&folder, Verdict::Violated);
     let text = report.to_string();
@@ -110,7 +110,7 @@ fn a_round_that_failed_before_its_end_is_void() {
 
 #[test]
 fn a_log_that_is_cut_off_is_a_violation() {
-    let short = Logged::default().write(5, "k", 1, "a").text();
+    let short = LogBuilder::default().write(5, "k", 1, "a").text();
     for text in [&*short, ""] {
         let folder = good();
         folder.write("events-n2.jsonl", text);
@@ -118,7 +118,10 @@ fn a_log_that_is_cut_off_is_a_violation() {
         assert!(report.contains("n2 is at rev 6 but exported nothing after event"), "{report}");
     }
     let folder = good();
-    folder.write("events-n2.jsonl", &Logged::default().write(5, "k", 1, "a").write(6, "k", 2, "b").lines[1]);
+    folder.write(
+        "events-n2.jsonl",
+        &LogBuilder::default().write(5, "k", 1, "a").write(6, "k", 2, "b").lines[1],
+    );
     let report = check(&folder, Verdict::Void).to_string();
     assert!(report.contains("events-n2.jsonl begins with event 2"), "{report}");
 }
@@ -127,15 +130,15 @@ fn a_log_that_is_cut_off_is_a_violation() {
 fn unreadable_input_is_reported_with_its_line() {
     let folder = good();
     folder.write("events-n2.jsonl", "{}\n");
-    let error = format!("{:#}", judge(&folder).expect_err("the line is not an event"));
+    let error = format!("{:#}", report_of(&folder).expect_err("the line is not an event"));
     assert!(error.starts_with("events-n2.jsonl:1"), "{error}");
-    assert!(Folder::look(Path::new("nowhere")).is_err());
+    assert!(Folder::scan(Path::new("nowhere")).is_err());
 }
 
 #[test]
 fn keys_with_unrecorded_writes_skip_the_linearizability_check() {
     let folder = good();
-    let mut log = Logged::default();
+    let mut log = LogBuilder::default();
     log.write(5, "k", 1, "a").write(6, "k", 2, "b");
     log.event(7, "state.changed", r#"{"key":"k","version":3,"oldValue":"b","expired":true}"#);
     for node in ["events-n1.jsonl", "events-n2.jsonl"] {

@@ -4,7 +4,7 @@
 use super::*;
 use crate::{
     receipts,
-    testing::{Folder, Logged, REJECTED, done, history, op, report, write},
+    testing::{Folder, LogBuilder, REJECTED, done, history, op, report, write},
 };
 
 /// A task whose first attempt times out and whose second attempt completes it.
@@ -20,16 +20,16 @@ fn accepted(rev: u64) -> Outcome {
     Outcome::Ok(crate::history::Answer { rev, ..Default::default() })
 }
 
-fn judged(log: &str, ops: Vec<Op>, got: &str) -> Findings {
+fn findings_of(log: &str, ops: Vec<Op>, got: &str) -> Findings {
     let (mut findings, folder) = (Findings::default(), Folder::new("results"));
     folder.write("receipts.jsonl", got);
     let receipts = receipts::read(&[folder.path().join("receipts.jsonl")]).expect("receipts");
-    check(&history(ops), &receipts, &Logged::events(log).log(), &mut findings).expect("events");
+    check(&history(ops), &receipts, &LogBuilder::events(log).log(), &mut findings).expect("events");
     findings
 }
 
-fn caught(log: &str, ops: Vec<Op>, rule: Rule) {
-    let findings = judged(log, ops, "");
+fn assert_violates(log: &str, ops: Vec<Op>, rule: Rule) {
+    let findings = findings_of(log, ops, "");
     assert_eq!(findings.broken(), [(rule.promise, rule.name)], "{}", findings.report());
 }
 
@@ -53,7 +53,7 @@ fn correct_results_pass_and_are_counted() {
         op("d", (90, 95), report("task_9", 2, "good"), accepted(7)),
     ];
     let got = r#"{"component":"c","at":20,"got":{"attempt":{"task":"task_9","token":1}}}"#;
-    let findings = judged(GOOD, ops, &format!("{got}\n"));
+    let findings = findings_of(GOOD, ops, &format!("{got}\n"));
     assert_eq!(findings.broken(), [], "{}", findings.report());
     let counts = findings.counts;
     assert_eq!((counts.results, counts.repeated), (1, 1));
@@ -62,20 +62,20 @@ fn correct_results_pass_and_are_counted() {
 
 #[test]
 fn p1_a_result_that_is_acknowledged_and_gone() {
-    caught(&GOOD.replace("\"good\"", "\"another\""), vec![good()], LOST_RESULT);
-    caught(GOOD, vec![op("d", (60, 70), report("task_9", 2, "good"), accepted(6))], LOST_RESULT);
+    assert_violates(&GOOD.replace("\"good\"", "\"another\""), vec![good()], LOST_RESULT);
+    assert_violates(GOOD, vec![op("d", (60, 70), report("task_9", 2, "good"), accepted(6))], LOST_RESULT);
 }
 
 #[test]
 fn the_result_of_a_cancelled_attempt_is_acknowledged_and_ignored() {
     let cancelled = GOOD.replace("7 task.completed", "7 task.cancelled").replace(r#","output":"good""#, "");
-    let findings = judged(&cancelled, vec![good()], "");
+    let findings = findings_of(&cancelled, vec![good()], "");
     assert_eq!(findings.broken(), [], "{}", findings.report());
 }
 
 #[test]
 fn p3_a_rejected_result_appears() {
-    caught(GOOD, vec![op("d", (60, 70), report("task_9", 2, "good"), REJECTED)], REJECTED_RESULT);
+    assert_violates(GOOD, vec![op("d", (60, 70), report("task_9", 2, "good"), REJECTED)], REJECTED_RESULT);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn p11_a_result_counts_twice() {
         "3 task.created",
         "2 task.completed {\"taskId\":\"task_8\",\"output\":\"good\"}\n3 task.created",
     );
-    let findings = judged(&twice, vec![good()], "");
+    let findings = findings_of(&twice, vec![good()], "");
     let broken = findings.broken();
     assert!(broken.contains(&(11, DOUBLED_RESULT.name)), "{}", findings.report());
 }
@@ -92,15 +92,23 @@ fn p11_a_result_counts_twice() {
 #[test]
 fn p11_a_stale_result_is_accepted() {
     // The log shows that the second attempt was completed with the token of the first.
-    caught(GOOD, vec![op("c", (20, 70), report("task_9", 1, "good"), accepted(7))], STALE_ACCEPTED);
-    caught(GOOD, vec![op("c", (20, 70), report("task_9", 1, "good"), Outcome::Unknown)], STALE_ACCEPTED);
+    assert_violates(GOOD, vec![op("c", (20, 70), report("task_9", 1, "good"), accepted(7))], STALE_ACCEPTED);
+    assert_violates(
+        GOOD,
+        vec![op("c", (20, 70), report("task_9", 1, "good"), Outcome::Unknown)],
+        STALE_ACCEPTED,
+    );
     // The attempt ended at rev 5, and a client had seen a later rev before this call.
     let kept = r#"
 3 task.assigned {"taskId":"task_9","componentId":"c","token":1}
 5 task.attemptFailed {"taskId":"task_9","token":1,"error":{"code":"X","message":"good"}}"#;
-    caught(kept, vec![known(), op("c", (58, 59), report("task_9", 1, "good"), accepted(5))], STALE_ACCEPTED);
+    assert_violates(
+        kept,
+        vec![known(), op("c", (58, 59), report("task_9", 1, "good"), accepted(5))],
+        STALE_ACCEPTED,
+    );
     // A token that was never assigned.
-    let findings = judged(GOOD, vec![op("c", (20, 70), report("task_9", 3, "good"), accepted(7))], "");
+    let findings = findings_of(GOOD, vec![op("c", (20, 70), report("task_9", 3, "good"), accepted(7))], "");
     assert_eq!(findings.broken(), [(11, STALE_ACCEPTED.name)], "{}", findings.report());
     assert_eq!((findings.counts.stale_offered, findings.counts.stale_accepted), (1, 1));
 }
@@ -109,9 +117,9 @@ fn p11_a_stale_result_is_accepted() {
 fn a_newer_attempt_proves_that_the_previous_one_ended() {
     let got = r#"{"component":"d","at":20,"got":{"attempt":{"task":"task_9","token":2}}}"#;
     let late = || op("c", (30, 40), report("task_9", 1, "late"), accepted(5));
-    let findings = judged(GOOD, vec![late()], &format!("{got}\n"));
+    let findings = findings_of(GOOD, vec![late()], &format!("{got}\n"));
     assert_eq!(findings.broken(), [(11, STALE_ACCEPTED.name)], "{}", findings.report());
-    assert_eq!(judged(GOOD, vec![late()], "").broken(), [], "the result may have arrived in time");
+    assert_eq!(findings_of(GOOD, vec![late()], "").broken(), [], "the result may have arrived in time");
 }
 
 #[test]
@@ -122,21 +130,21 @@ fn p11_an_attempt_that_was_never_assigned() {
         )
     };
     let never = [(11, NEVER_ASSIGNED.name)];
-    assert_eq!(judged(GOOD, Vec::new(), &got("c", 1)).broken(), []);
-    assert_eq!(judged(GOOD, Vec::new(), &got("c", 3)).broken(), never, "the log has no such attempt");
+    assert_eq!(findings_of(GOOD, Vec::new(), &got("c", 1)).broken(), []);
+    assert_eq!(findings_of(GOOD, Vec::new(), &got("c", 3)).broken(), never, "the log has no such attempt");
     assert_eq!(
-        judged(GOOD, Vec::new(), &got("c", 2)).broken(),
+        findings_of(GOOD, Vec::new(), &got("c", 2)).broken(),
         never,
         "the attempt belongs to another component"
     );
 }
 
 #[test]
-fn the_results_of_steps_are_known_by_run_and_place() {
+fn step_results_are_matched_by_run_and_index() {
     let log = r#"
 3 task.assigned {"taskId":"task_1-0","runId":"run_1","componentId":"c","token":1}
 5 step.completed {"runId":"run_1","step":0,"output":"good"}"#;
-    let told = |rev| vec![op("c", (20, 70), report("task_1-0", 1, "good"), accepted(rev))];
-    assert_eq!(judged(log, told(5), "").broken(), []);
-    caught(log, told(4), LOST_RESULT);
+    let logged = |rev| vec![op("c", (20, 70), report("task_1-0", 1, "good"), accepted(rev))];
+    assert_eq!(findings_of(log, logged(5), "").broken(), []);
+    assert_violates(log, logged(4), LOST_RESULT);
 }

@@ -1,10 +1,10 @@
 //! Tests that correct streams pass, and that each kind of error breaks the expected rule.
 
 use super::*;
-use crate::testing::{Folder, Logged};
+use crate::testing::{Folder, LogBuilder};
 
-fn logged() -> Logged {
-    let mut logged = Logged::default();
+fn logged() -> LogBuilder {
+    let mut logged = LogBuilder::default();
     logged.write(5, "a.x", 1, "1").write(6, "b", 1, "2").write(6, "a.y", 1, "3");
     logged.event(7, "workflow.started", r#"{"runId":"run_1"}"#);
     logged.write(8, "a.x", 2, "4");
@@ -30,11 +30,11 @@ fn check_until(to_the_end: bool, lines: &[&str], broken: &[(u8, &str)]) {
     folder.write("watch-1.jsonl", &lines.iter().map(line).collect::<Vec<_>>().join("\n"));
     let mut findings = Findings::default();
     let path = folder.path().join("watch-1.jsonl");
-    check(&path, (&logged.log(), to_the_end), &mut findings).expect("a watch");
+    check(&path, &logged.log(), to_the_end, &mut findings).expect("a watch");
     assert_eq!(findings.broken(), broken, "{}", findings.report());
 }
 
-fn caught(lines: &[&str], rule: Rule) {
+fn assert_violates(lines: &[&str], rule: Rule) {
     check_watch(lines, &[(17, rule.name)]);
 }
 
@@ -58,53 +58,53 @@ fn good_streams_pass() {
 fn a_stream_resumes_on_another_connection() {
     check_watch(&[ALL, "1", "2", r#"open ,"since":2"#, "3", "4", "5"], &[]);
     check_watch(&[ALL, "1", "2", r#"open ,"since":1"#, "2", "3"], &[]);
-    caught(&[ALL, "1", "2", r#"open ,"since":2"#, "4"], GAP);
-    caught(&[ALL, "1", "2", r#"open ,"since":2"#, "2"], TWICE);
+    assert_violates(&[ALL, "1", "2", r#"open ,"since":2"#, "4"], GAP);
+    assert_violates(&[ALL, "1", "2", r#"open ,"since":2"#, "2"], TWICE);
 }
 
 #[test]
 fn p17_watch_gap() {
-    caught(&[ALL, "1", "3"], GAP);
-    caught(&[ALL, "2"], GAP);
-    caught(&[KEYS, "1", "5"], GAP);
-    caught(&[KEYS, "1", "bookmark 4"], GAP);
-    caught(&[ALL, "1", "2", "3", "bookmark 5"], GAP);
-    caught(&[r#"open ,"rev":5"#, "3"], GAP);
-    caught(&[r#"open ,"rev":5"#, "2", "3", "bookmark 5"], GAP);
+    assert_violates(&[ALL, "1", "3"], GAP);
+    assert_violates(&[ALL, "2"], GAP);
+    assert_violates(&[KEYS, "1", "5"], GAP);
+    assert_violates(&[KEYS, "1", "bookmark 4"], GAP);
+    assert_violates(&[ALL, "1", "2", "3", "bookmark 5"], GAP);
+    assert_violates(&[r#"open ,"rev":5"#, "3"], GAP);
+    assert_violates(&[r#"open ,"rev":5"#, "2", "3", "bookmark 5"], GAP);
 }
 
 #[test]
-fn p17_a_reset_excuses_nothing_that_the_log_has() {
-    caught(&[ALL, "reset 4", "4", "5"], GAP);
-    caught(&[KEYS, "1", "reset 4", "5"], GAP);
-    caught(&[ALL, "1", "2", "reset 2"], REORDERED);
+fn p17_a_reset_must_not_skip_events_of_the_log() {
+    assert_violates(&[ALL, "reset 4", "4", "5"], GAP);
+    assert_violates(&[KEYS, "1", "reset 4", "5"], GAP);
+    assert_violates(&[ALL, "1", "2", "reset 2"], REORDERED);
 }
 
 #[test]
 fn p17_watch_duplicate() {
-    caught(&[ALL, "1", "1"], TWICE);
-    caught(&[ALL, "1", "2", "3", "bookmark 3", "3"], TWICE);
+    assert_violates(&[ALL, "1", "1"], TWICE);
+    assert_violates(&[ALL, "1", "2", "3", "bookmark 3", "3"], TWICE);
 }
 
 #[test]
 fn p17_watch_reorder() {
-    caught(&[KEYS, "1", "3", "1"], REORDERED);
-    caught(&[ALL, "1", "2", "3", "4", "bookmark 3"], REORDERED);
+    assert_violates(&[KEYS, "1", "3", "1"], REORDERED);
+    assert_violates(&[ALL, "1", "2", "3", "4", "bookmark 3"], REORDERED);
 }
 
 #[test]
-fn p17_what_was_never_committed() {
+fn p17_an_uncommitted_event() {
     let never = r#"{"event":{"seq":6,"rev":9,"type":"x","at":"2026-01-01T00:00:09.000Z","data":{}}}"#;
-    caught(&[ALL, "1", never], NOT_IN_THE_LOG);
+    assert_violates(&[ALL, "1", never], NOT_IN_THE_LOG);
     let other = r#"{"event":{"seq":1,"rev":9,"type":"x","at":"2026-01-01T00:00:09.000Z","data":{}}}"#;
-    caught(&[ALL, other], DIFFERS_FROM_LOG);
+    assert_violates(&[ALL, other], DIFFERS_FROM_LOG);
 }
 
 #[test]
-fn p17_what_was_not_asked_for() {
-    caught(&[KEYS, "1", "2"], NOT_ASKED_FOR);
-    caught(&[KEYS, "1", "3", "4"], NOT_ASKED_FOR);
-    caught(&[r#"open ,"rev":5"#, "1"], NOT_ASKED_FOR);
+fn p17_an_unrequested_event() {
+    assert_violates(&[KEYS, "1", "2"], NOT_ASKED_FOR);
+    assert_violates(&[KEYS, "1", "3", "4"], NOT_ASKED_FOR);
+    assert_violates(&[r#"open ,"rev":5"#, "1"], NOT_ASKED_FOR);
 }
 
 #[test]
@@ -120,17 +120,17 @@ fn p17_a_stream_that_stops_before_the_end_or_is_silent() {
 }
 
 #[test]
-fn p17_a_rev_torn_apart() {
-    caught(&[ALL, "1", "2", "bookmark 2", "3"], REV_SPLIT);
+fn p17_a_rev_split_by_a_bookmark() {
+    assert_violates(&[ALL, "1", "2", "bookmark 2", "3"], REV_SPLIT);
     check_watch(&[r#"open ,"since":0,"key":"b""#, "2", "bookmark 2"], &[]);
 }
 
 #[test]
-fn a_watch_begins_with_its_opening() {
+fn a_watch_must_begin_with_an_open_line() {
     let folder = Folder::new("watch");
     folder.write("watch-1.jsonl", "{\"bookmark\":1}\n");
     let path = folder.path().join("watch-1.jsonl");
-    let checked = check(&path, (&logged().log(), false), &mut Findings::default());
+    let checked = check(&path, &logged().log(), false, &mut Findings::default());
     assert!(
         format!("{:#}", checked.expect_err("the first line does not open the watch"))
             .starts_with("watch-1.jsonl:1")

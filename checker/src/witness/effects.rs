@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::{
     history::{Call, History, Op, Outcome},
     keys::{Change, Keys, Origin},
-    lines::Shown,
+    lines::Quote,
     log::Log,
     verdict::{Findings, Harm, Rule},
 };
@@ -39,9 +39,9 @@ pub(super) fn check(history: &History, log: &Log, keys: &Keys, findings: &mut Fi
         of_key.entry(key).or_default();
     }
     for (key, ops) in of_key {
-        let mut judge = Judge { log, changes: keys.of(key), findings };
-        judge.values(&ops);
-        judge.deletions(&ops);
+        let mut checker = Checker { log, changes: keys.of(key), findings };
+        checker.values(&ops);
+        checker.deletions(&ops);
     }
 }
 
@@ -50,13 +50,13 @@ fn folder(key: &str) -> Option<&str> {
     key.rsplit_once('.').map(|(folder, _)| folder)
 }
 
-struct Judge<'a> {
+struct Checker<'a> {
     log: &'a Log,
     changes: &'a [Change],
     findings: &'a mut Findings,
 }
 
-impl Judge<'_> {
+impl Checker<'_> {
     fn values(&mut self, ops: &[&Op]) {
         let mut happened: HashMap<String, Vec<usize>> = HashMap::new();
         for (at, change) in
@@ -137,7 +137,7 @@ impl Judge<'_> {
             }
         }
         if left.len() > unknown {
-            let what = format!("{} deletions, of which {unknown} may be by unknown outcomes", left.len());
+            let what = format!("{} deletions, but only {unknown} calls with an unknown outcome", left.len());
             let rule = if rejected.is_some() { REJECTED_APPEARS } else { UNREQUESTED_WRITE };
             self.violated(rule, what, rejected, &left);
         }
@@ -152,8 +152,8 @@ impl Judge<'_> {
     }
 
     fn violated(&mut self, rule: Rule, what: String, op: Option<&Op>, places: &[usize]) {
-        let mut lines: Vec<Shown> = op.map(Op::shown).unwrap_or_default();
-        lines.extend(places.iter().take(3).map(|at| self.log.shown(self.changes[*at].index)));
+        let mut lines: Vec<Quote> = op.map(Op::quote).unwrap_or_default();
+        lines.extend(places.iter().take(3).map(|at| self.log.quote(self.changes[*at].index)));
         self.findings.violated(rule, what, lines);
     }
 }

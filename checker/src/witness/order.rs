@@ -19,12 +19,12 @@ pub const OUT_OF_ORDER: Rule =
     Rule::new(2, "older than an operation that had ended before").harms(Harm::Stale);
 
 /// Checks every answer.
-pub(super) fn check(history: &History, (log, keys): (&Log, &Keys), findings: &mut Findings) {
+pub(super) fn check(history: &History, log: &Log, keys: &Keys, findings: &mut Findings) {
     let begins = begins(history);
     let mut called: Vec<Placed<'_>> = Vec::new();
     for op in &history.ops {
         let (Some(answer), Some(end)) = (op.ok(), op.returned_at()) else { continue };
-        let begin = op.call.once().map_or(op.called_at, |once| begins[once]);
+        let begin = op.call.deduplication_key().map_or(op.called_at, |once| begins[once]);
         called.push(Placed { op, begin, end, rev: answer.rev });
     }
     called.sort_by_key(|placed| placed.begin);
@@ -36,8 +36,8 @@ pub(super) fn check(history: &History, (log, keys): (&Log, &Keys), findings: &mu
         while let Some(earlier) = ended.next_if(|earlier| called[*earlier].end < called[index].begin) {
             newest.note(&called[earlier]);
         }
-        let mut judge = Judge { log, keys, findings, newest: &newest };
-        called[index].rev = judge.place(&called[index]);
+        let mut checker = Checker { log, keys, findings, newest: &newest };
+        called[index].rev = checker.place(&called[index]);
     }
 }
 
@@ -46,7 +46,7 @@ pub(super) fn check(history: &History, (log, keys): (&Log, &Keys), findings: &mu
 fn begins(history: &History) -> HashMap<&str, u64> {
     let mut begins = HashMap::new();
     for op in &history.ops {
-        if let Some(once) = op.call.once() {
+        if let Some(once) = op.call.deduplication_key() {
             let begin = begins.entry(once).or_insert(op.called_at);
             *begin = op.called_at.min(*begin);
         }
@@ -86,14 +86,14 @@ impl<'a> Newest<'a> {
     }
 }
 
-struct Judge<'a> {
+struct Checker<'a> {
     log: &'a Log,
     keys: &'a Keys,
     findings: &'a mut Findings,
     newest: &'a Newest<'a>,
 }
 
-impl Judge<'_> {
+impl Checker<'_> {
     /// Returns the position of an operation in the log. This is the rev of its answer, but a read may be
     /// placed earlier.
     fn place(&mut self, placed: &Placed<'_>) -> u64 {
@@ -109,7 +109,7 @@ impl Judge<'_> {
         };
         if let Some((rule, earlier)) = broken {
             let what = format!("rev {rev} after rev {} had been answered", earlier.rev);
-            self.findings.violated(rule, what, [earlier.op.shown(), op.shown()].concat());
+            self.findings.violated(rule, what, [earlier.op.quote(), op.quote()].concat());
             return rev;
         }
         if op.call.is_read() { self.place_read(op) } else { rev }
@@ -127,14 +127,14 @@ impl Judge<'_> {
             STALE_READ if goes_back => (GOES_BACK, own.copied()),
             rule => (rule, self.newest.any),
         };
-        let mut lines = earlier.map(|earlier| earlier.op.shown()).unwrap_or_default();
-        lines.extend(op.shown());
-        lines.extend(misplaced.changes.iter().map(|change| self.log.shown(change.index)));
+        let mut lines = earlier.map(|earlier| earlier.op.quote()).unwrap_or_default();
+        lines.extend(op.quote());
+        lines.extend(misplaced.changes.iter().map(|change| self.log.quote(change.index)));
         self.findings.violated(rule, misplaced.what, lines);
         oldest
     }
 }
 
 fn is_repeated(one: &Op, other: &Op) -> bool {
-    one.call.once().is_some() && one.call == other.call
+    one.call.deduplication_key().is_some() && one.call == other.call
 }

@@ -28,30 +28,30 @@ pub(super) fn place<'a>(op: &Op, keys: &'a Keys, oldest: u64) -> Result<u64, Mis
     let (Some(answer), Some(key)) = (op.ok(), op.call.key()) else { return Ok(oldest) };
     let changes = keys.of(key);
     let current = keys.at(key, oldest);
-    if shows(answer, current) {
+    if matches_state(answer, current) {
         return Ok(oldest);
     }
     let later = &changes[changes.partition_point(|change| change.rev <= oldest)..];
     let until_then = later.iter().take_while(|change| change.rev <= answer.rev);
-    if let Some(change) = { until_then }.find(|change| shows(answer, Some(change))) {
+    if let Some(change) = { until_then }.find(|change| matches_state(answer, Some(change))) {
         return Ok(change.rev);
     }
-    let shown = changes.iter().rfind(|change| shows(answer, Some(change)));
-    let rule = match shown {
+    let returned = changes.iter().rfind(|change| matches_state(answer, Some(change)));
+    let rule = match returned {
         Some(change) if change.rev > answer.rev => FUTURE_READ,
-        None if !shows(answer, None) => WRONG_READ,
+        None if !matches_state(answer, None) => WRONG_READ,
         Some(_) | None => STALE_READ,
     };
     let value = current.and_then(|change| change.value.as_ref());
     let value = value.map_or_else(|| "absent".to_owned(), ToString::to_string);
     let what = format!("{key} was {value} at rev {oldest}, which had been answered before");
-    Err(Misplaced { rule, what, changes: current.into_iter().chain(shown).collect() })
+    Err(Misplaced { rule, what, changes: current.into_iter().chain(returned).collect() })
 }
 
 /// Whether an answer matches the state of the key after `change`. `None` means the state before the first
 /// change.
-fn shows(answer: &Answer, change: Option<&Change>) -> bool {
+fn matches_state(answer: &Answer, change: Option<&Change>) -> bool {
     let value = change.and_then(|change| change.value.as_ref());
     let version = change.filter(|change| change.value.is_some()).map(|change| change.version);
-    answer.value.as_ref() == value && answer.version.is_none_or(|told| Some(told) == version)
+    answer.value.as_ref() == value && answer.version.is_none_or(|reported| Some(reported) == version)
 }

@@ -72,12 +72,12 @@ pub(super) fn check(history: &History, log: &Log, findings: &mut Findings) -> Re
     }
     let effects = Effects::read(log)?;
     for (key, calls) in calls {
-        one_key(key, &calls, &effects, (log, findings));
+        one_key(key, &calls, &effects, log, findings);
     }
     Ok(())
 }
 
-fn one_key(key: &str, calls: &[(Started, &Op)], effects: &Effects, (log, findings): (&Log, &mut Findings)) {
+fn one_key(key: &str, calls: &[(Started, &Op)], effects: &Effects, log: &Log, findings: &mut Findings) {
     let mut places: BTreeSet<usize> = BTreeSet::new();
     for (what, _) in calls {
         places.extend(effects.by_key.get(&(*what, key.to_owned())).into_iter().flatten());
@@ -93,22 +93,22 @@ fn one_key(key: &str, calls: &[(Started, &Op)], effects: &Effects, (log, finding
         places.extend(created);
         if !created.iter().any(|index| log.events[*index].rev == *rev) {
             let what = format!("`{id}`, acknowledged at rev {rev}");
-            let shown = created.iter().map(|index| log.shown(*index));
-            findings.violated(LOST_START, what, op.shown().into_iter().chain(shown).collect());
+            let quoted = created.iter().map(|index| log.quote(*index));
+            findings.violated(LOST_START, what, op.quote().into_iter().chain(quoted).collect());
         }
     }
-    let shown = || places.iter().take(3).map(|index| log.shown(*index));
+    let quoted = || places.iter().take(3).map(|index| log.quote(*index));
     if places.len() > 1 {
         let what = format!("the key `{key}` has {} effects", places.len());
-        findings.violated(DOUBLED_START, what, calls[0].1.shown().into_iter().chain(shown()).collect());
+        findings.violated(DOUBLED_START, what, calls[0].1.quote().into_iter().chain(quoted()).collect());
     }
     if let Some(other) = answers.iter().find(|(_, id, rev)| (*id, *rev) != (answers[0].1, answers[0].2)) {
-        let lines = [answers[0].0.shown(), other.0.shown()].concat();
+        let lines = [answers[0].0.quote(), other.0.quote()].concat();
         findings.violated(ANSWERS_DIFFER, format!("the key `{key}`"), lines);
     }
     let rejected = calls.iter().all(|(_, op)| matches!(op.outcome, Outcome::Rejected { .. }));
     if rejected && !places.is_empty() {
-        let lines = calls[0].1.shown().into_iter().chain(shown()).collect();
+        let lines = calls[0].1.quote().into_iter().chain(quoted()).collect();
         findings.violated(REJECTED_START, format!("the key `{key}`"), lines);
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     testing::*,
 };
 
-fn check(ops: Vec<Op>, logged: &Logged, expected: &[(u8, &str)]) {
+fn check(ops: Vec<Op>, logged: &LogBuilder, expected: &[(u8, &str)]) {
     let mut findings = Findings::default();
     let log = logged.log();
     let keys = Keys::read(&log, &mut findings).expect("events");
@@ -14,8 +14,8 @@ fn check(ops: Vec<Op>, logged: &Logged, expected: &[(u8, &str)]) {
     assert_eq!(findings.broken(), expected, "{}", findings.report());
 }
 
-fn two_writes() -> Logged {
-    Logged::default().write(5, "k", 1, "a").write(7, "k", 2, "b").clone()
+fn two_writes() -> LogBuilder {
+    LogBuilder::default().write(5, "k", 1, "a").write(7, "k", 2, "b").clone()
 }
 
 #[test]
@@ -39,8 +39,8 @@ fn a_good_history_passes() {
 #[test]
 fn p1_lost_write() {
     let lost = op("p", (60, 70), write("k", "c"), done(9, 3));
-    check(vec![lost], &Logged::default(), &[(1, LOST_WRITE.name)]);
-    check(vec![op("p", (60, 70), delete("k"), done(9, 3))], &Logged::default(), &[(1, LOST_WRITE.name)]);
+    check(vec![lost], &LogBuilder::default(), &[(1, LOST_WRITE.name)]);
+    check(vec![op("p", (60, 70), delete("k"), done(9, 3))], &LogBuilder::default(), &[(1, LOST_WRITE.name)]);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn p1_write_at_another_rev_than_answered() {
 #[test]
 fn p2_a_write_to_an_unused_key() {
     let ops = || vec![op("p", (10, 20), write("hot.a", "a"), done(5, 1))];
-    let beside = |key: &str| Logged::default().write(5, "hot.a", 1, "a").write(6, key, 1, "z").clone();
+    let beside = |key: &str| LogBuilder::default().write(5, "hot.a", 1, "a").write(6, key, 1, "z").clone();
     check(ops(), &beside("hot.b"), &[(2, UNREQUESTED_WRITE.name)]);
     check(ops(), &beside("cold.b"), &[]);
     check(ops(), &beside("hot"), &[]);
@@ -76,7 +76,7 @@ fn p4_doubled_write() {
 }
 
 #[test]
-fn a_value_that_is_brought_back_is_no_double() {
+fn a_restored_value_is_not_a_duplicate() {
     let mut logged = two_writes();
     let data = r#"{"key":"k","version":3,"oldValue":"b","newValue":"a","restoredFrom":1}"#;
     logged.event(9, "state.changed", data);
@@ -99,7 +99,7 @@ fn p2_stale_read() {
 }
 
 #[test]
-fn p2_stale_read_that_tells_its_rev() {
+fn p2_stale_read_with_an_old_rev() {
     let ops = vec![
         op("p", (10, 20), write("k", "a"), done(5, 1)),
         op("p", (30, 40), write("k", "b"), done(7, 2)),
@@ -109,7 +109,7 @@ fn p2_stale_read_that_tells_its_rev() {
 }
 
 #[test]
-fn p2_reads_of_the_future_and_of_what_never_was() {
+fn p2_reads_of_future_or_unwritten_values() {
     let ops = |value| {
         vec![
             op("p", (10, 20), write("k", "a"), done(5, 1)),
@@ -155,7 +155,7 @@ fn the_rev_of_a_read_may_be_newer_than_its_value() {
 
 #[test]
 fn p2_a_read_of_absence_between_two_deletions() {
-    let logged = Logged::default()
+    let logged = LogBuilder::default()
         .write(5, "k", 1, "a")
         .delete(6, "k", 2)
         .write(7, "k", 3, "b")
@@ -184,20 +184,20 @@ fn p2_writes_against_real_time() {
         ]
     };
     check(ops(5, 7), &two_writes(), &[(2, OUT_OF_ORDER.name)]);
-    let one_entry = Logged::default().write(5, "k", 1, "a").write(5, "k", 2, "b").clone();
+    let one_entry = LogBuilder::default().write(5, "k", 1, "a").write(5, "k", 2, "b").clone();
     check(ops(5, 5), &one_entry, &[(2, OUT_OF_ORDER.name)]);
 }
 
 #[test]
-fn writes_at_once_may_share_an_entry() {
-    let one_entry = Logged::default().write(5, "k", 1, "a").write(5, "k", 2, "b").clone();
+fn concurrent_writes_may_share_a_log_entry() {
+    let one_entry = LogBuilder::default().write(5, "k", 1, "a").write(5, "k", 2, "b").clone();
     let ops =
         vec![op("p", (10, 40), write("k", "a"), done(5, 1)), op("q", (10, 20), write("k", "b"), done(5, 2))];
     check(ops, &one_entry, &[]);
 }
 
 #[test]
-fn p3_rejected_that_appears() {
+fn p3_a_rejected_write_appears() {
     let ops = |outcome: Outcome| {
         vec![
             op("p", (10, 20), write("k", "a"), done(5, 1)),
@@ -206,7 +206,7 @@ fn p3_rejected_that_appears() {
     };
     check(ops(Outcome::Unknown), &two_writes(), &[]);
     check(ops(REJECTED), &two_writes(), &[(3, REJECTED_APPEARS.name)]);
-    let deleted = Logged::default().write(5, "k", 1, "a").delete(7, "k", 2).clone();
+    let deleted = LogBuilder::default().write(5, "k", 1, "a").delete(7, "k", 2).clone();
     let ops = vec![op("p", (10, 20), write("k", "a"), done(5, 1)), op("q", (10, 20), delete("k"), REJECTED)];
     check(ops, &deleted, &[(3, REJECTED_APPEARS.name)]);
 }
@@ -229,8 +229,8 @@ fn p2_compare_and_set_on_another_version() {
     check(ops(0), &two_writes(), &[(2, WRONG_COMPARE.name)]);
 }
 
-fn runs(created: &[(u64, &str, &str)]) -> Logged {
-    let mut logged = Logged::default();
+fn runs(created: &[(u64, &str, &str)]) -> LogBuilder {
+    let mut logged = LogBuilder::default();
     for (rev, id, key) in created {
         let data = format!(r#"{{"runId":"{id}","labels":{{"key":"{key}"}}}}"#);
         logged.event(*rev, "workflow.created", &data);
@@ -275,7 +275,7 @@ fn p4_two_answers_to_one_key() {
 #[test]
 fn p1_lost_start_and_p3_rejected_start() {
     let lost = vec![op("p", (10, 20), start("once"), began(5, "run_1"))];
-    check(lost, &Logged::default(), &[(1, LOST_START.name)]);
+    check(lost, &LogBuilder::default(), &[(1, LOST_START.name)]);
     let rejected = vec![op("p", (10, 20), start("once"), REJECTED)];
     check(rejected, &runs(&[(5, "run_1", "once")]), &[(3, REJECTED_START.name)]);
 }

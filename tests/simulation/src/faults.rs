@@ -10,10 +10,10 @@ use orc_runtime::simulation;
 use turmoil::Sim;
 
 use crate::{
+    harness::{Harness, Phase, Replacement},
     kinds::{ALL, Kind, link, lose},
     nodes::{self, Nodes, host},
     power,
-    scene::{Order, Phase, Scene},
 };
 
 /// The time between two faults and the duration of a fault, in milliseconds.
@@ -22,10 +22,10 @@ const LASTS: std::ops::Range<u64> = 100..6000;
 /// The duration of a long fault, and the time within which the cluster must recover from it. The fault lasts
 /// twice the recovery time, so a write just after its start cannot pass for a recovery.
 const LONG: Duration = Duration::from_secs(16);
-const OVERCOME_WITHIN: Duration = Duration::from_secs(8);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
 const LATENCY_MAX: Duration = Duration::from_millis(3);
 /// A delay longer than any simulation, used to prevent further faults.
-const BEYOND: Duration = Duration::from_secs(3600);
+const NEVER: Duration = Duration::from_secs(3600);
 
 /// A membership change in progress.
 struct Change {
@@ -45,7 +45,7 @@ struct Active {
 
 /// The faults of one simulation.
 pub struct Faults {
-    scene: Rc<Scene>,
+    harness: Rc<Harness>,
     nodes: Rc<Nodes>,
     rng: Rng,
     kinds: Vec<Kind>,
@@ -63,13 +63,14 @@ pub struct Faults {
 impl Faults {
     /// Chooses the kinds of faults for this seed.
     pub fn new(
-        scene: Rc<Scene>,
+        harness: Rc<Harness>,
         nodes: Rc<Nodes>,
         mut rng: Rng,
-        (lasts, only): (Duration, &[Kind]),
+        lasts: Duration,
+        only: &[Kind],
     ) -> Faults {
         let mut kinds = if only.is_empty() { ALL.to_vec() } else { only.to_vec() };
-        kinds.retain(|kind| *kind != Kind::Bridge || scene.nodes >= 5);
+        kinds.retain(|kind| *kind != Kind::Bridge || harness.nodes >= 5);
         rng.shuffle(&mut kinds);
         kinds.truncate(rng.usize(1..=5).max(only.len()));
         // Without an election no node votes, so add a fault that forces elections.
@@ -78,7 +79,7 @@ impl Faults {
         }
         tracing::info!(?kinds, "faults of this seed");
         Faults {
-            scene,
+            harness,
             nodes,
             rng,
             kinds,
@@ -95,16 +96,18 @@ impl Faults {
     /// Starts and ends the faults that are due. Called after each step of the simulation.
     pub fn advance(&mut self, sim: &mut Sim<'_>) -> Result<()> {
         let now = sim.elapsed();
-        self.go_on_changing(sim, now)?;
-        match self.scene.phase() {
+        self.advance_membership_change(sim, now)?;
+        match self.harness.phase() {
             Phase::Faults => {
                 let ends = *self.ends.get_or_insert(now + self.lasts);
                 if now >= ends {
-                    return self.calm(sim);
+                    return self.end_all(sim);
                 }
             }
-            Phase::Whole if !self.scene.down.borrow().is_empty() => return self.start_all(sim),
-            Phase::Founding | Phase::Calm | Phase::Ending | Phase::Whole | Phase::Over => return Ok(()),
+            Phase::Convergence if !self.harness.down.borrow().is_empty() => return self.start_all(sim),
+            Phase::Bootstrap | Phase::Recovery | Phase::Ending | Phase::Convergence | Phase::Over => {
+                return Ok(());
+            }
         }
         self.flap(sim, now);
         self.cut_voters(sim)?;
@@ -112,7 +115,7 @@ impl Faults {
             let active = self.active.remove(place);
             self.end(sim, active)?;
         }
-        let alone = self.active.iter().any(|active| active.kind.is_alone());
+        let alone = self.active.iter().any(|active| active.kind.is_exclusive());
         if now >= self.next && self.active.len() < 2 && !alone {
             self.next = now + Duration::from_millis(self.rng.u64(PAUSE));
             self.begin(sim, now)?;
@@ -122,10 +125,10 @@ impl Faults {
 
     fn begin(&mut self, sim: &mut Sim<'_>, now: Duration) -> Result<()> {
         let Some(kind) = self.rng.choice(&self.kinds).copied() else { return Ok(()) };
-        let all = self.scene.members();
+        let all = self.harness.members();
         let busy = self.busy();
         let any = self.rng.choice(&all).copied().unwrap_or(1);
-        let leader = self.scene.leader.get().filter(|leader| all.contains(leader));
+        let leader = self.harness.leader.get().filter(|leader| all.contains(leader));
         let node = leader.filter(|_| self.rng.bool()).unwrap_or(any);
         let other = all[(all.iter().position(|other| *other == node).unwrap_or(0) + 1) % all.len()];
         let nodes = match kind {
@@ -137,11 +140,11 @@ impl Faults {
         };
         // The cluster must overcome a long fault, so no other fault may happen at the same time.
         let changing = self.change.is_some();
-        let crowded = kind.is_alone() && !self.active.is_empty()
+        let crowded = kind.is_exclusive() && !self.active.is_empty()
             || kind.is_long() && (changing || leader != Some(node));
-        let repeated = kind.is_weather() && self.active.iter().any(|active| active.kind == kind)
+        let repeated = kind.can_overlap() && self.active.iter().any(|active| active.kind == kind)
             || kind == Kind::Members && changing;
-        let held = !kind.is_weather() && nodes.iter().any(|node| busy.contains(node));
+        let held = !kind.can_overlap() && nodes.iter().any(|node| busy.contains(node));
         if crowded || repeated || held {
             return Ok(());
         }
@@ -183,10 +186,10 @@ impl Faults {
             Kind::PowerAtVote => drop(simulation::votes_given()),
             Kind::Members => {}
         }
-        self.scene.written.set((now, Duration::ZERO));
+        self.harness.written.set((now, Duration::ZERO));
         let until = now + Duration::from_millis(lasts);
         let flap = (true, now + Duration::from_millis(self.rng.u64(100..1500)));
-        self.active.push(Active { kind, nodes, since: self.scene_now(now), until, flap });
+        self.active.push(Active { kind, nodes, since: self.nanos(now), until, flap });
         Ok(())
     }
 
@@ -195,7 +198,7 @@ impl Faults {
         let off = self.rng.i64(-3_600_000..3_600_000);
         self.nodes.skew(node, off);
         // If most clocks are wrong, the cluster cannot recognize the jump.
-        let leaps = off > 0 && 2 * self.nodes.wrong_clocks() < self.scene.nodes && self.rng.bool();
+        let leaps = off > 0 && 2 * self.nodes.wrong_clocks() < self.harness.nodes && self.rng.bool();
         if leaps {
             self.nodes.leap(node, Duration::from_millis(off.unsigned_abs()));
         }
@@ -209,10 +212,10 @@ impl Faults {
         match kind {
             Kind::Kill | Kind::Power | Kind::PowerAll => {
                 // Nodes that were removed and switched off meanwhile are not restarted.
-                let members = self.scene.members();
+                let members = self.harness.members();
                 nodes.iter().filter(|node| members.contains(node)).for_each(|node| sim.bounce(host(*node)));
-                if kind == Kind::PowerAll && 2 * self.nodes.wrong_clocks() >= self.scene.nodes {
-                    self.scene.time_lost.set(true);
+                if kind == Kind::PowerAll && 2 * self.nodes.wrong_clocks() >= self.harness.nodes {
+                    self.harness.time_lost.set(true);
                 }
             }
             Kind::Isolate | Kind::Mute | Kind::Deaf | Kind::Stall | Kind::Unheard | Kind::Bridge => {
@@ -230,24 +233,24 @@ impl Faults {
         }
         if kind.is_long() && sim.elapsed() >= active.until {
             let began = Duration::from_nanos(since);
-            let (last, longest) = self.scene.written.get();
+            let (last, longest) = self.harness.written.get();
             let longest = longest.max(sim.elapsed().saturating_sub(last));
             ensure!(
-                longest <= OVERCOME_WITHIN,
+                longest <= RECOVERY_TIMEOUT,
                 "P20: under {kind:?} of node-{} no write was acknowledged for {longest:?}, the last one at {last:?}",
                 nodes[0]
             );
             // The node cannot receive from the others, but it must notice that it has no quorum.
-            let refused = self.scene.refused.borrow().get(&format!("node-{}", nodes[0])).copied();
+            let refused = self.harness.refused.borrow().get(&format!("node-{}", nodes[0])).copied();
             ensure!(
-                kind != Kind::Unheard || refused.is_some_and(|last| last > began + OVERCOME_WITHIN),
-                "P21: node-{} had no followers and refused no call for {OVERCOME_WITHIN:?}: the last refusal was {refused:?}",
+                kind != Kind::Unheard || refused.is_some_and(|last| last > began + RECOVERY_TIMEOUT),
+                "P21: node-{} had no followers and refused no call for {RECOVERY_TIMEOUT:?}: the last refusal was {refused:?}",
                 nodes[0]
             );
         }
         let node = nodes.first().filter(|_| nodes.len() == 1).map(|node| format!("node-{node}"));
-        let end = Some(self.scene_now(sim.elapsed()));
-        self.scene.injected(&Injection { at: since, fault: format!("{kind:?}"), node, end })
+        let end = Some(self.nanos(sim.elapsed()));
+        self.harness.injected(&Injection { at: since, fault: format!("{kind:?}"), node, end })
     }
 
     fn flap(&mut self, sim: &mut Sim<'_>, now: Duration) {
@@ -261,28 +264,28 @@ impl Faults {
     }
 
     /// Ends all faults, at least for a majority of the nodes.
-    fn calm(&mut self, sim: &mut Sim<'_>) -> Result<()> {
+    fn end_all(&mut self, sim: &mut Sim<'_>) -> Result<()> {
         for active in std::mem::take(&mut self.active) {
             self.end(sim, active)?;
         }
-        let mut all = self.scene.members();
+        let mut all = self.harness.members();
         all.iter().for_each(|node| self.nodes.skew(*node, 0));
-        let minority = (self.scene.nodes - 1) / 2;
+        let minority = (self.harness.nodes - 1) / 2;
         // A node that is about to be removed may still be needed for the change.
         if self.rng.u32(..3) == 0 && self.change.is_none() {
             self.rng.shuffle(&mut all);
             all.truncate(minority);
             all.iter().for_each(|node| sim.crash(host(*node)));
             tracing::info!(nodes = ?all, "stay down");
-            *self.scene.down.borrow_mut() = all;
+            *self.harness.down.borrow_mut() = all;
         }
-        self.scene.enter(Phase::Calm);
-        self.next = sim.elapsed() + BEYOND;
+        self.harness.enter(Phase::Recovery);
+        self.next = sim.elapsed() + NEVER;
         Ok(())
     }
 
     fn start_all(&mut self, sim: &mut Sim<'_>) -> Result<()> {
-        for node in self.scene.down.take() {
+        for node in self.harness.down.take() {
             sim.bounce(host(node));
         }
         Ok(())
@@ -306,18 +309,18 @@ impl Faults {
 
     /// Adds a node. The simulated operator then removes another one.
     fn begin_change(&mut self, sim: &mut Sim<'_>, members: &[u64], now: Duration) {
-        let new = self.scene.comes();
+        let new = self.harness.add_member();
         nodes::add(sim, &self.nodes, new, members);
         let removes_leader = self.rng.bool();
         tracing::info!(new, removes_leader, "a node joins");
-        self.scene.order.set(Some(Order { new, removes_leader }));
-        self.change = Some(Change { since: self.scene_now(now), leaves: None });
+        self.harness.replacement.set(Some(Replacement { new, removes_leader }));
+        self.change = Some(Change { since: self.nanos(now), leaves: None });
     }
 
     /// Lets a removed node run for a while, and then switches it off.
-    fn go_on_changing(&mut self, sim: &mut Sim<'_>, now: Duration) -> Result<()> {
+    fn advance_membership_change(&mut self, sim: &mut Sim<'_>, now: Duration) -> Result<()> {
         let Some(change) = &mut self.change else { return Ok(()) };
-        if let Some(old) = self.scene.removed.take() {
+        if let Some(old) = self.harness.removed.take() {
             change.leaves = Some((old, now + Duration::from_millis(self.rng.u64(0..1500))));
         }
         let (since, leaves) = (change.since, change.leaves);
@@ -325,10 +328,10 @@ impl Faults {
         tracing::info!(old, "a node that was removed is switched off");
         sim.crash(host(old));
         self.nodes.skew(old, 0);
-        self.scene.goes(old);
+        self.harness.remove_member(old);
         self.change = None;
-        let (node, end) = (Some(format!("node-{old}")), Some(self.scene_now(now)));
-        self.scene.injected(&Injection { at: since, fault: format!("{:?}", Kind::Members), node, end })
+        let (node, end) = (Some(format!("node-{old}")), Some(self.nanos(now)));
+        self.harness.injected(&Injection { at: since, fault: format!("{:?}", Kind::Members), node, end })
     }
 
     fn happens(&mut self, kind: Kind) {
@@ -338,16 +341,16 @@ impl Faults {
 
     /// The nodes that already have a fault.
     fn busy(&self) -> Vec<u64> {
-        let holds = |active: &&Active| !active.kind.is_weather();
+        let holds = |active: &&Active| !active.kind.can_overlap();
         self.active.iter().filter(holds).flat_map(|active| active.nodes.clone()).collect()
     }
 
     fn others(&self, nodes: &[u64]) -> impl Iterator<Item = String> + use<> {
         let nodes = nodes.to_vec();
-        self.scene.members().into_iter().filter(move |other| !nodes.contains(other)).map(host)
+        self.harness.members().into_iter().filter(move |other| !nodes.contains(other)).map(host)
     }
 
-    fn scene_now(&self, now: Duration) -> u64 {
+    fn nanos(&self, now: Duration) -> u64 {
         u64::try_from(now.as_nanos()).unwrap_or(u64::MAX)
     }
 }

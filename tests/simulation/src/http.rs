@@ -11,11 +11,11 @@ use orc_runtime::net::TcpStream;
 use serde_json::Value;
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(3);
-const TO_CONNECT: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A request to a path below `/api/v1`.
-pub struct Ask<'a> {
+pub struct ApiRequest<'a> {
     pub method: Method,
     pub path: &'a str,
     /// Headers to send in addition to the standard ones.
@@ -23,9 +23,9 @@ pub struct Ask<'a> {
     pub body: Option<Value>,
 }
 
-impl<'a> Ask<'a> {
+impl<'a> ApiRequest<'a> {
     pub fn new(method: Method, path: &'a str) -> Self {
-        Ask { method, path, headers: Vec::new(), body: None }
+        ApiRequest { method, path, headers: Vec::new(), body: None }
     }
 
     pub fn json(mut self, body: Value) -> Self {
@@ -63,10 +63,10 @@ pub struct Http {
 
 impl Http {
     /// Sends a request to `host:port` and reads the whole answer.
-    pub async fn ask(&mut self, node: &str, ask: Ask<'_>) -> Result<Reply, Failed> {
-        let response = self.send(node, ask).await?;
+    pub async fn call(&mut self, node: &str, request: ApiRequest<'_>) -> Result<Reply, Failed> {
+        let response = self.send(node, request).await?;
         let (head, body) = response.into_parts();
-        let body = timeout(PATIENCE, body.collect()).await;
+        let body = timeout(REQUEST_TIMEOUT, body.collect()).await;
         let Ok(Ok(body)) = body else {
             self.open.remove(node);
             return Err(Failed::Unknown);
@@ -78,24 +78,24 @@ impl Http {
     }
 
     /// Sends a request whose answer may be an endless stream.
-    pub async fn send(&mut self, node: &str, ask: Ask<'_>) -> Result<Response<Incoming>, Failed> {
-        let mut request = Request::builder()
-            .method(ask.method)
-            .uri(format!("/api/v1{}", ask.path))
+    pub async fn send(&mut self, node: &str, request: ApiRequest<'_>) -> Result<Response<Incoming>, Failed> {
+        let mut outgoing = Request::builder()
+            .method(request.method)
+            .uri(format!("/api/v1{}", request.path))
             .header("host", node)
             .header("content-type", "application/json");
-        for (name, value) in ask.headers {
-            request = request.header(name, value);
+        for (name, value) in request.headers {
+            outgoing = outgoing.header(name, value);
         }
-        let body = ask.body.map_or_else(Bytes::new, |body| body.to_string().into());
-        let request = request.body(Full::new(body)).map_err(|_| Failed::NotSent)?;
+        let body = request.body.map_or_else(Bytes::new, |body| body.to_string().into());
+        let outgoing = outgoing.body(Full::new(body)).map_err(|_| Failed::NotSent)?;
         let mut connection = match self.open.remove(node).filter(|open| !open.is_closed()) {
             Some(open) => open,
             None => connect(node).await?,
         };
-        let sent = timeout(PATIENCE, async {
+        let sent = timeout(REQUEST_TIMEOUT, async {
             connection.ready().await.map_err(|_| Failed::NotSent)?;
-            connection.send_request(request).await.map_err(|_| Failed::Unknown)
+            connection.send_request(outgoing).await.map_err(|_| Failed::Unknown)
         });
         let response = sent.await.map_err(|_| Failed::Unknown)??;
         self.open.insert(node.to_owned(), connection);
@@ -104,7 +104,7 @@ impl Http {
 }
 
 async fn connect(node: &str) -> Result<http1::SendRequest<Full<Bytes>>, Failed> {
-    let stream = timeout(TO_CONNECT, TcpStream::connect(node)).await;
+    let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await;
     let stream = stream.map_err(|_| Failed::NotSent)?.map_err(|_| Failed::NotSent)?;
     let shaken = http1::handshake(TokioIo::new(stream)).await;
     let (sender, connection) = shaken.map_err(|_| Failed::NotSent)?;

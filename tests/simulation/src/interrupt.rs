@@ -8,13 +8,13 @@ use hyper::Method;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    http::{Ask, Http},
-    scene::{Interrupted, Phase, Scene},
+    harness::{Harness, Interrupted, Phase},
+    http::{ApiRequest, Http},
 };
 
 /// Only the most recent runs are interrupted, because older ones have ended.
 const LATEST: usize = 4;
-const LOOK: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 struct Paused {
     run: String,
@@ -24,19 +24,19 @@ struct Paused {
 }
 
 /// Interrupts runs until the faults are over, and resumes all paused ones.
-pub async fn interrupt(scene: Rc<Scene>, mut rng: Rng) -> Result<()> {
+pub async fn interrupt(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
     let (mut http, mut paused): (Http, Vec<Paused>) = (Http::default(), Vec::new());
-    while scene.phase() <= Phase::Ending {
-        sleep(LOOK).await;
-        let latest: Vec<String> = scene.started.borrow().iter().rev().take(LATEST).cloned().collect();
-        if scene.phase() <= Phase::Calm
+    while harness.phase() <= Phase::Ending {
+        sleep(POLL_INTERVAL).await;
+        let latest: Vec<String> = harness.started.borrow().iter().rev().take(LATEST).cloned().collect();
+        if harness.phase() <= Phase::Recovery
             && rng.u32(..4) == 0
             && let Some(run) = rng.choice(latest)
         {
             let until = Instant::now() + Duration::from_millis(rng.u64(100..2000));
             let cancels = rng.bool();
             let what = if cancels { "cancel" } else { "pause" };
-            let done = order(&scene, &mut http, &run, what, &mut rng).await;
+            let done = send_action(&harness, &mut http, &run, what, &mut rng).await;
             if !cancels && done != Some(false) {
                 paused.push(Paused { run, until, known: done == Some(true) });
             }
@@ -44,7 +44,7 @@ pub async fn interrupt(scene: Rc<Scene>, mut rng: Rng) -> Result<()> {
         for place in (0..paused.len()).rev() {
             let Paused { run, until, known } = &paused[place];
             if *until <= Instant::now() {
-                let done = order(&scene, &mut http, run, "resume", &mut rng).await;
+                let done = send_action(&harness, &mut http, run, "resume", &mut rng).await;
                 if done == Some(true) || done == Some(false) && *known {
                     paused.swap_remove(place);
                 }
@@ -55,12 +55,18 @@ pub async fn interrupt(scene: Rc<Scene>, mut rng: Rng) -> Result<()> {
 }
 
 /// Cancels, pauses or resumes a run. Returns whether the request was executed, or `None` if that is unknown.
-async fn order(scene: &Scene, http: &mut Http, run: &str, what: &'static str, rng: &mut Rng) -> Option<bool> {
+async fn send_action(
+    harness: &Harness,
+    http: &mut Http,
+    run: &str,
+    what: &'static str,
+    rng: &mut Rng,
+) -> Option<bool> {
     let path = format!("/runs/{run}/{what}");
-    let ask = Ask::new(Method::POST, &path).json(serde_json::json!({}));
-    let reply = http.ask(&Scene::http(scene.any(rng)), ask).await.ok()?;
+    let request = ApiRequest::new(Method::POST, &path).json(serde_json::json!({}));
+    let reply = http.call(&Harness::http(harness.random_member(rng)), request).await.ok()?;
     if let Some(rev) = reply.rev.filter(|_| reply.status.is_success()) {
-        scene.interrupted.borrow_mut().push(Interrupted { run: run.to_owned(), what, rev });
+        harness.interrupted.borrow_mut().push(Interrupted { run: run.to_owned(), what, rev });
     }
     let refused = reply.status.is_client_error() && reply.body["executed"] == false;
     if reply.status.is_success() { Some(true) } else { refused.then_some(false) }

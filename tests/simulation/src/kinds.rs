@@ -72,12 +72,12 @@ impl Kind {
     }
 
     /// Whether the fault excludes all other faults while it lasts.
-    pub fn is_alone(self) -> bool {
+    pub fn is_exclusive(self) -> bool {
         self.is_long() || self == Kind::Loss
     }
 
     /// Whether the fault can hit a node that already has another fault.
-    pub fn is_weather(self) -> bool {
+    pub fn can_overlap(self) -> bool {
         matches!(self, Kind::Clock | Kind::Slow | Kind::SlowDisk | Kind::PowerAtVote | Kind::Members)
     }
 }

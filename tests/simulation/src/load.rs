@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    http::{Ask, Failed, Http, Reply},
-    scene::{Phase, Scene},
+    harness::{Harness, Phase},
+    http::{ApiRequest, Failed, Http, Reply},
     workflows,
 };
 
@@ -24,7 +24,7 @@ const KEYS: u64 = 6;
 /// The maximum number of times that a start is sent while its outcome is unknown.
 const TRIES_MAX: u32 = 4;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
-const AFTER_TROUBLE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 const PATTERN: &str = "hot.*";
 
 /// Classifies the outcome of a call. `answer` parses the body of a successful response. For a read, "not
@@ -56,17 +56,17 @@ pub fn outcome(
 
 /// Reads, writes, compares and deletes a few keys until the faults are over. Without a `home`, the client
 /// uses all nodes.
-pub async fn keys(scene: Rc<Scene>, name: String, home: Option<u64>, mut rng: Rng) -> Result<()> {
+pub async fn keys(harness: Rc<Harness>, name: String, home: Option<u64>, mut rng: Rng) -> Result<()> {
     let (mut http, mut op) = (Http::default(), 0);
-    while scene.phase() <= Phase::Calm {
+    while harness.phase() <= Phase::Recovery {
         op += 1;
-        let home = home.filter(|home| scene.members().contains(home));
-        let node = home.unwrap_or_else(|| scene.any(&mut rng));
+        let home = home.filter(|home| harness.members().contains(home));
+        let node = home.unwrap_or_else(|| harness.random_member(&mut rng));
         let call = any_call(&mut rng, format!("{name}-{op}"));
         let key = format!("{name}-{op}");
-        let done = ask_key(&scene, &mut http, (&name, op), (node, call, &key)).await?;
+        let done = call_key(&harness, &mut http, &name, op, node, call, &key).await?;
         let pause = Duration::from_millis(rng.u64(5..60));
-        sleep(if matches!(done, Outcome::Ok(_)) { pause } else { AFTER_TROUBLE }).await;
+        sleep(if matches!(done, Outcome::Ok(_)) { pause } else { RETRY_DELAY }).await;
     }
     Ok(())
 }
@@ -82,91 +82,95 @@ fn any_call(rng: &mut Rng, value: String) -> Call {
 }
 
 /// Sends an operation on a key to a node, and records it in the history.
-pub async fn ask_key(
-    scene: &Scene,
+pub async fn call_key(
+    harness: &Harness,
     http: &mut Http,
-    me: (&str, u64),
-    (node, mut call, idempotency): (u64, Call, &str),
+    process: &str,
+    op: u64,
+    node: u64,
+    mut call: Call,
+    idempotency: &str,
 ) -> Result<Outcome> {
     let path = format!("/state/keys/{}", call.key().unwrap_or_default());
-    let address = Scene::http(node);
+    let address = Harness::http(node);
     if let Call::CompareAndSet { version, .. } = &mut call
         && *version > 0
         && let Ok(reply) =
-            http.ask(&address, Ask::new(Method::GET, &format!("{path}?consistency=stale"))).await
+            http.call(&address, ApiRequest::new(Method::GET, &format!("{path}?consistency=stale"))).await
         && let Some(current) = reply.body["version"].as_u64()
     {
         *version = current;
     }
-    let ask = match &call {
+    let request = match &call {
         Call::Read { .. } | Call::Start { .. } | Call::Report { .. } | Call::Send { .. } => {
-            Ask::new(Method::GET, &path)
+            ApiRequest::new(Method::GET, &path)
         }
-        Call::Delete { .. } => Ask::new(Method::DELETE, &path),
-        Call::Write { value, .. } => Ask::new(Method::PUT, &path).json(json!({"value": value})),
+        Call::Delete { .. } => ApiRequest::new(Method::DELETE, &path),
+        Call::Write { value, .. } => ApiRequest::new(Method::PUT, &path).json(json!({"value": value})),
         Call::CompareAndSet { value, version, .. } => {
-            let ask = Ask::new(Method::PUT, &path).json(json!({"value": value}));
+            let request = ApiRequest::new(Method::PUT, &path).json(json!({"value": value}));
             match version {
-                0 => ask.header("if-none-match", "*"),
-                version => ask.header("if-match", format!("\"{version}\"")),
+                0 => request.header("if-none-match", "*"),
+                version => request.header("if-match", format!("\"{version}\"")),
             }
         }
     };
-    let (reads, ask) = (call.is_read(), ask.header("idempotency-key", idempotency));
+    let (reads, request) = (call.is_read(), request.header("idempotency-key", idempotency));
     let answer = move |answer: Answer, body: &Value| {
         let value = body.get("value").filter(|_| reads).cloned();
         Answer { version: body["version"].as_u64(), value, ..answer }
     };
-    let asked = async { outcome(http.ask(&address, ask).await, reads, answer) };
-    scene.recorded(me, (&Scene::node(node), call), asked).await
+    let asked = async { outcome(http.call(&address, request).await, reads, answer) };
+    harness.recorded(process, op, &Harness::node(node), call, asked).await
 }
 
 /// Starts runs until the faults are over.
-pub async fn starts(scene: Rc<Scene>, name: String, mut rng: Rng) -> Result<()> {
+pub async fn starts(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()> {
     let mut callers: Vec<Http> = (0..3).map(|_| Http::default()).collect();
     let (mut number, mut again) = (0u64, None);
-    while scene.phase() <= Phase::Calm {
+    while harness.phase() <= Phase::Recovery {
         number += 1;
         let fresh = || (format!("{name}-{number}"), workflows::any(&mut rng.fork()), 1);
         let (key, definition, tries) = again.take().unwrap_or_else(fresh);
-        let asks = callers.iter_mut().take(rng.usize(1..=3)).enumerate().map(|(caller, http)| {
-            let (scene, node) = (&scene, scene.any(&mut rng));
+        let calls = callers.iter_mut().take(rng.usize(1..=3)).enumerate().map(|(caller, http)| {
+            let (harness, node) = (&harness, harness.random_member(&mut rng));
             let (process, key, definition) = (format!("{name}.{caller}"), &key, &definition);
             async move {
                 let body = json!({"definition": definition, "labels": {"key": key}});
-                let ask = Ask::new(Method::POST, "/runs").header("idempotency-key", key).json(body);
+                let request =
+                    ApiRequest::new(Method::POST, "/runs").header("idempotency-key", key).json(body);
                 let answer = |answer: Answer, body: &Value| Answer {
                     id: body["runId"].as_str().map(str::to_owned),
                     ..answer
                 };
                 let call = Call::Start { what: Started::Run, idempotency_key: key.to_owned() };
-                let asked = async { outcome(http.ask(&Scene::http(node), ask).await, false, answer) };
-                scene.recorded((&process, number), (&Scene::node(node), call), asked).await
+                let asked = async { outcome(http.call(&Harness::http(node), request).await, false, answer) };
+                harness.recorded(&process, number, &Harness::node(node), call, asked).await
             }
         });
-        let done = futures::future::try_join_all(asks.collect::<Vec<_>>()).await?;
-        let nobody_knows = done.iter().all(|outcome| *outcome == Outcome::Unknown);
-        again = (nobody_knows && tries < TRIES_MAX).then_some((key, definition, tries + 1));
+        let done = futures::future::try_join_all(calls.collect::<Vec<_>>()).await?;
+        let all_unknown = done.iter().all(|outcome| *outcome == Outcome::Unknown);
+        again = (all_unknown && tries < TRIES_MAX).then_some((key, definition, tries + 1));
         sleep(Duration::from_millis(rng.u64(50..400))).await;
     }
     Ok(())
 }
 
 /// Watches keys until all nodes run again. Each connection goes to a random node.
-pub async fn watch(scene: Rc<Scene>, name: String, mut rng: Rng) -> Result<()> {
-    let (mut record, mut last) = (scene.file(&format!("watch-{name}.jsonl"))?, 0);
+pub async fn watch(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()> {
+    let (mut record, mut last) = (harness.file(&format!("watch-{name}.jsonl"))?, 0);
     let path = format!("/state/watch?pattern={PATTERN}");
-    while scene.phase() <= Phase::Ending {
-        let node = scene.any(&mut rng);
-        let ask = Ask::new(Method::GET, &path).header("last-event-id", last.to_string());
+    while harness.phase() <= Phase::Ending {
+        let node = harness.random_member(&mut rng);
+        let request = ApiRequest::new(Method::GET, &path).header("last-event-id", last.to_string());
         // A stream needs its own connection.
-        let sent = Http::default().send(&Scene::http(node), ask).await;
+        let sent = Http::default().send(&Harness::http(node), request).await;
         if let Ok(response) = sent
             && response.status().is_success()
         {
             let (since, key) = (Some(last), Some(PATTERN.to_owned()));
             let types = vec!["state.changed".to_owned()];
-            note(&mut record, &Line::Open(Open { node: Scene::node(node), since, rev: None, types, key }))?;
+            note(&mut record, &Line::Open(Open { node: Harness::node(node), since, rev: None, types, key }))?;
             // One connection in four reads so slowly that the server closes the stream, which forces the
             // client to resume.
             let pause = Duration::from_millis(if rng.u32(..4) == 0 { 400 } else { 0 });
@@ -192,7 +196,7 @@ pub async fn watch(scene: Rc<Scene>, name: String, mut rng: Rng) -> Result<()> {
                 }
             }
         }
-        sleep(AFTER_TROUBLE).await;
+        sleep(RETRY_DELAY).await;
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 //! byte-identical results. Each process simulates one seed.
 
 mod faults;
+mod harness;
 mod http;
 mod interrupt;
 mod kinds;
@@ -15,11 +16,9 @@ mod operator;
 mod panics;
 mod power;
 mod rules;
-mod scene;
 mod script;
 mod system;
 mod trace;
-mod upgrade;
 mod worker;
 mod workflows;
 

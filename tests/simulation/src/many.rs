@@ -19,7 +19,7 @@ pub fn run(args: &Args) -> Result<()> {
         while running.len() < args.jobs.max(1)
             && let Some(seed) = waiting.next()
         {
-            running.push((seed, start(args, seed, (args.bug.as_deref(), &args.faults))?));
+            running.push((seed, start(args, seed, args.bug.as_deref(), &args.faults)?));
         }
         if running.is_empty() {
             break;
@@ -38,7 +38,7 @@ pub fn run(args: &Args) -> Result<()> {
                 String::from_utf8_lossy(&output.stderr),
                 output.status,
                 args.out.join(format!("seed-{seed}")).display(),
-                how(args)
+                replay_options(args)
             );
         };
         println!("{line}");
@@ -46,10 +46,10 @@ pub fn run(args: &Args) -> Result<()> {
         first.get_or_insert(line);
     }
     if args.again {
-        let again = start(args, args.from, (args.bug.as_deref(), &args.faults))?.wait_with_output()?;
+        let again = start(args, args.from, args.bug.as_deref(), &args.faults)?.wait_with_output()?;
         ensure!(
             passed(&again) == first,
-            "seed {} is not the same again: {first:?}, {:?}",
+            "seed {} gave a different result when repeated: {first:?}, {:?}",
             args.from,
             passed(&again)
         );
@@ -64,12 +64,12 @@ pub fn run(args: &Args) -> Result<()> {
 }
 
 /// The options, besides the seed, that determine a simulation.
-fn how(args: &Args) -> String {
-    let how = options(args, (args.bug.as_deref(), &args.faults));
-    if how.is_empty() { String::new() } else { format!(" ARGS=\"{}\"", how.join(" ")) }
+fn replay_options(args: &Args) -> String {
+    let replay_options = options(args, args.bug.as_deref(), &args.faults);
+    if replay_options.is_empty() { String::new() } else { format!(" ARGS=\"{}\"", replay_options.join(" ")) }
 }
 
-fn options(args: &Args, (bug, faults): (Option<&str>, &[Kind])) -> Vec<String> {
+fn options(args: &Args, bug: Option<&str>, faults: &[Kind]) -> Vec<String> {
     let kinds: Vec<String> = faults.iter().map(|kind| format!("{kind:?}")).collect();
     let lasts = (args.lasts != LASTS).then(|| format!("--lasts={}", args.lasts));
     let bug = bug.map(|bug| format!("--bug={bug}"));
@@ -78,28 +78,28 @@ fn options(args: &Args, (bug, faults): (Option<&str>, &[Kind])) -> Vec<String> {
 }
 
 /// The reason why a seed fails, in one line, or `None` if it passes.
-pub fn fails(args: &Args, seed: u64, what: (Option<&str>, &[Kind])) -> Result<Option<String>> {
-    let output = start(args, seed, what)?.wait_with_output()?;
+pub fn fails(args: &Args, seed: u64, bug: Option<&str>, faults: &[Kind]) -> Result<Option<String>> {
+    let output = start(args, seed, bug, faults)?.wait_with_output()?;
     if passed(&output).is_some() {
         return Ok(None);
     }
-    let told = String::from_utf8_lossy(&output.stderr).into_owned();
-    let rule = told.lines().find(|line| line.contains("\"rule\"") || line.contains("panicked"));
-    let first = told.lines().find(|line| line.starts_with("error: ") || line.starts_with("P"));
+    let text = String::from_utf8_lossy(&output.stderr).into_owned();
+    let rule = text.lines().find(|line| line.contains("\"rule\"") || line.contains("panicked"));
+    let first = text.lines().find(|line| line.starts_with("error: ") || line.starts_with("P"));
     let why = rule.or(first).unwrap_or("the process ended without a message").trim();
     Ok(Some(why.chars().take(160).collect()))
 }
 
 fn passed(output: &Output) -> Option<String> {
-    let told = String::from_utf8_lossy(&output.stdout);
-    let line = told.lines().find(|line| line.starts_with("seed "));
+    let text = String::from_utf8_lossy(&output.stdout);
+    let line = text.lines().find(|line| line.starts_with("seed "));
     line.filter(|_| output.status.success()).map(str::to_owned)
 }
 
-fn start(args: &Args, seed: u64, what: (Option<&str>, &[Kind])) -> Result<Child> {
+fn start(args: &Args, seed: u64, bug: Option<&str>, faults: &[Kind]) -> Result<Child> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["--seed", &seed.to_string(), "--out"]).arg(&args.out);
-    command.args(args.keep.then_some("--keep")).args(options(args, what));
+    command.args(args.keep.then_some("--keep")).args(options(args, bug, faults));
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().context("a seed cannot be started")
 }
 

@@ -33,9 +33,9 @@ pub fn run(args: &Args, seeds: u64) -> Result<()> {
             tried += 1;
             let faults = faults(*bug);
             let seed = args.from + tried - 1;
-            found = many::fails(args, seed, (Some(bug.name()), &faults))?;
+            found = many::fails(args, seed, Some(bug.name()), &faults)?;
             if found.is_some() {
-                let alone = many::fails(args, seed, (None, &faults))?;
+                let alone = many::fails(args, seed, None, &faults)?;
                 ensure!(alone.is_none(), "seed {seed} fails without a planted bug, too: {alone:?}");
             }
         }

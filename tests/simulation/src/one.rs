@@ -22,11 +22,10 @@ use orc_runtime::simulation;
 use crate::{
     Args,
     faults::Faults,
+    harness::{Harness, Interrupted},
     kinds::Kind,
     nodes::{self, Nodes},
-    panics, power, rules,
-    scene::{Interrupted, Scene},
-    script, system,
+    panics, power, rules, script, system,
     trace::Trace,
     workflows,
 };
@@ -73,11 +72,11 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
         let bug = Bug::named(name).with_context(|| format!("there is no bug {name}"))?;
         ensure!(orc_domain::plant(bug), "{name} is not built in: build with --features mutants");
     }
-    let (place, plan) = (folder.clone(), (Duration::from_secs(args.lasts), args.faults.clone()));
+    let (place, lasts, only) = (folder.clone(), Duration::from_secs(args.lasts), args.faults.clone());
     // The simulation needs a fresh thread, because the standard library has already drawn random numbers for
     // the main thread.
     let (done, simulated) = mpsc::sync_channel(1);
-    std::thread::Builder::new().spawn(move || done.send(simulate(&place, seed, plan)))?;
+    std::thread::Builder::new().spawn(move || done.send(simulate(&place, seed, lasts, &only)))?;
     let simulated = simulated.recv_timeout(LONGEST).map_err(|error| match error {
         mpsc::RecvTimeoutError::Timeout => anyhow!("the simulation hangs: it took longer than {LONGEST:?}"),
         mpsc::RecvTimeoutError::Disconnected => anyhow!("the simulation panicked"),
@@ -85,7 +84,7 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     let Simulated { faults, lasted: simulated, member, interrupted } = simulated?;
     let trace = trace.end()?;
     rules::check(&folder, member, &interrupted)?;
-    let report = Folder::look(&folder)?.judge(Limits::default())?;
+    let report = Folder::scan(&folder)?.check(Limits::default())?;
     if report.verdict != Verdict::Valid {
         bail!("{:?}\n{}", report.verdict, serde_json::to_string_pretty(&report)?);
     }
@@ -131,7 +130,7 @@ struct Simulated {
     interrupted: Vec<Interrupted>,
 }
 
-fn simulate(folder: &Path, seed: u64, (lasts, only): (Duration, Vec<Kind>)) -> Result<Simulated> {
+fn simulate(folder: &Path, seed: u64, lasts: Duration, only: &[Kind]) -> Result<Simulated> {
     system::begin(seed);
     let mut rng = Rng::with_seed(seed);
     let count = if rng.u32(..4) == 0 { 5 } else { 3 };
@@ -144,21 +143,21 @@ fn simulate(folder: &Path, seed: u64, (lasts, only): (Duration, Vec<Kind>)) -> R
         .max_message_latency(Duration::from_millis(3))
         .tcp_capacity(64)
         .build();
-    let (scene, nodes) = (Scene::new(folder, count)?, Rc::new(Nodes::default()));
+    let (harness, nodes) = (Harness::new(folder, count)?, Rc::new(Nodes::default()));
     nodes.begin(rng.fork());
     if rng.bool() {
         nodes.begin_old(rng.fork());
     }
     (1..=count as u64).for_each(|node| nodes::add(&mut sim, &nodes, node, &[1][..usize::from(node > 1)]));
     let failed = Rc::new(RefCell::new(None));
-    let (script, told) = (script::run(scene.clone(), rng.fork()), failed.clone());
+    let (script, failure) = (script::run(harness.clone(), rng.fork()), failed.clone());
     sim.client("load", async move {
         if let Err(error) = script.await {
-            *told.borrow_mut() = Some(error);
+            *failure.borrow_mut() = Some(error);
         }
         Ok(())
     });
-    let mut faults = Faults::new(scene.clone(), nodes, rng.fork(), (lasts, &only));
+    let mut faults = Faults::new(harness.clone(), nodes, rng.fork(), lasts, only);
     loop {
         let over = sim.step();
         if let Some(panic) = panics::first() {
@@ -176,10 +175,10 @@ fn simulate(folder: &Path, seed: u64, (lasts, only): (Duration, Vec<Kind>)) -> R
         faults.advance(&mut sim)?;
     }
     ensure!(faults.count > 0, "no fault was injected");
-    let seen = scene.seen.take();
-    ensure!(seen.is_empty(), "{}", seen.join("\n"));
-    serde_json::to_writer(scene.file("guards.json")?, &script::guards(faults.happened.clone()))?;
-    serde_json::to_writer(scene.file("plans.json")?, &workflows::plans())?;
-    let (member, interrupted) = (scene.members()[0], scene.interrupted.take());
+    let violations = harness.violations.take();
+    ensure!(violations.is_empty(), "{}", violations.join("\n"));
+    serde_json::to_writer(harness.file("guards.json")?, &script::guards(faults.happened.clone()))?;
+    serde_json::to_writer(harness.file("plans.json")?, &workflows::plans())?;
+    let (member, interrupted) = (harness.members()[0], harness.interrupted.take());
     Ok(Simulated { faults: faults.count, lasted: sim.elapsed(), member, interrupted })
 }

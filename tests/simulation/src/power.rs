@@ -21,7 +21,7 @@ static DISKS: Mutex<Option<Disks>> = Mutex::new(None);
 struct Disks {
     root: PathBuf,
     /// Files in synced folders have a second hard link here, so that their deletion can be undone.
-    kept: PathBuf,
+    pinned: PathBuf,
     /// The length of each file at its last sync, by inode.
     lengths: HashMap<u64, u64>,
     /// The entries of each folder at its last sync, by inode.
@@ -40,10 +40,10 @@ fn disks() -> MutexGuard<'static, Option<Disks>> {
 
 /// Treats every folder directly below `root` as a disk from now on.
 pub fn begin(root: &Path) -> io::Result<()> {
-    let (root, kept) = (root.join(DISKS_FOLDER), root.join("kept"));
+    let (root, pinned) = (root.join(DISKS_FOLDER), root.join("kept"));
     fs::create_dir_all(&root)?;
-    fs::create_dir_all(&kept)?;
-    *disks() = Some(Disks { root, kept, lengths: HashMap::new(), folders: HashMap::new() });
+    fs::create_dir_all(&pinned)?;
+    *disks() = Some(Disks { root, pinned, lengths: HashMap::new(), folders: HashMap::new() });
     Ok(())
 }
 
@@ -87,8 +87,8 @@ impl Disks {
         let mut entries = BTreeMap::new();
         for entry in fs::read_dir(path)? {
             let entry = entry?;
-            match self.keep(&entry) {
-                Ok(kept) => drop(entries.insert(entry.file_name().to_string_lossy().into_owned(), kept)),
+            match self.pin(&entry) {
+                Ok(pinned) => drop(entries.insert(entry.file_name().to_string_lossy().into_owned(), pinned)),
                 // RocksDB may delete obsolete files during a sync.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
@@ -100,7 +100,7 @@ impl Disks {
             if let Entry::File(number) = entry
                 && !named
             {
-                fs::remove_file(self.kept.join(number.to_string()))?;
+                fs::remove_file(self.pinned.join(number.to_string()))?;
                 self.lengths.remove(&number);
             }
         }
@@ -108,14 +108,14 @@ impl Disks {
     }
 
     /// Creates the second hard link of a file.
-    fn keep(&self, entry: &fs::DirEntry) -> io::Result<Entry> {
+    fn pin(&self, entry: &fs::DirEntry) -> io::Result<Entry> {
         let found = entry.metadata()?;
         if found.is_dir() {
             return Ok(Entry::Folder(found.ino()));
         }
-        let kept = self.kept.join(found.ino().to_string());
-        if !kept.exists() {
-            fs::hard_link(entry.path(), kept)?;
+        let pinned = self.pinned.join(found.ino().to_string());
+        if !pinned.exists() {
+            fs::hard_link(entry.path(), pinned)?;
         }
         Ok(Entry::File(found.ino()))
     }
@@ -130,7 +130,7 @@ impl Disks {
                     self.rebuild(number, &path, seed)?;
                 }
                 Entry::File(number) => {
-                    fs::hard_link(self.kept.join(number.to_string()), &path)?;
+                    fs::hard_link(self.pinned.join(number.to_string()), &path)?;
                     let file = fs::OpenOptions::new().write(true).open(&path)?;
                     let (length, synced) =
                         (file.metadata()?.len(), self.lengths.get(&number).copied().unwrap_or(0));

@@ -13,7 +13,7 @@ use siphasher::sip::SipHasher13;
 use tracing_subscriber::{EnvFilter, fmt::MakeWriter, fmt::format::Writer, fmt::time::FormatTime};
 
 /// The default log filter; `ORC_SIM_LOG` overrides it.
-const TOLD: &str = "info,orc_raft=debug,orc_actors=debug,orc_node=debug,openraft=info";
+const LOG_FILTER: &str = "info,orc_raft=debug,orc_actors=debug,orc_node=debug,openraft=info";
 
 /// The trace of this process.
 #[derive(Clone)]
@@ -30,9 +30,9 @@ impl Trace {
     pub fn begin(path: &Path) -> io::Result<Trace> {
         let inner = Inner { hash: SipHasher13::new(), lines: 0, file: BufWriter::new(File::create(path)?) };
         let trace = Trace(Arc::new(Mutex::new(inner)));
-        let told = EnvFilter::try_from_env("ORC_SIM_LOG").unwrap_or_else(|_| EnvFilter::new(TOLD));
+        let filter = EnvFilter::try_from_env("ORC_SIM_LOG").unwrap_or_else(|_| EnvFilter::new(LOG_FILTER));
         tracing_subscriber::fmt()
-            .with_env_filter(told)
+            .with_env_filter(filter)
             .with_ansi(false)
             .with_timer(Simulated)
             .with_writer(trace.clone())

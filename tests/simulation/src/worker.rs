@@ -11,37 +11,38 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
-    http::{Ask, Http},
+    harness::{Harness, Phase},
+    http::{ApiRequest, Http},
     load::outcome,
-    scene::{Phase, Scene},
     system,
 };
 
 const SLOTS: u32 = 8;
 /// How early a wait may end. This allows for one simulation step plus 1/2,000 of the longest wait.
 const EARLY_MAX: Duration = Duration::from_millis(102);
-const AFTER_TROUBLE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Durations in milliseconds that exceed the attempt timeout. The result then arrives while the next attempt
 /// may be running.
 const TOO_LONG: std::ops::Range<u64> = 5_100..6_200;
 
 /// Executes attempts until all nodes run again.
-pub async fn work(scene: Rc<Scene>, name: String, mut rng: Rng) -> Result<()> {
-    let (mut http, mut registered, mut given) = (Http::default(), false, 0u64);
+pub async fn work(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()> {
+    let (mut http, mut registered, mut received) = (Http::default(), false, 0u64);
     let component = format!("/components/{name}");
     let path = format!("{component}/poll");
-    while scene.phase() <= Phase::Ending {
-        let node = Scene::http(scene.any(&mut rng));
+    while harness.phase() <= Phase::Ending {
+        let node = Harness::http(harness.random_member(&mut rng));
         if !registered {
             // The display name does not identify a component; its id does.
             let body =
                 json!({"type": "worker", "name": "impostor", "capabilities": ["work"], "slots": SLOTS});
-            let asked = http.ask(&node, Ask::new(Method::PUT, &component).json(body)).await;
+            let asked = http.call(&node, ApiRequest::new(Method::PUT, &component).json(body)).await;
             registered = asked.is_ok_and(|reply| reply.status.is_success());
         }
         // Stay with a node until it fails, to keep the session.
-        while registered && scene.phase() <= Phase::Ending {
-            let Ok(reply) = http.ask(&node, Ask::new(Method::POST, &path).json(json!({"wait": "1s"}))).await
+        while registered && harness.phase() <= Phase::Ending {
+            let Ok(reply) =
+                http.call(&node, ApiRequest::new(Method::POST, &path).json(json!({"wait": "1s"}))).await
             else {
                 break;
             };
@@ -49,22 +50,22 @@ pub async fn work(scene: Rc<Scene>, name: String, mut rng: Rng) -> Result<()> {
                 registered = reply.status != hyper::StatusCode::NOT_FOUND;
                 break;
             }
-            for order in reply.body["tasks"].as_array().into_iter().flatten() {
-                let task = order["taskId"].as_str().unwrap_or_default().to_owned();
-                let token = order["token"].as_u64().unwrap_or_default();
-                scene.given(&name, (task.clone(), token))?;
-                let pause = Pause::of(order);
-                pause.check(&scene);
-                given += 1;
-                let mark = format!("{name}.{given}");
-                let doing = attempt(scene.clone(), (mark, task, token), pause, rng.fork());
+            for assignment in reply.body["tasks"].as_array().into_iter().flatten() {
+                let task = assignment["taskId"].as_str().unwrap_or_default().to_owned();
+                let token = assignment["token"].as_u64().unwrap_or_default();
+                harness.record_attempt(&name, task.clone(), token)?;
+                let pause = Pause::of(assignment);
+                pause.check(&harness);
+                received += 1;
+                let mark = format!("{name}.{received}");
+                let doing = attempt(harness.clone(), mark, task, token, pause, rng.fork());
                 tokio::task::spawn_local(async move { doing.await.expect("the record can be written") });
             }
             if rng.u32(..50) == 0 {
                 break;
             }
         }
-        sleep(AFTER_TROUBLE).await;
+        sleep(RETRY_DELAY).await;
     }
     Ok(())
 }
@@ -77,31 +78,31 @@ struct Pause {
 }
 
 impl Pause {
-    fn of(order: &Value) -> Pause {
-        let payload = &order["payload"];
+    fn of(assignment: &Value) -> Pause {
+        let payload = &assignment["payload"];
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let lasts = Duration::from_millis(payload["wait"].as_u64().unwrap_or(0));
-        Pause { run: text(&order["runId"]), say: text(&payload["say"]), lasts }
+        Pause { run: text(&assignment["runId"]), say: text(&payload["say"]), lasts }
     }
 
     /// Records the start of the wait when the preceding step is first reported as completed.
-    fn begin(&self, scene: &Scene) {
+    fn begin(&self, harness: &Harness) {
         if self.say == "before" {
-            scene.paused.borrow_mut().entry(self.run.clone()).or_insert_with(system::elapsed);
+            harness.paused.borrow_mut().entry(self.run.clone()).or_insert_with(system::elapsed);
         }
     }
 
     /// Checks that the step after the wait did not start too early (P14).
-    fn check(&self, scene: &Scene) {
-        if scene.time_lost.get() {
+    fn check(&self, harness: &Harness) {
+        if harness.time_lost.get() {
             return;
         }
-        if let Some(began) = scene.paused.borrow().get(&self.run).filter(|_| self.say == "after") {
+        if let Some(began) = harness.paused.borrow().get(&self.run).filter(|_| self.say == "after") {
             let took = system::elapsed() - *began;
             if took + EARLY_MAX < self.lasts {
                 let Pause { run, lasts, .. } = self;
-                let seen = format!("P14: the wait of {lasts:?} of {run} was over after {took:?}");
-                scene.seen.borrow_mut().push(seen);
+                let violation = format!("P14: the wait of {lasts:?} of {run} was over after {took:?}");
+                harness.violations.borrow_mut().push(violation);
             }
         }
     }
@@ -109,8 +110,10 @@ impl Pause {
 
 /// Executes an attempt and reports its result, sometimes twice.
 async fn attempt(
-    scene: Rc<Scene>,
-    (mark, task, token): (String, String, u64),
+    harness: Rc<Harness>,
+    mark: String,
+    task: String,
+    token: u64,
     pause: Pause,
     mut rng: Rng,
 ) -> Result<()> {
@@ -122,20 +125,22 @@ async fn attempt(
     sleep(Duration::from_millis(takes)).await;
     let how = if rng.u32(..100) < 5 { "fail" } else { "complete" };
     if how == "complete" {
-        pause.begin(&scene);
+        pause.begin(&harness);
     }
-    report(&scene, (&task, token), (how, &mark), &mut rng).await?;
+    report(&harness, &task, token, how, &mark, &mut rng).await?;
     if rng.u32(..100) < 5 {
-        report(&scene, (&task, token), (how, &format!("{mark}-again")), &mut rng).await?;
+        report(&harness, &task, token, how, &format!("{mark}-again"), &mut rng).await?;
     }
     Ok(())
 }
 
 /// Retries the report of a result until a node answers. `mark` serves as the idempotency key.
 async fn report(
-    scene: &Scene,
-    (task, token): (&str, u64),
-    (how, mark): (&str, &str),
+    harness: &Harness,
+    task: &str,
+    token: u64,
+    how: &str,
+    mark: &str,
     rng: &mut Rng,
 ) -> Result<()> {
     let body = match how {
@@ -143,20 +148,20 @@ async fn report(
         _ => json!({"token": token, "output": mark}),
     };
     let (path, mut http, mut op) = (format!("/tasks/{task}/{how}"), Http::default(), 0);
-    while scene.phase() <= Phase::Ending {
+    while harness.phase() <= Phase::Ending {
         op += 1;
-        let node = scene.any(rng);
-        let ask = Ask::new(Method::POST, &path).header("idempotency-key", mark).json(body.clone());
+        let node = harness.random_member(rng);
+        let request = ApiRequest::new(Method::POST, &path).header("idempotency-key", mark).json(body.clone());
         let asked = async {
-            let reply = http.ask(&Scene::http(node), ask).await;
+            let reply = http.call(&Harness::http(node), request).await;
             outcome(reply, false, |answer, _: &Value| answer)
         };
         let call = Call::Report { task: task.to_owned(), token, mark: mark.to_owned() };
-        let told = scene.recorded((mark, op), (&Scene::node(node), call), asked).await?;
-        if matches!(told, Outcome::Ok(_) | Outcome::Rejected { conflict: true }) {
+        let reported = harness.recorded(mark, op, &Harness::node(node), call, asked).await?;
+        if matches!(reported, Outcome::Ok(_) | Outcome::Rejected { conflict: true }) {
             break;
         }
-        sleep(AFTER_TROUBLE).await;
+        sleep(RETRY_DELAY).await;
     }
     Ok(())
 }

@@ -9,8 +9,8 @@ use orc_check::verdict::Verdict;
 use orc_tests::{
     chaos::{
         FAULTS, Fault, fault,
-        figures::Bounds,
         round::{self, Outcomes, Plan},
+        statistics::Bounds,
     },
     machines,
 };
@@ -65,15 +65,15 @@ fn main() -> Result<ExitCode> {
     }
     machines::enter()?;
     let faults: Vec<Fault> = match arguments.faults.as_slice() {
-        [] => FAULTS.iter().copied().filter(Fault::is_for_all).collect(),
+        [] => FAULTS.iter().copied().filter(Fault::runs_by_default).collect(),
         names => names.iter().map(|name| fault(name)).collect::<Result<_>>()?,
     };
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(async {
         tokio::select! {
             code = all(&arguments, &faults) => code,
-            told = machines::termination_requested() => {
-                told?;
+            signal = machines::termination_requested() => {
+                signal?;
                 println!("interrupted: no promise was checked");
                 Ok(ExitCode::from(ENDED_EARLY))
             }
@@ -88,7 +88,7 @@ async fn all(arguments: &Arguments, faults: &[Fault]) -> Result<ExitCode> {
     for fault in faults {
         let folder = std::path::absolute(arguments.out.join(fault.name))?;
         match round::run(fault, &plan, &folder).await.map(|outcomes| {
-            tell(fault, &outcomes);
+            print_results(fault, &outcomes);
             wrong(fault, &outcomes, arguments)
         }) {
             Ok(wrong) if wrong.is_empty() => {}
@@ -102,11 +102,11 @@ async fn all(arguments: &Arguments, faults: &[Fault]) -> Result<ExitCode> {
             }
         }
     }
-    let (kept, all) = (faults.len() - broken.len(), faults.len());
-    println!("{all} faults, {rounds} rounds each: all promises hold under {kept} of them");
+    let (passed, all) = (faults.len() - broken.len(), faults.len());
+    println!("{all} faults, {rounds} rounds each: all promises hold under {passed} of them");
     if let Some(bug) = &arguments.bug {
         println!("{bug}: caught by {} of {all}", broken.len());
-        return Ok(if kept == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+        return Ok(if passed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
     if broken.is_empty() {
         return Ok(ExitCode::SUCCESS);
@@ -116,8 +116,8 @@ async fn all(arguments: &Arguments, faults: &[Fault]) -> Result<ExitCode> {
 }
 
 /// Prints the results of a fault.
-fn tell(fault: &Fault, outcomes: &Outcomes) {
-    let Outcomes { disks, report, outages, without_writes, patient, timers, judged_in } = outcomes;
+fn print_results(fault: &Fault, outcomes: &Outcomes) {
+    let Outcomes { disks, report, outages, without_writes, retrying, timers, check_duration } = outcomes;
     let counts = report.counts;
     println!(
         "{:<24} {:?}: {} operations, {} ok, {} unknown; lost {}, duplicated {}, stale {}; no write for {without_writes}",
@@ -135,11 +135,11 @@ fn tell(fault: &Fault, outcomes: &Outcomes) {
         "{:<24} {}{bound}; retried calls: {} of {} failed, slowest {:.2} s; {} events judged in {:.1} s",
         "",
         without_writes.histogram(),
-        patient.failed,
-        patient.made,
-        patient.slowest.as_secs_f64(),
+        retrying.failed,
+        retrying.made,
+        retrying.slowest.as_secs_f64(),
         counts.events,
-        judged_in.as_secs_f64(),
+        check_duration.as_secs_f64(),
     );
     println!(
         "{:<24} {} delays, {} early, at most {:.2} s late, {:.2} s beyond the time without writes; disks: {}",
@@ -165,7 +165,7 @@ fn tell(fault: &Fault, outcomes: &Outcomes) {
 
 /// Describes everything that was wrong after a fault.
 fn wrong(fault: &Fault, outcomes: &Outcomes, arguments: &Arguments) -> Vec<String> {
-    let Outcomes { report, outages, without_writes, patient, timers, .. } = outcomes;
+    let Outcomes { report, outages, without_writes, retrying, timers, .. } = outcomes;
     let own = fault.outage_max.map(|most| (100, most.as_secs_f64()));
     let bounds = Bounds(arguments.no_write_max.iter().copied().chain(own).collect());
     let mut wrong = bounds.broken_by("no write was acknowledged", without_writes);
@@ -178,8 +178,8 @@ fn wrong(fault: &Fault, outcomes: &Outcomes, arguments: &Arguments) -> Vec<Strin
     if timers.ended() == 0 {
         wrong.push("no delay was seen to end".to_owned());
     }
-    if arguments.no_failed_calls && (patient.failed > 0 || patient.made == 0) {
-        wrong.push(format!("{} of {} retried calls failed", patient.failed, patient.made));
+    if arguments.no_failed_calls && (retrying.failed > 0 || retrying.made == 0) {
+        wrong.push(format!("{} of {} retried calls failed", retrying.failed, retrying.made));
     }
     wrong
 }

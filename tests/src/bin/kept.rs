@@ -153,7 +153,7 @@ async fn restored(client: &Client, arguments: &Arguments) -> Result<()> {
     let done = snapshots.restore(&snapshot.id, &RestoreSnapshot::default()).await?;
     let took = began.elapsed();
     let after = all_keys(client).await?;
-    ensure!(before == after, "the keys are not what they were");
+    ensure!(before == after, "the restored keys differ from the snapshot");
     println!(
         "restore: {} of {} keys differed, {} were written in {:.0} ms; all {} keys are what they were",
         differ,

@@ -30,13 +30,13 @@ fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
     let plan = Plan {
         calm: Duration::from_secs(arguments.calm),
-        pressed: Duration::from_secs(60 * arguments.minutes),
+        overload: Duration::from_secs(60 * arguments.minutes),
         out: arguments.out,
     };
     // The load generators would normally run on other machines, so here they get only spare CPU time.
-    let pressing = Builder::new_multi_thread().enable_all().on_thread_start(give_way).build()?;
-    let report = Runtime::new()?.block_on(run(&plan, pressing.handle()))?;
-    let wrong = report.tell();
+    let load_runtime = Builder::new_multi_thread().enable_all().on_thread_start(lower_priority).build()?;
+    let report = Runtime::new()?.block_on(run(&plan, load_runtime.handle()))?;
+    let wrong = report.print();
     if wrong.is_empty() {
         println!("every limit holds");
         return Ok(ExitCode::SUCCESS);
@@ -46,8 +46,8 @@ fn main() -> Result<ExitCode> {
 }
 
 /// Lowers the priority of this thread only.
-fn give_way() {
+fn lower_priority() {
     if let Err(error) = rustix::process::nice(NICEST) {
-        eprintln!("a thread that presses has the priority of the others: {error}");
+        eprintln!("cannot lower the priority of a load thread: {error}");
     }
 }

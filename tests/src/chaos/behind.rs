@@ -5,16 +5,16 @@ use anyhow::{Context, Result, ensure};
 use orc_client::wire::ClusterStatus;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::stage::Stage;
+use super::injector::Injector;
 use crate::cluster::leader_of;
 
 /// After this many log entries, the leader has truncated its log and must send a snapshot.
-const RECORDS_MISSED: u64 = 1_500;
-const HELPED_WITHIN: Duration = Duration::from_secs(30);
+const ENTRIES_MISSED: u64 = 1_500;
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An additional fault that happens while the follower catches up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trouble {
+pub enum CatchUpFault {
     None,
     /// The follower is cut off again when the snapshot arrives.
     CutAgain,
@@ -24,26 +24,26 @@ pub enum Trouble {
     Damage,
 }
 
-impl Stage<'_> {
+impl Injector<'_> {
     /// Cuts a follower off until it needs a snapshot, and reconnects it.
-    pub(super) async fn fall_behind(&mut self, node: u64, trouble: Trouble) -> Result<()> {
-        let mut told = self.cluster.output(node)?.len();
+    pub(super) async fn fall_behind(&mut self, node: u64, extra_fault: CatchUpFault) -> Result<()> {
+        let mut offset = self.cluster.output(node)?.len();
         let leader = self.miss(node).await?;
-        match trouble {
-            Trouble::None => {}
-            Trouble::CutAgain => {
-                self.gets_snapshot(node, told).await?;
-                told = self.cluster.output(node)?.len();
+        match extra_fault {
+            CatchUpFault::None => {}
+            CatchUpFault::CutAgain => {
+                self.gets_snapshot(node, offset).await?;
+                offset = self.cluster.output(node)?.len();
                 self.miss(node).await?;
             }
-            Trouble::LeaderDies => {
+            CatchUpFault::LeaderDies => {
                 let (soon, down) = (self.between(0..400), self.between(0..2_000));
                 sleep(soon).await;
                 self.kill(&[leader], down).await?;
             }
-            Trouble::Damage => self.damage_snapshots(leader).await?,
+            CatchUpFault::Damage => self.damage_snapshots(leader).await?,
         }
-        self.gets_snapshot(node, told).await?;
+        self.gets_snapshot(node, offset).await?;
         self.cluster.ready(node).await
     }
 
@@ -53,17 +53,17 @@ impl Stage<'_> {
         let machine = |node| self.cluster.machine(node);
         let cut = |other: &u64| self.cluster.machines()?.network.cut(machine(node), machine(*other));
         others.iter().try_for_each(cut)?;
-        let seen = self.miss_records(others[0]).await?;
+        let seen = self.wait_for_log_growth(others[0]).await?;
         self.cluster.machines()?.network.heal()?;
         let leader = leader_of(&seen).filter(|leader| *leader != node);
         leader.with_context(|| format!("only the isolated node-{node} leads"))
     }
 
     /// Waits until a node logs the arrival of a snapshot. Output before `offset` is ignored.
-    async fn gets_snapshot(&self, node: u64, told: usize) -> Result<()> {
-        let deadline = Instant::now() + HELPED_WITHIN;
-        while !self.cluster.output(node)?.split_off(told).contains("a snapshot arrives") {
-            ensure!(Instant::now() < deadline, "node-{node} got no snapshot in {HELPED_WITHIN:?}");
+    async fn gets_snapshot(&self, node: u64, offset: usize) -> Result<()> {
+        let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
+        while !self.cluster.output(node)?.split_off(offset).contains("a snapshot arrives") {
+            ensure!(Instant::now() < deadline, "node-{node} got no snapshot in {SNAPSHOT_TIMEOUT:?}");
             sleep(Duration::from_millis(5)).await;
         }
         Ok(())
@@ -71,14 +71,14 @@ impl Stage<'_> {
 
     /// Waits until the longest log in the cluster has grown by `ENTRIES_MISSED` entries, as seen by the node
     /// `asked`. Returns the last status from that node.
-    pub(super) async fn miss_records(&self, asked: u64) -> Result<ClusterStatus> {
+    pub(super) async fn wait_for_log_growth(&self, asked: u64) -> Result<ClusterStatus> {
         let asked = self.cluster.client_of(asked)?;
         let leads = |status: &ClusterStatus| status.leader.is_some();
         let last = |status: &ClusterStatus| {
             status.nodes.iter().filter_map(|node| node.last_log).max().unwrap_or_default()
         };
         let from = last(&self.cluster.until_at(&asked, "a leader", leads).await?);
-        let missed = |status: &ClusterStatus| leads(status) && last(status) > from + RECORDS_MISSED;
+        let missed = |status: &ClusterStatus| leads(status) && last(status) > from + ENTRIES_MISSED;
         self.cluster.until_at(&asked, "records", missed).await
     }
 }

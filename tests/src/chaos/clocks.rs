@@ -3,11 +3,11 @@
 use anyhow::Result;
 use tokio::time::{Duration, sleep};
 
-use super::stage::Stage;
+use super::injector::Injector;
 
 const HOUR: i64 = 3_600;
 
-impl Stage<'_> {
+impl Injector<'_> {
     /// Skews wall clocks by an hour, and corrects them after a while.
     pub(super) async fn set_clocks(&mut self, nodes: &[u64], lasts: Duration) -> Result<()> {
         let ahead = if self.rng.bool() { HOUR } else { -HOUR };

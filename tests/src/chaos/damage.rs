@@ -12,8 +12,8 @@ use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::stage::{ENDS_WITHIN, EXIT_DATA, Stage};
-use crate::machines::rot::{self, FILE_DAMAGES, FileDamage};
+use super::injector::{ENDS_WITHIN, EXIT_DATA, Injector};
+use crate::machines::corruption::{self, FILE_DAMAGES, FileDamage};
 
 /// The time limit for a node under load to create files of every kind.
 const FILES_WITHIN: Duration = Duration::from_secs(30);
@@ -88,8 +88,8 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-fn last(files: Vec<PathBuf>, is_one: impl Fn(&str) -> bool) -> Option<PathBuf> {
-    files.into_iter().rfind(|path| is_one(&name(path)))
+fn last(files: Vec<PathBuf>, selects: impl Fn(&str) -> bool) -> Option<PathBuf> {
+    files.into_iter().rfind(|path| selects(&name(path)))
 }
 
 fn name(path: &Path) -> String {
@@ -103,7 +103,7 @@ fn named_in(pointer: &Path) -> Result<String> {
 struct Damage {
     part: Part,
     path: PathBuf,
-    rot: FileDamage,
+    corruption: FileDamage,
 }
 
 impl Damage {
@@ -112,9 +112,9 @@ impl Damage {
         let mut files = part.files(data)?;
         rng.shuffle(&mut files);
         for path in files {
-            let rot = FILE_DAMAGES[rng.usize(..FILE_DAMAGES.len())];
-            match rot.happen(&path, part.tenths(), rng) {
-                Ok(true) => return Ok(Some(Damage { part, path, rot })),
+            let corruption = FILE_DAMAGES[rng.usize(..FILE_DAMAGES.len())];
+            match corruption.apply(&path, part.tenths(), rng) {
+                Ok(true) => return Ok(Some(Damage { part, path, corruption })),
                 Ok(false) => {}
                 // A running node may have replaced the file after the folder was read.
                 Err(_) if !path.exists() => {}
@@ -127,11 +127,11 @@ impl Damage {
 
 impl fmt::Display for Damage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{:?} of {}", self.rot, self.path.display())
+        write!(formatter, "{:?} of {}", self.corruption, self.path.display())
     }
 }
 
-impl Stage<'_> {
+impl Injector<'_> {
     /// Damages a node's files while it is stopped. The node must refuse to start with them.
     pub(super) async fn damage_stopped(&mut self, node: u64, part: Part) -> Result<()> {
         self.has_files(node, part).await?;
@@ -164,7 +164,7 @@ impl Stage<'_> {
             if newest.first().is_some_and(|file| file.parent() != damaged) {
                 damage = Damage::of(Part::Snapshot, &data, &mut self.rng).ok().flatten().or(damage);
             }
-            ensure!(Instant::now() < deadline, "node-{leader} goes on with damaged snapshots");
+            ensure!(Instant::now() < deadline, "node-{leader} keeps running with damaged snapshots");
             sleep(Duration::from_millis(5)).await;
         }
         self.refused_or_unread(leader, damage).await
@@ -186,7 +186,7 @@ impl Stage<'_> {
         self.cluster.kill_node(node)?;
         let log = self.cluster.data(node).join("group-0/log");
         let written = last(files(&log)?, |name| name.ends_with(".log"));
-        rot::tear(&written.with_context(|| format!("no log in {}", log.display()))?, &mut self.rng)?;
+        corruption::tear(&written.with_context(|| format!("no log in {}", log.display()))?, &mut self.rng)?;
         self.cluster.start_node(node)?;
         self.cluster.ready(node).await
     }
@@ -200,16 +200,20 @@ impl Stage<'_> {
         }
         let process = self.cluster.process(node)?;
         if !process.has_ended()? {
-            ensure!(!damage.part.is_read_at_start(), "node-{node} goes on after this: {damage}");
+            ensure!(
+                !damage.part.is_read_at_start(),
+                "node-{node} keeps running despite the damage: {damage}"
+            );
             let why = if damage.path.exists() { "the damaged file was not read" } else { "the file is gone" };
             println!("{damage}: harmless, {why}");
             return Ok(());
         }
-        let (status, said) = (process.ended(ENDS_WITHIN).await?, process.output());
-        let last = said.lines().rev().find(|line| line.contains("--node-id NEW --join"));
+        let (status, printed) = (process.ended(ENDS_WITHIN).await?, process.output());
+        let last = printed.lines().rev().find(|line| line.contains("--node-id NEW --join"));
         println!("{damage}: refused");
-        ensure!(status.code() == Some(EXIT_DATA), "{damage}: node-{node} ended with {status}\n{said}");
-        let last = last.with_context(|| format!("{damage}: node-{node} says not how to go on\n{said}"))?;
+        ensure!(status.code() == Some(EXIT_DATA), "{damage}: node-{node} ended with {status}\n{printed}");
+        let last = last
+            .with_context(|| format!("{damage}: node-{node} printed no recovery instructions\n{printed}"))?;
         ensure!(last.contains("orc cluster remove node-N"), "{damage}: {last}");
         self.rejoin(node).await
     }

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use tokio::time::{Duration, sleep};
 
-use super::stage::Stage;
+use super::injector::Injector;
 use crate::machines::{groups::Group, syncs::FailingSync};
 
 /// The thread of a node that writes its log.
@@ -11,7 +11,7 @@ const LOG_THREAD: &str = "orc-log";
 /// Writes per second of a slow disk.
 const WRITES_MAX: u32 = 20;
 
-impl Stage<'_> {
+impl Injector<'_> {
     /// Cuts the power of nodes. They are disconnected from the network first, so that no node receives an
     /// answer about data that the disk has lost. See [`power_off`](crate::machines::Disk::power_off).
     pub(super) async fn power(&mut self, nodes: &[u64], down: Duration) -> Result<()> {
@@ -47,8 +47,8 @@ impl Stage<'_> {
 
     /// Makes exactly one sync fail. The node must exit, even though later syncs would succeed.
     pub(super) async fn failing_sync(&mut self, node: u64, down: Duration) -> Result<()> {
-        let told = self.cluster.folder().join(format!("strace-{}.log", self.round));
-        let failing = FailingSync::of(self.cluster.process(node)?.pid(), LOG_THREAD, told)?;
+        let trace = self.cluster.folder().join(format!("strace-{}.log", self.round));
+        let failing = FailingSync::of(self.cluster.process(node)?.pid(), LOG_THREAD, trace)?;
         self.ends(node).await?;
         let count = failing.count()?;
         ensure!(count == 1, "{count} syncs of node-{node} failed");
@@ -73,7 +73,7 @@ impl Stage<'_> {
 
     pub(super) async fn slow_disk(&mut self, node: u64, lasts: Duration) -> Result<()> {
         let disk = self.cluster.machines()?.disk(node)?.number()?;
-        let slow = Group::of_disk(self.cluster.process(node)?.pid(), (&disk, WRITES_MAX))?;
+        let slow = Group::of_disk(self.cluster.process(node)?.pid(), &disk, WRITES_MAX)?;
         sleep(lasts).await;
         let (written, most) = (slow.written(&disk)?, u64::from(WRITES_MAX) * (lasts.as_secs() + 2));
         drop(slow);

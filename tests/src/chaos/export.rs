@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::scene::Scene;
+use super::harness::Harness;
 
 const EQUAL_WITHIN: Duration = Duration::from_secs(30);
 const PAGE_WITHIN: Duration = Duration::from_secs(10);
@@ -28,16 +28,16 @@ struct Numbered {
 }
 
 /// Writes a file of hashes when all nodes report their state hash at the same rev.
-pub async fn hashes(scene: &Scene, (client, nodes): (&Client, usize), file: &str) -> Result<()> {
-    let hashes = equal_hashes(scene, (client, nodes)).await?;
-    Ok(serde_json::to_writer(scene.file(file)?, &hashes)?)
+pub async fn hashes(harness: &Harness, client: &Client, nodes: usize, file: &str) -> Result<()> {
+    let hashes = equal_hashes(harness, client, nodes).await?;
+    Ok(serde_json::to_writer(harness.file(file)?, &hashes)?)
 }
 
 /// Writes the log of each node at these addresses.
-pub async fn logs(scene: &Scene, urls: &[String]) -> Result<()> {
+pub async fn logs(harness: &Harness, urls: &[String]) -> Result<()> {
     for url in urls {
-        let node = Scene::node(scene.place(url)?);
-        let mut file = scene.file(&format!("events-{node}.jsonl"))?;
+        let node = Harness::node(harness.place(url)?);
+        let mut file = harness.file(&format!("events-{node}.jsonl"))?;
         let exported = timeout(EXPORTED_WITHIN, log(url, &mut file)).await;
         exported.map_err(anyhow::Error::from).flatten().with_context(|| format!("the log of {node}"))?;
     }
@@ -64,17 +64,18 @@ async fn log(url: &str, to: &mut impl std::io::Write) -> Result<()> {
 }
 
 async fn equal_hashes(
-    scene: &Scene,
-    (client, nodes): (&Client, usize),
+    harness: &Harness,
+    client: &Client,
+    nodes: usize,
 ) -> Result<BTreeMap<String, StateHash>> {
     let deadline = Instant::now() + EQUAL_WITHIN;
     loop {
         if let Ok(status) = client.cluster().status().await {
-            let told = status.nodes.into_iter().filter_map(|node| {
-                let place = scene.place(&format!("http://{}", node.http_addr)).ok()?;
-                Some((Scene::node(place), StateHash { rev: node.applied?, hash: node.state_hash? }))
+            let reported = status.nodes.into_iter().filter_map(|node| {
+                let place = harness.place(&format!("http://{}", node.http_addr)).ok()?;
+                Some((Harness::node(place), StateHash { rev: node.applied?, hash: node.state_hash? }))
             });
-            let hashes: BTreeMap<String, StateHash> = told.collect();
+            let hashes: BTreeMap<String, StateHash> = reported.collect();
             let same_rev = hashes.values().all(|one| hashes.values().all(|other| other.rev == one.rev));
             if hashes.len() == nodes && same_rev {
                 return Ok(hashes);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use tokio::time::Duration;
 
-use super::{behind::Trouble, damage::Part, links::Links, membership::Change, upgrade};
+use super::{behind::CatchUpFault, damage::Part, links::Links, membership::Change, upgrade};
 use crate::machines::clock::Clocks;
 
 #[derive(Debug, Clone, Copy)]
@@ -23,7 +23,7 @@ pub struct Fault {
     pub outage_max: Option<Duration>,
     /// The shortest and longest duration, in milliseconds.
     pub(super) lasts_ms: (u64, u64),
-    pub(super) who: Who,
+    pub(super) target: Target,
     pub(super) kind: Kind,
 }
 
@@ -47,15 +47,15 @@ pub(super) enum Kind {
     WallClock,
     Jump,
     Starve,
-    Behind(Trouble),
+    Behind(CatchUpFault),
     NoWorkers,
-    Points,
+    FailPoints,
     Members(Change),
 }
 
 /// The affected nodes.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Who {
+pub(super) enum Target {
     Leader,
     Follower,
     Majority,
@@ -63,7 +63,7 @@ pub(super) enum Who {
     Any,
 }
 
-const fn of(name: &'static str, kind: Kind, who: Who, about: &'static str) -> Fault {
+const fn of(name: &'static str, kind: Kind, target: Target, about: &'static str) -> Fault {
     let lasts_ms = match kind {
         Kind::Kill | Kind::OutOfMemory => (0, 2_000),
         Kind::Pause => (200, 5_000),
@@ -73,185 +73,202 @@ const fn of(name: &'static str, kind: Kind, who: Who, about: &'static str) -> Fa
         Kind::SlowDisk | Kind::Starve => (5_000, 8_000),
         Kind::WallClock | Kind::Jump => (3_000, 6_000),
         Kind::NoWorkers => (20_000, 22_000),
-        Kind::RollingRestart | Kind::RollingUpgrade | Kind::Points | Kind::Members(_) => (0, 1),
+        Kind::RollingRestart | Kind::RollingUpgrade | Kind::FailPoints | Kind::Members(_) => (0, 1),
         Kind::Damage(_) | Kind::DamageRunning(_) | Kind::TornLog | Kind::Behind(_) => (0, 1),
     };
-    Fault { name, about, nodes: 3, spares: 0, outage_max: None, lasts_ms, who, kind }
+    Fault { name, about, nodes: 3, spares: 0, outage_max: None, lasts_ms, target, kind }
 }
 
-const fn links(name: &'static str, links: Links, who: Who, about: &'static str) -> Fault {
-    of(name, Kind::Links(links), who, about)
+const fn links(name: &'static str, links: Links, target: Target, about: &'static str) -> Fault {
+    of(name, Kind::Links(links), target, about)
 }
 
 const fn members(name: &'static str, change: Change, about: &'static str) -> Fault {
-    Fault { spares: 1, ..of(name, Kind::Members(change), Who::All, about) }
+    Fault { spares: 1, ..of(name, Kind::Members(change), Target::All, about) }
 }
 
 pub const FAULTS: &[Fault] = &[
-    of("kill-leader", Kind::Kill, Who::Leader, "kill -9 of the leader").within(5),
-    of("kill-follower", Kind::Kill, Who::Follower, "kill -9 of a follower"),
-    of("kill-majority", Kind::Kill, Who::Majority, "kill -9 of two of three"),
-    of("long-kill-majority", Kind::Kill, Who::Majority, "kill -9 of two of three for 8 s").lasting(8),
-    of("kill-all", Kind::Kill, Who::All, "kill -9 of every node"),
+    of("kill-leader", Kind::Kill, Target::Leader, "kill -9 of the leader").within(5),
+    of("kill-follower", Kind::Kill, Target::Follower, "kill -9 of a follower"),
+    of("kill-majority", Kind::Kill, Target::Majority, "kill -9 of two of three"),
+    of("long-kill-majority", Kind::Kill, Target::Majority, "kill -9 of two of three for 8 s").lasting(8),
+    of("kill-all", Kind::Kill, Target::All, "kill -9 of every node"),
     of(
         "oom-leader",
         Kind::OutOfMemory,
-        Who::Leader,
+        Target::Leader,
         "the kernel kills the leader, because memory is used up",
     )
     .within(5),
     of(
         "oom-follower",
         Kind::OutOfMemory,
-        Who::Follower,
+        Target::Follower,
         "the kernel kills a follower, because memory is used up",
     ),
-    of("pause-leader", Kind::Pause, Who::Leader, "SIGSTOP of the leader for 0.2 to 5 s"),
-    of("pause-follower", Kind::Pause, Who::Follower, "SIGSTOP of a follower for 0.2 to 5 s"),
-    of("pause-all", Kind::Pause, Who::All, "SIGSTOP of every node for 0.2 to 5 s"),
-    of("long-pause-leader", Kind::Pause, Who::Leader, "SIGSTOP of the leader for 30 s").within(5).lasting(30),
-    of("long-pause-follower", Kind::Pause, Who::Follower, "SIGSTOP of a follower for 30 s")
+    of("pause-leader", Kind::Pause, Target::Leader, "SIGSTOP of the leader for 0.2 to 5 s"),
+    of("pause-follower", Kind::Pause, Target::Follower, "SIGSTOP of a follower for 0.2 to 5 s"),
+    of("pause-all", Kind::Pause, Target::All, "SIGSTOP of every node for 0.2 to 5 s"),
+    of("long-pause-leader", Kind::Pause, Target::Leader, "SIGSTOP of the leader for 30 s")
         .within(5)
         .lasting(30),
-    of("power-leader", Kind::Power, Who::Leader, "power loss of the leader: unsynced data is lost").within(5),
-    of("power-follower", Kind::Power, Who::Follower, "power loss of a follower"),
-    of("power-majority", Kind::Power, Who::Majority, "power loss of two of three at once"),
-    of("power-all", Kind::Power, Who::All, "power loss of every node at once"),
-    of("io-error-leader", Kind::IoError, Who::Leader, "every write of the leader's disk fails").within(5),
-    of("io-error-follower", Kind::IoError, Who::Follower, "every write of a follower's disk fails").within(5),
-    of("fsync-leader", Kind::FailingSync, Who::Leader, "one sync of the leader's log fails").within(5),
-    of("fsync-follower", Kind::FailingSync, Who::Follower, "one sync of a follower's log fails").within(5),
-    of("stall-leader", Kind::Freeze, Who::Leader, "the leader's disk stalls for 0.5 to 5 s"),
-    of("stall-follower", Kind::Freeze, Who::Follower, "a follower's disk stalls for 0.5 to 5 s"),
-    of("long-stall-leader", Kind::Freeze, Who::Leader, "the leader's disk stalls for 7.5 to 10 s").within(5),
-    of("slow-disk-leader", Kind::SlowDisk, Who::Leader, "the leader's disk does 20 writes a second")
+    of("long-pause-follower", Kind::Pause, Target::Follower, "SIGSTOP of a follower for 30 s")
+        .within(5)
+        .lasting(30),
+    of("power-leader", Kind::Power, Target::Leader, "power loss of the leader: unsynced data is lost")
         .within(5),
-    of("slow-disk-follower", Kind::SlowDisk, Who::Follower, "a follower's disk does 20 writes a second")
+    of("power-follower", Kind::Power, Target::Follower, "power loss of a follower"),
+    of("power-majority", Kind::Power, Target::Majority, "power loss of two of three at once"),
+    of("power-all", Kind::Power, Target::All, "power loss of every node at once"),
+    of("io-error-leader", Kind::IoError, Target::Leader, "every write of the leader's disk fails").within(5),
+    of("io-error-follower", Kind::IoError, Target::Follower, "every write of a follower's disk fails")
         .within(5),
-    of("full-disk-leader", Kind::FullDisk, Who::Leader, "the leader's disk is full"),
-    of("full-disk-follower", Kind::FullDisk, Who::Follower, "a follower's disk is full"),
-    links("isolate-leader", Links::Cut, Who::Leader, "the leader reaches no other node").within(5),
-    links("isolate-follower", Links::Cut, Who::Follower, "a follower reaches no other node").within(5),
-    links("reset-leader", Links::Reset, Who::Leader, "all connections of the leader with others are reset")
+    of("fsync-leader", Kind::FailingSync, Target::Leader, "one sync of the leader's log fails").within(5),
+    of("fsync-follower", Kind::FailingSync, Target::Follower, "one sync of a follower's log fails").within(5),
+    of("stall-leader", Kind::Freeze, Target::Leader, "the leader's disk stalls for 0.5 to 5 s"),
+    of("stall-follower", Kind::Freeze, Target::Follower, "a follower's disk stalls for 0.5 to 5 s"),
+    of("long-stall-leader", Kind::Freeze, Target::Leader, "the leader's disk stalls for 7.5 to 10 s")
         .within(5),
-    links("unplug-leader", Links::Unplugged, Who::Leader, "the leader's cable is pulled").within(5),
-    links("bridge", Links::Bridge, Who::Leader, "the leader of five reaches one follower only")
+    of("slow-disk-leader", Kind::SlowDisk, Target::Leader, "the leader's disk does 20 writes a second")
+        .within(5),
+    of("slow-disk-follower", Kind::SlowDisk, Target::Follower, "a follower's disk does 20 writes a second")
+        .within(5),
+    of("full-disk-leader", Kind::FullDisk, Target::Leader, "the leader's disk is full"),
+    of("full-disk-follower", Kind::FullDisk, Target::Follower, "a follower's disk is full"),
+    links("isolate-leader", Links::Cut, Target::Leader, "the leader reaches no other node").within(5),
+    links("isolate-follower", Links::Cut, Target::Follower, "a follower reaches no other node").within(5),
+    links(
+        "reset-leader",
+        Links::Reset,
+        Target::Leader,
+        "all connections of the leader with others are reset",
+    )
+    .within(5),
+    links("unplug-leader", Links::Unplugged, Target::Leader, "the leader's cable is pulled").within(5),
+    links("bridge", Links::Bridge, Target::Leader, "the leader of five reaches one follower only")
         .of_five()
         .within(8),
-    links("deaf-leader", Links::Deaf, Who::Leader, "nothing that other nodes send reaches the leader")
+    links("deaf-leader", Links::Deaf, Target::Leader, "nothing that other nodes send reaches the leader")
         .within(8),
-    links("mute-leader", Links::Mute, Who::Leader, "nothing that the leader sends reaches other nodes")
+    links("mute-leader", Links::Mute, Target::Leader, "nothing that the leader sends reaches other nodes")
         .within(8),
-    links("ring", Links::Ring, Who::Leader, "each of five nodes reaches two others only").of_five().within(8),
-    links("star", Links::Star, Who::Leader, "the followers reach the leader and not each other").within(5),
+    links("ring", Links::Ring, Target::Leader, "each of five nodes reaches two others only")
+        .of_five()
+        .within(8),
+    links("star", Links::Star, Target::Leader, "the followers reach the leader and not each other").within(5),
     links(
         "flapping",
         Links::Flapping,
-        Who::Leader,
+        Target::Leader,
         "the leader's cable is pulled and put back every 0.3 to 1.5 s",
     ),
-    links("loss", Links::Lossy, Who::All, "one packet of ten is lost between all nodes"),
-    links("slow-network", Links::Slow, Who::Leader, "the leader sends 2 Mbit/s"),
-    of("rolling-restart", Kind::RollingRestart, Who::All, "SIGTERM and start of one node after another"),
+    links("loss", Links::Lossy, Target::All, "one packet of ten is lost between all nodes"),
+    links("slow-network", Links::Slow, Target::Leader, "the leader sends 2 Mbit/s"),
+    of("rolling-restart", Kind::RollingRestart, Target::All, "SIGTERM and start of one node after another"),
     of(
         "rolling-upgrade",
         Kind::RollingUpgrade,
-        Who::All,
+        Target::All,
         "all nodes are upgraded to another version and back, one after another",
     ),
-    of("damage-log", Kind::Damage(Part::Log), Who::Any, "the log's file of a stopped node is damaged"),
+    of("damage-log", Kind::Damage(Part::Log), Target::Any, "the log's file of a stopped node is damaged"),
     of(
         "damage-rows",
         Kind::Damage(Part::Rows),
-        Who::Any,
+        Target::Any,
         "a table of the state of a stopped node is damaged",
     ),
     of(
         "damage-manifest",
         Kind::Damage(Part::Manifest),
-        Who::Any,
+        Target::Any,
         "the list of files of the log or the state of a stopped node is damaged",
     ),
     of(
         "damage-snapshot",
         Kind::DamageRunning(Part::Snapshot),
-        Who::Any,
+        Target::Any,
         "a file of a running node's snapshot is damaged",
     ),
     of(
         "damage-running",
         Kind::DamageRunning(Part::Rows),
-        Who::Any,
+        Target::Any,
         "a table of the state of a running node is damaged",
     ),
     of(
         "torn-log",
         Kind::TornLog,
-        Who::Any,
+        Target::Any,
         "a node's log ends with a part of a record that was never synced",
     ),
     of(
         "clock-leader",
         Kind::WallClock,
-        Who::Leader,
+        Target::Leader,
         "the leader's wall clock is set one hour ahead or back, and right again",
     ),
     of(
         "clock-follower",
         Kind::WallClock,
-        Who::Follower,
+        Target::Follower,
         "a follower's wall clock is set one hour ahead or back, and right again",
     ),
     of(
         "clock-all",
         Kind::WallClock,
-        Who::All,
+        Target::All,
         "all wall clocks are set one hour ahead or back, and right again",
     ),
     of(
         "jump-leader",
         Kind::Jump,
-        Who::Leader,
+        Target::Leader,
         "the leader's clocks jump an hour ahead, the monotonic one, too",
     ),
     of(
         "jump-follower",
         Kind::Jump,
-        Who::Follower,
+        Target::Follower,
         "a follower's clocks jump an hour ahead, and the leader is killed",
     ),
-    of("starved", Kind::Starve, Who::All, "all nodes together have half a processor"),
+    of("starved", Kind::Starve, Target::All, "all nodes together have half a processor"),
     of(
         "no-workers",
         Kind::NoWorkers,
-        Who::All,
+        Target::All,
         "no worker is connected for 20 s while work is accepted; then the workers return",
     ),
     of(
         "behind",
-        Kind::Behind(Trouble::None),
-        Who::Follower,
+        Kind::Behind(CatchUpFault::None),
+        Target::Follower,
         "a follower falls so far behind that it needs a snapshot",
     ),
     of(
         "behind-again",
-        Kind::Behind(Trouble::CutAgain),
-        Who::Follower,
+        Kind::Behind(CatchUpFault::CutAgain),
+        Target::Follower,
         "a follower that needs a snapshot is cut off when it arrives, until it needs the next one",
     ),
     of(
         "behind-kill-leader",
-        Kind::Behind(Trouble::LeaderDies),
-        Who::Follower,
+        Kind::Behind(CatchUpFault::LeaderDies),
+        Target::Follower,
         "a follower needs a snapshot, and the leader is killed while it sends one",
     ),
     of(
         "damage-needed",
-        Kind::Behind(Trouble::Damage),
-        Who::Follower,
+        Kind::Behind(CatchUpFault::Damage),
+        Target::Follower,
         "a follower needs a snapshot, and the leader's snapshots are damaged",
     ),
-    of("fail-points", Kind::Points, Who::All, "nodes end in the middle of a write, at each fail point"),
+    of(
+        "fail-points",
+        Kind::FailPoints,
+        Target::All,
+        "nodes end in the middle of a write, at each fail point",
+    ),
     members(
         "membership-replace",
         Change::Replace,
@@ -306,7 +323,7 @@ impl Fault {
     /// The program that the nodes run at first, if it differs from the current build.
     pub(super) fn program(&self) -> Result<Option<PathBuf>> {
         match self.kind {
-            Kind::RollingUpgrade => upgrade::program_before().map(Some),
+            Kind::RollingUpgrade => upgrade::previous_program().map(Some),
             _ => Ok(None),
         }
     }
@@ -321,8 +338,8 @@ impl Fault {
     }
 
     /// Whether the fault runs by default. Faults that need a special build do not.
-    pub fn is_for_all(&self) -> bool {
-        !matches!(self.kind, Kind::Points | Kind::RollingUpgrade)
+    pub fn runs_by_default(&self) -> bool {
+        !matches!(self.kind, Kind::FailPoints | Kind::RollingUpgrade)
     }
 }
 
@@ -331,7 +348,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_is_not_over_before_writes_have_to_go_on() {
+    fn every_fault_outlasts_its_outage_limit() {
         for Fault { name, lasts_ms, outage_max, .. } in FAULTS {
             let least = Duration::from_millis(lasts_ms.0);
             assert!(outage_max.is_none_or(|most| least > most), "{name} may be over after {least:?}");

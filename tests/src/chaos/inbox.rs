@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use orc_check::{
     history::{Answer, Call, Outcome},
-    receipts::Got,
+    receipts::Delivery,
 };
 use orc_client::{Client, TaskError, Worker, wire::MessagesQuery};
 use reqwest::Method;
@@ -15,12 +15,12 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    asker::{PlainHttpClient, outcome},
-    scene::Scene,
+    harness::Harness,
+    http::{PlainHttpClient, outcome},
 };
 
 const PAUSE: Duration = Duration::from_millis(40);
-const AFTER_TROUBLE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The maximum number of calls for one message.
 const CALLS_MAX: u64 = 20;
 const TAKEN_WITHIN: Duration = Duration::from_secs(60);
@@ -36,16 +36,16 @@ pub async fn register(client: &Client) -> Result<()> {
 }
 
 /// Sends messages until the load ends.
-pub async fn send(scene: Arc<Scene>, name: String, mut rng: Rng) -> Result<()> {
-    let (asker, mut number) = (PlainHttpClient::new()?, 0u64);
-    while scene.goes_on().await {
+pub async fn send(harness: Arc<Harness>, name: String, mut rng: Rng) -> Result<()> {
+    let (http, mut number) = (PlainHttpClient::new()?, 0u64);
+    while harness.should_continue().await {
         number += 1;
         let mark = format!("{name}-{number}");
         let component = INBOXES[rng.usize(..INBOXES.len())].to_owned();
         let path = format!("/components/{component}/messages");
         for call in 0..CALLS_MAX {
-            let place = rng.usize(..scene.urls.len());
-            let request = asker.request(Method::POST, &scene.urls[place], &path);
+            let place = rng.usize(..harness.urls.len());
+            let request = http.request(Method::POST, &harness.urls[place], &path);
             let body = json!({"type": "n", "payload": mark, "durable": true});
             let request = request.header("idempotency-key", &mark).json(&body);
             let answer = |answer: Answer, body: &Value| Answer {
@@ -54,11 +54,11 @@ pub async fn send(scene: Arc<Scene>, name: String, mut rng: Rng) -> Result<()> {
             };
             let sent = Call::Send { component: component.clone(), mark: mark.clone() };
             let asked = outcome(request, false, answer);
-            let op = (&*name, number * CALLS_MAX + call);
-            if let Outcome::Ok(_) = scene.recorded(op, (&Scene::node(place), sent), asked).await? {
+            let op = number * CALLS_MAX + call;
+            if let Outcome::Ok(_) = harness.recorded(&name, op, &Harness::node(place), sent, asked).await? {
                 break;
             }
-            sleep(AFTER_TROUBLE).await;
+            sleep(RETRY_DELAY).await;
         }
         sleep(PAUSE).await;
     }
@@ -66,30 +66,30 @@ pub async fn send(scene: Arc<Scene>, name: String, mut rng: Rng) -> Result<()> {
 }
 
 /// Receives messages until the harness is closed.
-pub async fn receive(scene: Arc<Scene>, client: Client, name: &'static str, rng: Rng) -> Result<()> {
-    let (noted, dice) = (scene.clone(), Arc::new(std::sync::Mutex::new(rng)));
+pub async fn receive(harness: Arc<Harness>, client: Client, name: &'static str, rng: Rng) -> Result<()> {
+    let (noted, shared_rng) = (harness.clone(), Arc::new(std::sync::Mutex::new(rng)));
     let handle = move |mark: String| {
-        let got = noted.got(name, Got::Message { mark: mark.clone() });
-        let gives_back = dice.lock().is_ok_and(|mut dice| dice.u32(..50) == 0);
+        let got = noted.record_receipt(name, Delivery::Message { mark: mark.clone() });
+        let rejects = shared_rng.lock().is_ok_and(|mut shared_rng| shared_rng.u32(..50) == 0);
         async move {
             match got {
-                Ok(()) if !gives_back => Ok(()),
+                Ok(()) if !rejects => Ok(()),
                 Ok(()) => Err(TaskError::new("NO_LUCK", mark)),
                 Err(error) => Err(TaskError::new("NOT_NOTED", error.to_string())),
             }
         }
     };
     let worker = Worker::new(client).id(name).slots(0).on_message("n", handle);
-    worker.run(async move { scene.closed().await }).await.context("a component that gets messages")
+    worker.run(async move { harness.closed().await }).await.context("a component that gets messages")
 }
 
 /// Waits until every message was acknowledged or dead-lettered.
-pub async fn all_taken(client: &Client) -> Result<()> {
+pub async fn all_delivered(client: &Client) -> Result<()> {
     let deadline = Instant::now() + TAKEN_WITHIN;
     let query = MessagesQuery { limit: Some(1), ..MessagesQuery::default() };
     for name in INBOXES {
         while let Some(left) = client.components().queue(name, &query).await?.items.first() {
-            ensure!(Instant::now() < deadline, "not taken after {TAKEN_WITHIN:?}: {left:?}");
+            ensure!(Instant::now() < deadline, "not delivered after {TAKEN_WITHIN:?}: {left:?}");
             sleep(Duration::from_millis(50)).await;
         }
     }

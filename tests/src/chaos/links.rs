@@ -4,7 +4,7 @@
 use anyhow::Result;
 use tokio::time::{Duration, sleep};
 
-use super::stage::Stage;
+use super::injector::Injector;
 use crate::machines::network::Filter;
 
 /// A network fault. Most kinds affect the links of one target node.
@@ -34,14 +34,14 @@ pub enum Links {
     Slow,
 }
 
-impl Stage<'_> {
+impl Injector<'_> {
     pub(super) async fn disturb(&mut self, links: Links, node: u64, lasts: Duration) -> Result<()> {
         let mut others = self.cluster.ids();
         others.retain(|other| *other != node);
         self.rng.shuffle(&mut others);
         let network = &self.cluster.machines()?.network;
         let filter = |pairs: Vec<(u64, u64)>, filter| {
-            pairs.into_iter().try_for_each(|pair| network.filter(pair, filter))
+            pairs.into_iter().try_for_each(|(from, to)| network.filter(from, to, filter))
         };
         let to: Vec<(u64, u64)> = others.iter().map(|other| (*other, node)).collect();
         let from: Vec<(u64, u64)> = others.iter().map(|other| (node, *other)).collect();
@@ -70,10 +70,10 @@ impl Stage<'_> {
 
 /// The ordered pairs of nodes that `selects` accepts. `selects` receives the distance between the two
 /// positions and the number of nodes.
-fn pairs(nodes: &[u64], is_one: fn(usize, usize) -> bool) -> Vec<(u64, u64)> {
+fn pairs(nodes: &[u64], selects: fn(usize, usize) -> bool) -> Vec<(u64, u64)> {
     let count = nodes.len();
     let places = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
-    let found = places.filter(|(from, to)| from != to && is_one(from.abs_diff(*to), count));
+    let found = places.filter(|(from, to)| from != to && selects(from.abs_diff(*to), count));
     found.map(|(from, to)| (nodes[from], nodes[to])).collect()
 }
 

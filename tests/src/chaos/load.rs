@@ -9,10 +9,9 @@ use orc_client::Client;
 use tokio::task::JoinSet;
 
 use super::{
-    inbox,
-    patient::{self, Calls},
-    registers,
-    scene::Scene,
+    harness::Harness,
+    inbox, registers,
+    retrying::{self, Calls},
     starts,
     timers::{self, Timers},
     watchers::Watcher,
@@ -21,12 +20,12 @@ use super::{
 
 const REGISTERS: usize = 10;
 /// The number of key-value clients that always use the same node.
-const AT_HOME: usize = 8;
+const PINNED_CLIENTS: usize = 8;
 
 /// The running parts of the load.
 pub struct Load {
     clients: JoinSet<Result<()>>,
-    patient: JoinSet<Result<Calls>>,
+    retrying: JoinSet<Result<Calls>>,
     timers: JoinSet<Result<Timers>>,
     components: JoinSet<Result<()>>,
     watchers: JoinSet<Result<()>>,
@@ -34,38 +33,38 @@ pub struct Load {
 
 impl Load {
     /// Starts the load. `client` is used by components that are built on the client library.
-    pub fn start(scene: &Arc<Scene>, client: &Client, rng: &mut Rng) -> Result<Self> {
-        let (mut clients, mut patient, mut timers) = (JoinSet::new(), JoinSet::new(), JoinSet::new());
+    pub fn start(harness: &Arc<Harness>, client: &Client, rng: &mut Rng) -> Result<Self> {
+        let (mut clients, mut retrying, mut timers) = (JoinSet::new(), JoinSet::new(), JoinSet::new());
         let (mut components, mut watchers) = (JoinSet::new(), JoinSet::new());
         for number in 0..REGISTERS {
-            let home = (number < AT_HOME).then(|| number % scene.urls.len());
-            let client = registers::Client::new(scene.clone(), format!("c{number}"), home, rng.fork())?;
+            let home = (number < PINNED_CLIENTS).then(|| number % harness.urls.len());
+            let client = registers::Client::new(harness.clone(), format!("c{number}"), home, rng.fork())?;
             clients.spawn(client.work());
         }
         for number in 0..2 {
-            clients.spawn(starts::work(scene.clone(), format!("s{number}"), rng.fork()));
-            clients.spawn(inbox::send(scene.clone(), format!("m{number}"), rng.fork()));
-            patient.spawn(patient::Client::new(scene.clone(), format!("p{number}"), rng.fork())?.work());
-            let component = workers::Component::new(scene.clone(), format!("x{number}"), rng.fork())?;
+            clients.spawn(starts::work(harness.clone(), format!("s{number}"), rng.fork()));
+            clients.spawn(inbox::send(harness.clone(), format!("m{number}"), rng.fork()));
+            retrying.spawn(retrying::Client::new(harness.clone(), format!("p{number}"), rng.fork())?.work());
+            let component = workers::Component::new(harness.clone(), format!("x{number}"), rng.fork())?;
             components.spawn(component.work());
         }
         for name in inbox::INBOXES {
-            components.spawn(inbox::receive(scene.clone(), client.clone(), name, rng.fork()));
+            components.spawn(inbox::receive(harness.clone(), client.clone(), name, rng.fork()));
         }
         for _ in 0..4 {
-            timers.spawn(timers::work(scene.clone(), rng.fork()));
+            timers.spawn(timers::work(harness.clone(), rng.fork()));
         }
         for home in 0..3 {
-            watchers.spawn(Watcher::new(scene.clone(), home, rng.fork())?.work());
+            watchers.spawn(Watcher::new(harness.clone(), home, rng.fork())?.work());
         }
-        Ok(Load { clients, patient, timers, components, watchers })
+        Ok(Load { clients, retrying, timers, components, watchers })
     }
 
     /// Waits for the clients, which end with the load.
     pub async fn finish(&mut self) -> Result<(Calls, Timers)> {
         ended(&mut self.clients, drop).await.context("a client")?;
         let (mut calls, mut timers) = (Calls::default(), Timers::default());
-        ended(&mut self.patient, |of_one| calls.add(of_one)).await.context("a client that retries")?;
+        ended(&mut self.retrying, |of_one| calls.add(of_one)).await.context("a client that retries")?;
         ended(&mut self.timers, |of_one| timers.add(of_one)).await.context("a client that waits")?;
         Ok((calls, timers))
     }

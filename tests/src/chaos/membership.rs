@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use reqwest::StatusCode;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::stage::{ENDS_WITHIN, Stage};
+use super::injector::{ENDS_WITHIN, Injector};
 
 /// The exit code of a node that the cluster rejects.
 const EXIT_REFUSED: i32 = 77;
@@ -29,7 +29,7 @@ pub enum Change {
     Wiped,
 }
 
-impl Stage<'_> {
+impl Injector<'_> {
     /// Carries out the change and returns the ids of all affected nodes.
     pub(super) async fn change_members(&mut self, change: Change) -> Result<Vec<u64>> {
         match change {
@@ -136,18 +136,18 @@ impl Stage<'_> {
             status.nodes.iter().any(|node| node.id == name) && status.leader.is_some()
         });
         admitted.await?;
-        self.miss_records(leader).await?;
+        self.wait_for_log_growth(leader).await?;
         let asked = format!("{}/api/v1/cluster/nodes/{name}/promote", self.cluster.url(leader));
         let answer = reqwest::Client::new().post(asked).timeout(ENDS_WITHIN).send().await?;
-        let (status, said) = (answer.status(), answer.text().await?);
+        let (status, message) = (answer.status(), answer.text().await?);
         ensure!(
             status == StatusCode::CONFLICT,
-            "{name} lacks everything, and its promotion is {status}: {said}"
+            "{name} has not caught up, but its promotion returned {status}: {message}"
         );
         self.cluster.machines()?.network.heal()?;
         self.votes(new).await?;
         let output = self.cluster.process(new)?.output();
-        ensure!(output.contains("a snapshot arrives"), "{name} came without a snapshot:\n{output}");
+        ensure!(output.contains("a snapshot arrives"), "{name} joined without a snapshot:\n{output}");
         let old = self.follower_but(new).await?;
         self.cluster.remove_node(old).await?;
         self.leaves(old).await?;
@@ -169,9 +169,9 @@ impl Stage<'_> {
     async fn is_refused(&mut self, node: u64) -> Result<()> {
         self.cluster.start_node(node)?;
         let process = self.cluster.process(node)?;
-        let (status, said) = (process.ended(ENDS_WITHIN).await?, process.output());
-        let refused = status.code() == Some(EXIT_REFUSED) && said.contains("node ids are never reused");
-        ensure!(refused, "node-{node} has no disk of its own any more and ended with {status}\n{said}");
+        let (status, message) = (process.ended(ENDS_WITHIN).await?, process.output());
+        let refused = status.code() == Some(EXIT_REFUSED) && message.contains("node ids are never reused");
+        ensure!(refused, "node-{node} was wiped and should be refused, but ended with {status}\n{message}");
         self.cluster.kill_node(node)
     }
 }

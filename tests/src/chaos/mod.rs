@@ -1,32 +1,31 @@
 //! Chaos tests: real nodes on simulated machines under load, with real faults. `orc-check` verifies the
 //! recorded folder. See [`round::run`].
 
-mod asker;
 mod behind;
 mod clocks;
 mod damage;
 mod disks;
 mod export;
+mod fail_points;
 mod faults;
-pub mod figures;
+mod harness;
+mod http;
 mod inbox;
+mod injector;
 mod links;
 mod load;
 mod membership;
+mod no_workers;
 pub mod outages;
-pub mod patient;
-mod points;
 mod processes;
 mod registers;
+pub mod retrying;
 pub mod round;
-mod scene;
-mod stage;
 mod starts;
-mod starved;
+pub mod statistics;
 pub mod timers;
 mod upgrade;
 mod watchers;
 mod workers;
-mod workless;
 
 pub use faults::{FAULTS, Fault, fault};

@@ -64,11 +64,11 @@ mod tests {
         let recorder = Recorder::new(Vec::new());
         let write = |key: u64| Call::Write { key: key.to_string(), value: key.into() };
         for (op, at) in (1..).zip(acknowledged) {
-            recorder.called("c", op, at - 1, ("n", &write(op))).expect("memory");
+            recorder.called("c", op, at - 1, "n", &write(op)).expect("memory");
             let answer = Answer { rev: op, ..Answer::default() };
             recorder.returned("c", op, *at, &Outcome::Ok(answer)).expect("memory");
         }
-        recorder.called("d", 1, last - 1, ("n", &write(0))).expect("memory");
+        recorder.called("d", 1, last - 1, "n", &write(0)).expect("memory");
         recorder.returned("d", 1, last, &Outcome::Unknown).expect("memory");
         let folder = TempDir::new("outages").expect("a folder");
         let path = folder.path().join("history.jsonl");
@@ -85,13 +85,13 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_time_around_each_fault_is_told_once() {
+    fn the_longest_outage_of_each_fault_is_reported_once() {
         let outages = outages(&[10, 20, 60, 70, 100], 101);
         assert_eq!(outages.around(&[fault(25, 30), fault(25, 30), fault(65, 72)]), nanos(&[40, 30]));
     }
 
     #[test]
-    fn an_outage_that_lasts_to_the_end_is_one() {
+    fn an_outage_at_the_end_of_the_history_counts() {
         assert_eq!(outages(&[10, 20], 500).around(&[fault(25, 30)]), nanos(&[480]));
     }
 

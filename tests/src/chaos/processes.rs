@@ -5,14 +5,14 @@ use std::os::unix::process::ExitStatusExt as _;
 use anyhow::{Result, ensure};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::stage::{ENDS_WITHIN, Stage};
+use super::injector::{ENDS_WITHIN, Injector};
 use crate::machines::groups::Group;
 
 const SIGKILL: i32 = 9;
 /// The initial memory limit of a node, in bytes; it is then lowered step by step.
 const MEMORY_MAX: u64 = 64 << 20;
 
-impl Stage<'_> {
+impl Injector<'_> {
     pub(super) async fn kill(&mut self, nodes: &[u64], down: Duration) -> Result<()> {
         nodes.iter().try_for_each(|node| self.cluster.kill_node(*node))?;
         sleep(down).await;
@@ -61,5 +61,14 @@ impl Stage<'_> {
             self.start(&[*node]).await?;
         }
         Ok(())
+    }
+
+    /// Limits the processor time of all nodes. Slow responses must not cause repeated elections.
+    pub(super) async fn starve(&mut self, lasts: Duration) -> Result<()> {
+        let before = self.term().await?;
+        let starved = Group::of_processor(&self.cluster.pids(), 50)?;
+        sleep(lasts).await;
+        drop(starved);
+        self.few_elections_since(before).await
     }
 }

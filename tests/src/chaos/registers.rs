@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use tokio::time::{Duration, Instant, sleep};
 
 use super::{
-    asker::{PlainHttpClient, outcome},
-    scene::Scene,
+    harness::Harness,
+    http::{PlainHttpClient, outcome},
     watchers::LAST_KEY,
 };
 
@@ -23,34 +23,34 @@ use super::{
 pub const KEYS: u64 = 10;
 /// Half of the keys are replaced at this interval, because the linearizability check can handle only a few
 /// thousand operations per key.
-const KEYS_TURN: Duration = Duration::from_secs(20);
+const KEY_ROTATION: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(10);
-const AFTER_TROUBLE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The time limit for an answer after the faults and the load have ended.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
 
 pub struct Client {
-    scene: Arc<Scene>,
+    harness: Arc<Harness>,
     name: String,
     /// The index of the client's only node, or `None` if the client uses all nodes.
     home: Option<usize>,
-    asker: PlainHttpClient,
+    http: PlainHttpClient,
     rng: Rng,
     op: u64,
 }
 
 impl Client {
-    pub fn new(scene: Arc<Scene>, name: String, home: Option<usize>, rng: Rng) -> Result<Self> {
-        Ok(Client { scene, name, home, asker: PlainHttpClient::new()?, rng, op: 0 })
+    pub fn new(harness: Arc<Harness>, name: String, home: Option<usize>, rng: Rng) -> Result<Self> {
+        Ok(Client { harness, name, home, http: PlainHttpClient::new()?, rng, op: 0 })
     }
 
     /// Makes one call after another until the load ends.
     pub async fn work(mut self) -> Result<()> {
-        while self.scene.goes_on().await {
-            let place = self.home.unwrap_or_else(|| self.rng.usize(..self.scene.urls.len()));
+        while self.harness.should_continue().await {
+            let place = self.home.unwrap_or_else(|| self.rng.usize(..self.harness.urls.len()));
             let call = self.any_call();
             let done = self.ask(place, call).await?;
-            sleep(if matches!(done, Outcome::Ok(_)) { PAUSE } else { AFTER_TROUBLE }).await;
+            sleep(if matches!(done, Outcome::Ok(_)) { PAUSE } else { RETRY_DELAY }).await;
         }
         Ok(())
     }
@@ -59,24 +59,24 @@ impl Client {
     /// succeed.
     pub async fn visit_all(mut self, urls: &[String]) -> Result<()> {
         for url in urls {
-            let place = self.scene.place(url)?;
+            let place = self.harness.place(url)?;
             let last = Call::Write { key: LAST_KEY.to_owned(), value: json!(format!("last-{place}")) };
             if matches!(self.ask(place, last).await?, Outcome::Ok(_)) {
                 break;
             }
         }
         for url in urls {
-            let (place, deadline) = (self.scene.place(url)?, Instant::now() + ANSWERS_WITHIN);
+            let (place, deadline) = (self.harness.place(url)?, Instant::now() + ANSWERS_WITHIN);
             while !matches!(self.ask(place, Call::Read { key: LAST_KEY.to_owned() }).await?, Outcome::Ok(_)) {
                 ensure!(Instant::now() < deadline, "{url} does not answer after everything has ended");
-                sleep(AFTER_TROUBLE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
         Ok(())
     }
 
     fn any_call(&mut self) -> Call {
-        let key = key(&self.scene, self.rng.u64(..KEYS));
+        let key = key(&self.harness, self.rng.u64(..KEYS));
         let value = json!(format!("{}-{}", self.name, self.op));
         match self.rng.u32(..100) {
             0..40 => Call::Read { key },
@@ -94,8 +94,8 @@ impl Client {
             *version = current;
         }
         let path = format!("/state/keys/{}", call.key().unwrap_or_default());
-        let url = &self.scene.urls[place];
-        let request = |method| self.asker.request(method, url, &path);
+        let url = &self.harness.urls[place];
+        let request = |method| self.http.request(method, url, &path);
         let request = match &call {
             Call::Delete { .. } => request(Method::DELETE),
             Call::Write { value, .. } => request(Method::PUT).json(&json!({"value": value})),
@@ -115,14 +115,15 @@ impl Client {
             Answer { version: body["version"].as_u64(), value, ..answer }
         };
         self.op += 1;
-        let (scene, me) = (self.scene.clone(), (self.name.as_str(), self.op));
-        scene.recorded(me, (&Scene::node(place), call), outcome(request, reads, answer)).await
+        self.harness
+            .recorded(&self.name, self.op, &Harness::node(place), call, outcome(request, reads, answer))
+            .await
     }
 
     /// Reads the version of a key for a comparison. This read is not recorded.
     async fn version(&self, place: usize, key: &str) -> Option<u64> {
         let path = format!("/state/keys/{key}?consistency=stale");
-        let request = self.asker.request(Method::GET, &self.scene.urls[place], &path);
+        let request = self.http.request(Method::GET, &self.harness.urls[place], &path);
         let version = |answer, body: &Value| Answer { version: body["version"].as_u64(), ..answer };
         match outcome(request, true, version).await {
             Outcome::Ok(answer) => answer.version,
@@ -132,7 +133,7 @@ impl Client {
 }
 
 /// The name of a key that is currently in use.
-pub fn key(scene: &Scene, number: u64) -> String {
-    let turn = scene.now() / KEYS_TURN.as_nanos() as u64;
+pub fn key(harness: &Harness, number: u64) -> String {
+    let turn = harness.now() / KEY_ROTATION.as_nanos() as u64;
     format!("hot.k{}", turn * KEYS / 2 + number)
 }

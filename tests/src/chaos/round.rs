@@ -19,17 +19,17 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 use super::{
     export,
     faults::Fault,
-    figures::Times,
+    harness::Harness,
     inbox,
+    injector::Injector,
     load::Load,
+    no_workers::{SLOTS, WORKERS},
     outages::Outages,
-    patient::Calls,
     registers,
-    scene::Scene,
-    stage::Stage,
+    retrying::Calls,
     starts,
+    statistics::Times,
     timers::Timers,
-    workless::{SLOTS, WORKERS},
 };
 use crate::{
     check::{every_run_completed, keep_logs, no_process_panicked},
@@ -80,11 +80,11 @@ pub struct Outcomes {
     /// The longest time without an acknowledged write for each fault.
     pub without_writes: Times,
     /// The calls of clients that retry.
-    pub patient: Calls,
+    pub retrying: Calls,
     /// The measured delays of runs.
     pub timers: Timers,
     /// How long the checker took.
-    pub judged_in: Duration,
+    pub check_duration: Duration,
 }
 
 /// Injects a fault repeatedly, and records everything in `folder`.
@@ -102,11 +102,11 @@ pub async fn run(fault: &Fault, plan: &Plan, folder: &Path) -> Result<Outcomes> 
     let disks = disks(&cluster)?;
     fs::write(folder.join("disks.json"), serde_json::to_string(&disks)?)?;
     let within = FAULT_MAX + ROUND_MAX * plan.rounds;
-    let happened = timeout(within, happen(fault, plan, folder, &mut cluster)).await;
-    let happened = happened.unwrap_or_else(|_| Err(anyhow!("it hangs")));
-    let outcomes = happened.and_then(|seen| {
+    let result = timeout(within, run_rounds(fault, plan, folder, &mut cluster)).await;
+    let result = result.unwrap_or_else(|_| Err(anyhow!("the test timed out")));
+    let outcomes = result.and_then(|(retrying, timers)| {
         no_process_panicked(cluster.folder())?;
-        judge(folder, disks, seen)
+        check_recording(folder, disks, retrying, timers)
     });
     if !matches!(&outcomes, Ok(outcomes) if outcomes.report.verdict == Verdict::Valid) {
         keep_logs(cluster.folder(), folder)?;
@@ -119,36 +119,41 @@ fn disks(cluster: &Cluster) -> Result<Vec<String>> {
     (1..=machines.count()).map(|id| Ok(machines.disk(id)?.file_system.to_string())).collect()
 }
 
-async fn happen(fault: &Fault, plan: &Plan, folder: &Path, cluster: &mut Cluster) -> Result<(Calls, Timers)> {
+async fn run_rounds(
+    fault: &Fault,
+    plan: &Plan,
+    folder: &Path,
+    cluster: &mut Cluster,
+) -> Result<(Calls, Timers)> {
     let client = cluster.client()?;
     client.cluster().set_config(&settings()).await?;
     inbox::register(&client).await?;
     WORKERS.iter().try_for_each(|name| cluster.start_worker(name, SLOTS))?;
-    let scene = Scene::new(folder, cluster.places())?;
-    serde_json::to_writer(scene.file("guards.json")?, &guards(fault))?;
-    serde_json::to_writer(scene.file("plans.json")?, &starts::plans())?;
+    let harness = Harness::new(folder, cluster.places())?;
+    serde_json::to_writer(harness.file("guards.json")?, &guards(fault))?;
+    serde_json::to_writer(harness.file("plans.json")?, &starts::plans())?;
     let mut rng = Rng::with_seed(plan.seed);
-    let mut load = Load::start(&scene, &client, &mut rng)?;
+    let mut load = Load::start(&harness, &client, &mut rng)?;
     sleep(Duration::from_secs(2)).await;
-    let injections = scene.file("injections.jsonl")?;
-    let mut stage = Stage { cluster, scene: &scene, rng, injections, round: 0 };
+    let injections = harness.file("injections.jsonl")?;
+    let mut injector = Injector { cluster, harness: &harness, rng, injections, round: 0 };
     for round in 1..=plan.rounds {
-        fault.inject(&mut stage).await?;
-        let calm = stage.rng.u64(plan.calm.clone());
-        whole(stage.cluster, fault.nodes).await?;
+        fault.inject(&mut injector).await?;
+        let calm = injector.rng.u64(plan.calm.clone());
+        all_nodes_ready(injector.cluster, fault.nodes).await?;
         if plan.alike {
-            scene.hold(true);
-            export::hashes(&scene, (&client, fault.nodes as usize), &format!("hashes-{round}.json")).await?;
-            scene.hold(false);
+            harness.pause_load(true);
+            export::hashes(&harness, &client, fault.nodes as usize, &format!("hashes-{round}.json")).await?;
+            harness.pause_load(false);
         }
         sleep(Duration::from_millis(calm)).await;
     }
-    fault.conclude(&mut stage).await?;
-    scene.finish();
+    fault.conclude(&mut injector).await?;
+    harness.finish();
     let seen = load.finish().await?;
     let urls = cluster.urls();
-    let settled = settle((&scene, &mut load), (&client, &urls), folder).await;
-    export::logs(&scene, &urls).await?;
+    let settled = settle(&harness, &mut load, &client, &urls, folder).await;
+    export::logs(&harness, &urls).await?;
     settled?;
     WORKERS.iter().try_for_each(|name| cluster.kill_worker(name))?;
     Ok(seen)
@@ -177,23 +182,25 @@ fn guards(fault: &Fault) -> Guards {
 
 /// Waits until all work has ended, all clients have seen the result, and all nodes have the same state.
 async fn settle(
-    (scene, load): (&Arc<Scene>, &mut Load),
-    (client, urls): (&Client, &[String]),
+    harness: &Arc<Harness>,
+    load: &mut Load,
+    client: &Client,
+    urls: &[String],
     folder: &Path,
 ) -> Result<()> {
     every_run_completed(client, &accepted(folder)?, RUNS_END_WITHIN).await?;
-    nothing_lives(client).await?;
-    inbox::all_taken(client).await?;
-    scene.close(urls)?;
+    all_work_ended(client).await?;
+    inbox::all_delivered(client).await?;
+    harness.close(urls)?;
     load.components_end().await?;
-    let visitor = registers::Client::new(scene.clone(), "visitor".to_owned(), None, Rng::with_seed(0))?;
+    let visitor = registers::Client::new(harness.clone(), "visitor".to_owned(), None, Rng::with_seed(0))?;
     visitor.visit_all(urls).await?;
     load.watchers_end().await?;
-    export::hashes(scene, (client, urls.len()), "hashes.json").await
+    export::hashes(harness, client, urls.len(), "hashes.json").await
 }
 
 /// Waits until every node answers and votes.
-async fn whole(cluster: &mut Cluster, nodes: u64) -> Result<()> {
+async fn all_nodes_ready(cluster: &mut Cluster, nodes: u64) -> Result<()> {
     for node in cluster.ids() {
         cluster.ready(node).await?;
     }
@@ -212,7 +219,7 @@ fn accepted(folder: &Path) -> Result<Vec<String>> {
 }
 
 /// Waits until no run or task is live, including those whose start was not acknowledged.
-async fn nothing_lives(client: &Client) -> Result<()> {
+async fn all_work_ended(client: &Client) -> Result<()> {
     let deadline = Instant::now() + RUNS_END_WITHIN;
     loop {
         let status = Some("queued,running,waiting,paused,cancelling".to_owned());
@@ -230,11 +237,11 @@ async fn nothing_lives(client: &Client) -> Result<()> {
     }
 }
 
-fn judge(folder: &Path, disks: Vec<String>, (patient, timers): (Calls, Timers)) -> Result<Outcomes> {
+fn check_recording(folder: &Path, disks: Vec<String>, retrying: Calls, timers: Timers) -> Result<Outcomes> {
     let began = Instant::now();
-    let report = Folder::look(folder)?.judge(Limits::default())?;
-    let judged_in = began.elapsed();
+    let report = Folder::scan(folder)?.check(Limits::default())?;
+    let check_duration = began.elapsed();
     let outages = Outages::of(&History::read(&[folder.join("history.jsonl")])?);
     let without_writes = Times::new(outages.around(&read_injections(&folder.join("injections.jsonl"))?));
-    Ok(Outcomes { disks, report, outages, without_writes, patient, timers, judged_in })
+    Ok(Outcomes { disks, report, outages, without_writes, retrying, timers, check_duration })
 }

@@ -15,16 +15,16 @@ use serde_json::{Value, json};
 use tokio::time::{Duration, sleep};
 
 use super::{
-    asker::{PlainHttpClient, outcome},
-    scene::Scene,
+    harness::Harness,
+    http::{PlainHttpClient, outcome},
     workers,
 };
 use crate::load::three_echo_steps;
 
 const PAUSE: Duration = Duration::from_millis(50);
-const BEFORE_AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The maximum number of retries for a start with an unknown outcome.
-const AGAIN_MAX: u32 = 10;
+const RETRIES_MAX: u32 = 10;
 /// The limit for failed and for lost attempts, higher than the tests ever reach.
 const ATTEMPTS_MAX: u64 = 100;
 const WORKFLOW: &str = "two judged steps";
@@ -35,7 +35,7 @@ enum Work {
     /// A run of three steps for reliable workers.
     Echo,
     /// A run of two steps for the unreliable components in `workers`.
-    Judged,
+    Unreliable,
     /// A standalone task for the unreliable components.
     Task,
 }
@@ -43,14 +43,14 @@ enum Work {
 impl Work {
     fn started(self) -> Started {
         match self {
-            Work::Echo | Work::Judged => Started::Run,
+            Work::Echo | Work::Unreliable => Started::Run,
             Work::Task => Started::Task,
         }
     }
 
     fn path(self) -> &'static str {
         match self {
-            Work::Echo | Work::Judged => "/runs",
+            Work::Echo | Work::Unreliable => "/runs",
             Work::Task => "/tasks",
         }
     }
@@ -58,7 +58,7 @@ impl Work {
     fn body(self, key: &str) -> Value {
         match self {
             Work::Echo => json!({"definition": three_echo_steps(), "labels": {"key": key}}),
-            Work::Judged => json!({"definition": two_judged_steps(), "labels": {"key": key}}),
+            Work::Unreliable => json!({"definition": two_unreliable_steps(), "labels": {"key": key}}),
             Work::Task => json!({
                 "name": key, "action": workers::ACTION, "timeout": workers::ATTEMPT_MS, "retry": retry(),
             }),
@@ -70,7 +70,7 @@ fn retry() -> Value {
     json!({"limit": ATTEMPTS_MAX, "delay": 50, "backoff": 1, "jitter": false, "maxLost": ATTEMPTS_MAX})
 }
 
-fn two_judged_steps() -> Value {
+fn two_unreliable_steps() -> Value {
     let step = |name: &str| {
         let config = json!({"action": workers::ACTION});
         json!({"name": name, "type": "task", "config": config, "timeout": workers::ATTEMPT_MS, "retry": retry()})
@@ -90,30 +90,30 @@ pub fn plans() -> Plans {
 }
 
 /// Starts runs and tasks until the load ends.
-pub async fn work(scene: Arc<Scene>, name: String, mut rng: Rng) -> Result<()> {
-    let askers: Vec<PlainHttpClient> = (0..3).map(|_| PlainHttpClient::new()).collect::<Result<_>>()?;
+pub async fn work(harness: Arc<Harness>, name: String, mut rng: Rng) -> Result<()> {
+    let http_clients: Vec<PlainHttpClient> = (0..3).map(|_| PlainHttpClient::new()).collect::<Result<_>>()?;
     let (mut number, mut op) = (0u64, 0);
-    while scene.goes_on().await {
+    while harness.should_continue().await {
         number += 1;
         let key = format!("{name}-{number}");
-        let work = [Work::Echo, Work::Judged, Work::Task][rng.usize(..3)];
+        let work = [Work::Echo, Work::Unreliable, Work::Task][rng.usize(..3)];
         let places: Vec<usize> =
-            (0..rng.usize(1..=askers.len())).map(|_| rng.usize(..scene.urls.len())).collect();
+            (0..rng.usize(1..=http_clients.len())).map(|_| rng.usize(..harness.urls.len())).collect();
         op += 1;
-        let calls = askers.iter().zip(places).enumerate();
-        let calls = calls.map(|(caller, (asker, place))| {
-            start(&scene, asker, (format!("{name}.{caller}"), op), (place, work, &key))
+        let calls = http_clients.iter().zip(places).enumerate();
+        let calls = calls.map(|(caller, (http, place))| {
+            start(&harness, http, format!("{name}.{caller}"), op, place, work, &key)
         });
         let mut outcomes = try_join_all(calls).await?;
         // A client that does not know whether the run exists calls again with the same key.
-        for _ in 0..AGAIN_MAX {
+        for _ in 0..RETRIES_MAX {
             if outcomes.iter().all(|outcome| *outcome != Outcome::Unknown) {
                 break;
             }
-            sleep(BEFORE_AGAIN).await;
+            sleep(RETRY_DELAY).await;
             op += 1;
-            let place = rng.usize(..scene.urls.len());
-            let again = start(&scene, &askers[0], (format!("{name}.0"), op), (place, work, &key));
+            let place = rng.usize(..harness.urls.len());
+            let again = start(&harness, &http_clients[0], format!("{name}.0"), op, place, work, &key);
             outcomes = vec![again.await?];
         }
         sleep(PAUSE).await;
@@ -122,17 +122,20 @@ pub async fn work(scene: Arc<Scene>, name: String, mut rng: Rng) -> Result<()> {
 }
 
 async fn start(
-    scene: &Scene,
-    asker: &PlainHttpClient,
-    (process, op): (String, u64),
-    (place, work, key): (usize, Work, &str),
+    harness: &Harness,
+    http: &PlainHttpClient,
+    process: String,
+    op: u64,
+    place: usize,
+    work: Work,
+    key: &str,
 ) -> Result<Outcome> {
-    let request = asker.request(Method::POST, &scene.urls[place], work.path());
+    let request = http.request(Method::POST, &harness.urls[place], work.path());
     let request = request.header("idempotency-key", key).json(&work.body(key));
     let answer = |answer: Answer, body: &Value| {
         let id = [&body["runId"], &body["taskId"]].into_iter().find_map(Value::as_str);
         Answer { id: id.map(str::to_owned), ..answer }
     };
     let call = Call::Start { what: work.started(), idempotency_key: key.to_owned() };
-    scene.recorded((&process, op), (&Scene::node(place), call), outcome(request, false, answer)).await
+    harness.recorded(&process, op, &Harness::node(place), call, outcome(request, false, answer)).await
 }

@@ -11,16 +11,16 @@ use reqwest::Client;
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{outages::Outages, scene::Scene};
+use super::{harness::Harness, outages::Outages};
 
 const PAUSE: Duration = Duration::from_millis(100);
 /// If the start is not answered within this time, the run is not measured.
-const TO_START: Duration = Duration::from_secs(20);
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time limit for a run. It exceeds any delay and any leaderless period.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The tolerated clock drift is one part in this number, because NTP adjusts clock rates.
-const EXACT: u32 = 500;
+const DRIFT_DIVISOR: u32 = 500;
 /// How late a delay may end, not counting write outages.
 const LATE_MAX: Duration = Duration::from_secs(2);
 /// Shorter gaps between writes do not count as an outage, because clients pause between calls.
@@ -79,7 +79,8 @@ impl Timers {
 
     /// Describes the delays that ended too early.
     pub fn early(&self) -> Vec<String> {
-        let early = self.delays.iter().filter(|delay| delay.took() + delay.lasts / EXACT < delay.lasts);
+        let early =
+            self.delays.iter().filter(|delay| delay.took() + delay.lasts / DRIFT_DIVISOR < delay.lasts);
         { early }
             .map(|delay| format!("{} waited {:?} instead of {:?}", delay.run, delay.took(), delay.lasts))
             .collect()
@@ -88,11 +89,11 @@ impl Timers {
     /// Describes the delays that ended much too late, and those whose end was not observed.
     pub fn late(&self, outages: &Outages) -> Vec<String> {
         let late = self.delays.iter().filter(|delay| beyond(delay, outages) > LATE_MAX);
-        let told = late.map(|delay| {
+        let messages = late.map(|delay| {
             let beyond = beyond(delay, outages);
             format!("{} was {:?} late, {beyond:?} beyond the time without writes", delay.run, delay.late())
         });
-        told.chain(self.endless.iter().cloned()).collect()
+        messages.chain(self.endless.iter().cloned()).collect()
     }
 }
 
@@ -102,26 +103,26 @@ fn beyond(delay: &Delay, outages: &Outages) -> Duration {
 }
 
 /// Starts one run after another until the load ends.
-pub async fn work(scene: Arc<Scene>, mut rng: Rng) -> Result<Timers> {
-    let http = Client::builder().timeout(TO_START).connect_timeout(Duration::from_secs(1)).build()?;
+pub async fn work(harness: Arc<Harness>, mut rng: Rng) -> Result<Timers> {
+    let http = Client::builder().timeout(START_TIMEOUT).connect_timeout(Duration::from_secs(1)).build()?;
     let mut timers = Timers::default();
-    while scene.goes_on().await {
+    while harness.should_continue().await {
         let lasts = Duration::from_millis(rng.u64(300..5000));
-        let url = &scene.urls[rng.usize(..scene.urls.len())];
+        let url = &harness.urls[rng.usize(..harness.urls.len())];
         let steps = json!([{"name": "Wait", "delay": lasts.as_millis() as u64}]);
         let body = json!({"definition": {"name": "A while", "steps": steps}});
         let request = http.post(format!("{url}/api/v1/runs")).json(&body);
-        let asked = scene.now();
+        let asked = harness.now();
         let run = async { request.send().await?.error_for_status()?.json::<Value>().await };
         if let Ok(run) = run.await
             && let Some(run) = run["runId"].as_str()
         {
-            let (begun, deadline) = (scene.now(), Instant::now() + PATIENCE);
-            let waits = scene.urls.iter().map(|url| Box::pin(ends(&http, url, run, deadline)));
+            let (begun, deadline) = (harness.now(), Instant::now() + TIMEOUT);
+            let waits = harness.urls.iter().map(|url| Box::pin(ends(&http, url, run, deadline)));
             let run = run.to_owned();
             match select_ok(waits).await {
-                Ok(_) => timers.delays.push(Delay { run, asked, begun, lasts, ended: scene.now() }),
-                Err(_) => timers.endless.push(format!("{run} was not seen to end after {PATIENCE:?}")),
+                Ok(_) => timers.delays.push(Delay { run, asked, begun, lasts, ended: harness.now() }),
+                Err(_) => timers.endless.push(format!("{run} was not seen to end after {TIMEOUT:?}")),
             }
         }
         sleep(PAUSE).await;
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_that_ends_early_is_told_and_a_late_one_is_measured() {
+    fn early_delays_are_reported_and_late_delays_are_measured() {
         let late = timers(2_000, 2_300);
         assert_eq!((late.early().len(), late.latest()), (0, Duration::from_millis(300)));
         let mut both = timers(2_000, 1_990);
@@ -174,14 +175,14 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_comes_late_makes_no_delay_late() {
+    fn a_slow_start_does_not_count_as_a_late_delay() {
         let mut slow = timers(2_000, 6_100);
         slow.delays[0].begun += 4_000_000_000;
         assert_eq!((slow.late(&Outages::of(&History::default())).len(), slow.early().len()), (0, 0));
     }
 
     #[test]
-    fn a_delay_without_end_is_told() {
+    fn a_delay_that_never_ends_is_reported() {
         let endless = Timers { endless: vec!["run_1 was not seen to end".to_owned()], ..Timers::default() };
         assert_eq!(endless.late(&Outages::of(&History::default())).len(), 1);
     }

@@ -7,28 +7,28 @@ use std::{fs, path::PathBuf};
 use anyhow::{Context, Result, ensure};
 use tokio::time::{Duration, sleep};
 
-use super::{export, stage::Stage};
+use super::{export, injector::Injector};
 use crate::process::binary;
 
 /// The variable with the path of the previous version.
 const BEFORE: &str = "ORC_BIN_BEFORE";
 
 /// The path of the previous version of the program.
-pub(super) fn program_before() -> Result<PathBuf> {
+pub(super) fn previous_program() -> Result<PathBuf> {
     let before = std::env::var_os(BEFORE)
-        .with_context(|| format!("say where the program of before is: {BEFORE}=path"))?;
+        .with_context(|| format!("set {BEFORE} to the path of the previous version"))?;
     let before = PathBuf::from(before);
     let read = |path: &PathBuf| fs::read(path).with_context(|| path.display().to_string());
-    ensure!(read(&before)? != read(&binary()?)?, "{} is the program of now", before.display());
+    ensure!(read(&before)? != read(&binary()?)?, "{} is identical to the current build", before.display());
     Ok(before)
 }
 
-impl Stage<'_> {
+impl Injector<'_> {
     /// Restarts every node with the new program, and then every node with the previous one. Returns the
     /// nodes.
     pub(super) async fn upgrade_each(&mut self) -> Result<Vec<u64>> {
         self.run_all(None).await?;
-        self.run_all(Some(program_before()?)).await?;
+        self.run_all(Some(previous_program()?)).await?;
         Ok(self.cluster.ids())
     }
 
@@ -37,13 +37,13 @@ impl Stage<'_> {
     pub(super) async fn upgrade_for_good(&mut self) -> Result<()> {
         let client = self.cluster.client()?;
         let early = client.cluster().upgrade().await;
-        ensure!(early.is_err(), "the nodes run the program of before, and the rules were raised: {early:?}");
+        ensure!(early.is_err(), "the rules were raised while nodes ran the previous version: {early:?}");
         self.run_all(None).await?;
         let before = client.cluster().status().await?.rules;
         let now = client.cluster().upgrade().await?.rules;
         ensure!(now > before, "the rules stay at version {before}");
         sleep(Duration::from_secs(2)).await;
-        self.alike(&format!("hashes-rules-{now}.json")).await
+        self.record_hashes(&format!("hashes-rules-{now}.json")).await
     }
 
     /// Restarts the nodes with a program, one after another. Afterwards all nodes must have the same state.
@@ -56,15 +56,15 @@ impl Stage<'_> {
             sleep(Duration::from_millis(self.rng.u64(0..2000))).await;
         }
         let step = if program.is_some() { "before" } else { "now" };
-        self.alike(&format!("hashes-{}-{step}.json", self.round)).await
+        self.record_hashes(&format!("hashes-{}-{step}.json", self.round)).await
     }
 
     /// Pauses the load until all nodes report their state hash at the same rev, and records the hashes.
-    async fn alike(&mut self, file: &str) -> Result<()> {
+    async fn record_hashes(&mut self, file: &str) -> Result<()> {
         let (client, nodes) = (self.cluster.client()?, self.cluster.ids().len());
-        self.scene.hold(true);
-        let hashes = export::hashes(self.scene, (&client, nodes), file).await;
-        self.scene.hold(false);
+        self.harness.pause_load(true);
+        let hashes = export::hashes(self.harness, &client, nodes, file).await;
+        self.harness.pause_load(false);
         hashes
     }
 }

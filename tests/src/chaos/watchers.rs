@@ -11,7 +11,7 @@ use reqwest::Response;
 use serde_json::Value;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::scene::Scene;
+use super::harness::Harness;
 
 const PATTERN: &str = "hot.*";
 /// This key is written last, when all other writes have ended.
@@ -22,7 +22,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub struct Watcher {
-    scene: Arc<Scene>,
+    harness: Arc<Harness>,
     record: File,
     http: reqwest::Client,
     rng: Rng,
@@ -36,10 +36,10 @@ pub struct Watcher {
 
 impl Watcher {
     /// The watcher begins with the first event of the log.
-    pub fn new(scene: Arc<Scene>, home: usize, rng: Rng) -> Result<Self> {
-        let record = scene.file(&format!("watch-{home}.jsonl"))?;
+    pub fn new(harness: Arc<Harness>, home: usize, rng: Rng) -> Result<Self> {
+        let record = harness.file(&format!("watch-{home}.jsonl"))?;
         let http = reqwest::Client::builder().connect_timeout(Duration::from_secs(1)).build()?;
-        Ok(Watcher { scene, record, http, rng, home, last: 0, has_ended: false })
+        Ok(Watcher { harness, record, http, rng, home, last: 0, has_ended: false })
     }
 
     /// Follows the changes until the last one arrives. At the end each watcher uses a different node, so the
@@ -47,23 +47,29 @@ impl Watcher {
     pub async fn work(mut self) -> Result<()> {
         let mut deadline = None;
         while !self.has_ended {
-            let (mut place, in_the_end) = (self.rng.usize(..self.scene.urls.len()), self.scene.is_closed());
+            let (mut place, in_the_end) =
+                (self.rng.usize(..self.harness.urls.len()), self.harness.is_closed());
             if in_the_end {
                 let deadline = *deadline.get_or_insert_with(|| Instant::now() + LAST_WITHIN);
                 let late = Instant::now() > deadline;
-                ensure!(!late, "watcher {} is at event {} and did not see the last", self.home, self.last);
-                place = self.scene.last_place(self.home);
+                ensure!(
+                    !late,
+                    "watcher {} is at event {} and did not see the last change",
+                    self.home,
+                    self.last
+                );
+                place = self.harness.last_place(self.home);
             }
-            let url = format!("{}/api/v1/state/watch?pattern={PATTERN}", self.scene.urls[place]);
+            let url = format!("{}/api/v1/state/watch?pattern={PATTERN}", self.harness.urls[place]);
             let request = self.http.get(url).header("last-event-id", self.last);
             if let Ok(Ok(response)) = timeout(SILENCE_MAX, request.send()).await
                 && response.status().is_success()
             {
                 let (since, key) = (Some(self.last), Some(PATTERN.to_owned()));
                 let types = vec!["state.changed".to_owned()];
-                self.note(&Line::Open(Open { node: Scene::node(place), since, rev: None, types, key }))?;
+                self.note(&Line::Open(Open { node: Harness::node(place), since, rev: None, types, key }))?;
                 let until = Instant::now() + Duration::from_millis(self.rng.u64(500..4000));
-                self.read(response, (until, in_the_end)).await?;
+                self.read(response, until, in_the_end).await?;
             }
             sleep(PAUSE).await;
         }
@@ -72,13 +78,13 @@ impl Watcher {
 
     /// Reads from a connection until it breaks, is silent for too long, or `until` is reached. Unless
     /// `in_the_end` is set, reading also stops when the harness is closed.
-    async fn read(&mut self, response: Response, (until, in_the_end): (Instant, bool)) -> Result<()> {
+    async fn read(&mut self, response: Response, until: Instant, in_the_end: bool) -> Result<()> {
         let (mut body, mut text) = (response.bytes_stream(), String::new());
-        let scene = self.scene.clone();
+        let harness = self.harness.clone();
         while Instant::now() < until && !self.has_ended {
             let came = tokio::select! {
                 came = timeout(SILENCE_MAX, body.next()) => came,
-                () = scene.closed(), if !in_the_end => return Ok(()),
+                () = harness.closed(), if !in_the_end => return Ok(()),
             };
             let Ok(Some(Ok(piece))) = came else { return Ok(()) };
             text.push_str(&String::from_utf8_lossy(&piece));

@@ -9,7 +9,7 @@ use fastrand::Rng;
 use futures::future::try_join;
 use orc_check::{
     history::{Call, Outcome},
-    receipts::Got,
+    receipts::Delivery,
 };
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -19,8 +19,8 @@ use tokio::{
 };
 
 use super::{
-    asker::{PlainHttpClient, outcome},
-    scene::Scene,
+    harness::Harness,
+    http::{PlainHttpClient, outcome},
 };
 
 /// The action of these components.
@@ -29,58 +29,58 @@ pub const ACTION: &str = "judged";
 pub const ATTEMPT_MS: u64 = 2_000;
 
 const SLOTS: u32 = 16;
-const AFTER_TROUBLE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A component stops reporting a result after this time; the attempt then times out.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 pub struct Component {
-    scene: Arc<Scene>,
+    harness: Arc<Harness>,
     name: String,
-    asker: PlainHttpClient,
+    http: PlainHttpClient,
     rng: Rng,
     /// The number of received attempts.
-    given: u64,
+    received: u64,
 }
 
 /// The result of a poll.
 enum Polled {
-    Orders(Vec<(String, u64)>),
-    Nobody,
+    Assignments(Vec<(String, u64)>),
+    NotRegistered,
     Failed,
 }
 
 impl Component {
     /// Creates a component without registering it.
-    pub fn new(scene: Arc<Scene>, name: String, rng: Rng) -> Result<Self> {
-        Ok(Component { scene, name, asker: PlainHttpClient::new()?, rng, given: 0 })
+    pub fn new(harness: Arc<Harness>, name: String, rng: Rng) -> Result<Self> {
+        Ok(Component { harness, name, http: PlainHttpClient::new()?, rng, received: 0 })
     }
 
     /// Executes attempts until the harness is closed, and then finishes the running attempts.
     pub async fn work(mut self) -> Result<()> {
         let (mut registered, mut place) = (false, 0);
         let mut attempts: JoinSet<Result<()>> = JoinSet::new();
-        while !self.scene.is_closed() {
-            self.scene.rested().await;
+        while !self.harness.is_closed() {
+            self.harness.polling_allowed().await;
             if !registered {
                 registered = self.register(place).await;
             }
             let polled = if registered { self.poll(place).await } else { Polled::Failed };
             match polled {
-                Polled::Orders(orders) => {
-                    for order in orders {
-                        attempts.spawn(self.take(order)?.work());
+                Polled::Assignments(assignments) => {
+                    for (task, token) in assignments {
+                        attempts.spawn(self.take(task, token)?.work());
                     }
                 }
-                Polled::Nobody => registered = false,
+                Polled::NotRegistered => registered = false,
                 Polled::Failed => {
-                    place = self.rng.usize(..self.scene.urls.len());
-                    sleep(AFTER_TROUBLE).await;
+                    place = self.rng.usize(..self.harness.urls.len());
+                    sleep(RETRY_DELAY).await;
                 }
             }
             while let Some(ended) = attempts.try_join_next() {
                 ended.context("an attempt")??;
             }
-            if self.rng.u32(..100) == 0 && !self.scene.is_over() {
+            if self.rng.u32(..100) == 0 && !self.harness.is_over() {
                 self.deregister_component(place).await;
                 registered = false;
             }
@@ -92,7 +92,7 @@ impl Component {
     }
 
     async fn register(&self, place: usize) -> bool {
-        let request = self.asker.request(Method::PUT, &self.scene.urls[place], &self.path());
+        let request = self.http.request(Method::PUT, &self.harness.urls[place], &self.path());
         let body = json!({"type": "worker", "name": self.name, "capabilities": [ACTION], "slots": SLOTS});
         request.json(&body).send().await.is_ok_and(|response| response.status().is_success())
     }
@@ -100,31 +100,31 @@ impl Component {
     /// Deregisters the component, so that the cluster loses its attempts. The component still reports their
     /// results.
     async fn deregister_component(&self, place: usize) {
-        let request = self.asker.request(Method::DELETE, &self.scene.urls[place], &self.path());
+        let request = self.http.request(Method::DELETE, &self.harness.urls[place], &self.path());
         // The next poll shows whether the request was executed.
         let _ = request.send().await;
     }
 
     async fn poll(&self, place: usize) -> Polled {
         let path = format!("{}/poll", self.path());
-        let request = self.asker.request(Method::POST, &self.scene.urls[place], &path);
+        let request = self.http.request(Method::POST, &self.harness.urls[place], &path);
         let Ok(response) = request.json(&json!({"wait": 1000})).send().await else { return Polled::Failed };
         match response.status() {
-            StatusCode::NOT_FOUND => Polled::Nobody,
+            StatusCode::NOT_FOUND => Polled::NotRegistered,
             status if status.is_success() => match response.json::<Value>().await {
-                Ok(body) => Polled::Orders(orders(&body)),
+                Ok(body) => Polled::Assignments(assignments(&body)),
                 Err(_) => Polled::Failed,
             },
             _ => Polled::Failed,
         }
     }
 
-    fn take(&mut self, (task, token): (String, u64)) -> Result<Attempt> {
-        self.scene.got(&self.name, Got::Attempt { task: task.clone(), token })?;
-        self.given += 1;
-        let name = format!("{}-{}", self.name, self.given);
-        let (scene, asker, rng) = (self.scene.clone(), self.asker.clone(), self.rng.fork());
-        Ok(Attempt { scene, asker, rng, name, task, token })
+    fn take(&mut self, task: String, token: u64) -> Result<Attempt> {
+        self.harness.record_receipt(&self.name, Delivery::Attempt { task: task.clone(), token })?;
+        self.received += 1;
+        let name = format!("{}-{}", self.name, self.received);
+        let (harness, http, rng) = (self.harness.clone(), self.http.clone(), self.rng.fork());
+        Ok(Attempt { harness, http, rng, name, task, token })
     }
 
     fn path(&self) -> String {
@@ -132,26 +132,28 @@ impl Component {
     }
 }
 
-fn orders(body: &Value) -> Vec<(String, u64)> {
-    let orders = body["tasks"].as_array().into_iter().flatten();
-    { orders }
-        .filter_map(|order| Some((order["taskId"].as_str()?.to_owned(), order["token"].as_u64()?)))
+fn assignments(body: &Value) -> Vec<(String, u64)> {
+    let assignments = body["tasks"].as_array().into_iter().flatten();
+    { assignments }
+        .filter_map(|assignment| {
+            Some((assignment["taskId"].as_str()?.to_owned(), assignment["token"].as_u64()?))
+        })
         .collect()
 }
 
 /// How a component handles an attempt.
-enum Manner {
+enum Behaviour {
     Done,
     Fails,
-    ToldTwice,
+    ReportsTwice,
     TooLate,
     WrongToken,
-    NeverTold,
+    NeverReports,
 }
 
 struct Attempt {
-    scene: Arc<Scene>,
-    asker: PlainHttpClient,
+    harness: Arc<Harness>,
+    http: PlainHttpClient,
     rng: Rng,
     /// A unique name for the attempt, which is also reported as its result.
     name: String,
@@ -161,76 +163,78 @@ struct Attempt {
 
 impl Attempt {
     async fn work(mut self) -> Result<()> {
-        let manner = self.manner();
-        let takes = match manner {
-            Manner::TooLate => self.rng.u64(ATTEMPT_MS + 200..ATTEMPT_MS + 1500),
+        let behaviour = self.behaviour();
+        let takes = match behaviour {
+            Behaviour::TooLate => self.rng.u64(ATTEMPT_MS + 200..ATTEMPT_MS + 1500),
             _ => self.rng.u64(1..150),
         };
         sleep(Duration::from_millis(takes)).await;
         let (own, token) = (self.name.clone(), self.token);
-        match manner {
-            Manner::Done | Manner::TooLate => self.tell(&own, "complete", token).await,
-            Manner::Fails => self.tell(&own, "fail", token).await,
-            Manner::NeverTold => Ok(()),
-            Manner::WrongToken => {
+        match behaviour {
+            Behaviour::Done | Behaviour::TooLate => self.send_result(&own, "complete", token).await,
+            Behaviour::Fails => self.send_result(&own, "fail", token).await,
+            Behaviour::NeverReports => Ok(()),
+            Behaviour::WrongToken => {
                 let wrong = [0, token.saturating_sub(1), 1 << 40][self.rng.usize(..3)];
-                self.tell(&format!("{own}-wrong"), "complete", wrong).await?;
-                self.tell(&own, "complete", token).await
+                self.send_result(&format!("{own}-wrong"), "complete", wrong).await?;
+                self.send_result(&own, "complete", token).await
             }
-            Manner::ToldTwice => {
+            Behaviour::ReportsTwice => {
                 let mut other = self.another();
                 let again = format!("{own}-again");
                 if self.rng.bool() {
-                    let both =
-                        try_join(self.tell(&own, "complete", token), other.tell(&again, "complete", token));
+                    let both = try_join(
+                        self.send_result(&own, "complete", token),
+                        other.send_result(&again, "complete", token),
+                    );
                     return both.await.map(drop);
                 }
-                self.tell(&own, "complete", token).await?;
-                other.tell(&again, "complete", token).await
+                self.send_result(&own, "complete", token).await?;
+                other.send_result(&again, "complete", token).await
             }
         }
     }
 
-    fn manner(&mut self) -> Manner {
-        if self.scene.is_over() {
-            return Manner::Done;
+    fn behaviour(&mut self) -> Behaviour {
+        if self.harness.is_over() {
+            return Behaviour::Done;
         }
         match self.rng.u32(..100) {
-            0..5 => Manner::Fails,
-            5..17 => Manner::ToldTwice,
-            17..24 => Manner::TooLate,
-            24..31 => Manner::WrongToken,
-            31..34 => Manner::NeverTold,
-            _ => Manner::Done,
+            0..5 => Behaviour::Fails,
+            5..17 => Behaviour::ReportsTwice,
+            17..24 => Behaviour::TooLate,
+            24..31 => Behaviour::WrongToken,
+            31..34 => Behaviour::NeverReports,
+            _ => Behaviour::Done,
         }
     }
 
     fn another(&mut self) -> Attempt {
-        let (scene, asker, rng) = (self.scene.clone(), self.asker.clone(), self.rng.fork());
+        let (harness, http, rng) = (self.harness.clone(), self.http.clone(), self.rng.fork());
         let name = format!("{}-again", self.name);
-        Attempt { scene, asker, rng, name, task: self.task.clone(), token: self.token }
+        Attempt { harness, http, rng, name, task: self.task.clone(), token: self.token }
     }
 
     /// Reports a result until a node answers. Each call is recorded in the history.
-    async fn tell(&mut self, mark: &str, how: &str, token: u64) -> Result<()> {
+    async fn send_result(&mut self, mark: &str, how: &str, token: u64) -> Result<()> {
         let body = match how {
             "fail" => json!({"token": token, "error": {"code": "NO_LUCK", "message": mark}}),
             _ => json!({"token": token, "output": mark}),
         };
         let path = format!("/tasks/{}/{how}", self.task);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         for call in 1.. {
-            let place = self.rng.usize(..self.scene.urls.len());
-            let request = self.asker.request(Method::POST, &self.scene.urls[place], &path);
+            let place = self.rng.usize(..self.harness.urls.len());
+            let request = self.http.request(Method::POST, &self.harness.urls[place], &path);
             let request = request.header("idempotency-key", mark).json(&body);
             let report = Call::Report { task: self.task.clone(), token, mark: mark.to_owned() };
             let asked = outcome(request, false, |answer, _: &Value| answer);
-            let told = self.scene.recorded((mark, call), (&Scene::node(place), report), asked).await?;
-            let is_said = matches!(told, Outcome::Ok(_) | Outcome::Rejected { conflict: true });
-            if is_said || Instant::now() > deadline {
+            let answered = self.harness.recorded(mark, call, &Harness::node(place), report, asked).await?;
+            let is_final = matches!(answered, Outcome::Ok(_) | Outcome::Rejected { conflict: true });
+            if is_final || Instant::now() > deadline {
                 break;
             }
-            sleep(AFTER_TROUBLE).await;
+            sleep(RETRY_DELAY).await;
         }
         Ok(())
     }
@@ -241,9 +245,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_are_those_of_a_poll() {
+    fn assignments_are_parsed_from_a_poll() {
         let body = json!({"tasks": [{"taskId": "task_1", "token": 7, "action": "judged"}], "durable": []});
-        assert_eq!(orders(&body), [("task_1".to_owned(), 7)]);
-        assert_eq!(orders(&json!({"tasks": []})), []);
+        assert_eq!(assignments(&body), [("task_1".to_owned(), 7)]);
+        assert_eq!(assignments(&json!({"tasks": []})), []);
     }
 }

@@ -8,7 +8,7 @@ use orc_client::{Client, wire::RegisterComponent};
 use serde_json::json;
 use tokio::{task::JoinSet, time::sleep};
 
-use super::scene::{Scene, refusal};
+use super::harness::{Harness, refusal};
 
 /// Components that receive messages and never reply. The first exceeds its queue limit. Calls to the others
 /// exhaust the limit of one connection.
@@ -26,8 +26,8 @@ pub const EXPECTED: [(&str, &str); 2] =
     [("messages without a reply", "429 QUEUE_FULL"), ("calls of a channel", "429 OVERLOADED")];
 
 /// Starts all calls.
-pub async fn hold(scene: &Arc<Scene>, tasks: &mut JoinSet<()>) -> Result<()> {
-    let client = scene.client()?;
+pub async fn hold(harness: &Arc<Harness>, tasks: &mut JoinSet<()>) -> Result<()> {
+    let client = harness.client()?;
     for mute in MUTE {
         client.components().register(mute, &RegisterComponent::default()).await?;
         let polling = client.clone();
@@ -42,28 +42,28 @@ pub async fn hold(scene: &Arc<Scene>, tasks: &mut JoinSet<()>) -> Result<()> {
     // Wait until the first poll has connected the components.
     sleep(Duration::from_secs(1)).await;
     for _ in 0..MESSAGES {
-        tasks.spawn(send(scene.clone(), client.clone(), MUTE[0], EXPECTED[0].0));
+        tasks.spawn(send(harness.clone(), client.clone(), MUTE[0], EXPECTED[0].0));
     }
     // All calls of this client share one connection to one node.
     let long = Duration::from_secs(400);
-    let builder = Client::builder().nodes([scene.url(0)]).timeout(long).attempt_timeout(long);
+    let builder = Client::builder().nodes([harness.url(0)]).timeout(long).attempt_timeout(long);
     let channel = builder.without_retries().build()?;
     for number in 0..CALLS {
         let mute = MUTE[1 + number % (MUTE.len() - 1)];
-        tasks.spawn(send(scene.clone(), channel.clone(), mute, EXPECTED[1].0));
+        tasks.spawn(send(harness.clone(), channel.clone(), mute, EXPECTED[1].0));
     }
     Ok(())
 }
 
 /// Sends messages repeatedly, and counts the rejections. A missing reply does not count.
-async fn send(scene: Arc<Scene>, client: Client, mute: &'static str, limit: &'static str) {
+async fn send(harness: Arc<Harness>, client: Client, mute: &'static str, limit: &'static str) {
     loop {
-        let patience = Duration::from_secs(fastrand::u64(WAITS));
-        let sent = client.components().send(mute, "hm", json!({"so": "what"})).timeout(patience).await;
+        let time_limit = Duration::from_secs(fastrand::u64(WAITS));
+        let sent = client.components().send(mute, "hm", json!({"so": "what"})).timeout(time_limit).await;
         if let Err(error) = sent {
             match error.problem() {
                 Some(problem) if problem.status == 504 => continue,
-                Some(_) | None => scene.tally.count(limit, refusal(&error)),
+                Some(_) | None => harness.tally.count(limit, refusal(&error)),
             }
         }
         sleep(PAUSE).await;

@@ -17,7 +17,7 @@ use orc_client::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::scene::{Scene, refusal};
+use super::harness::{Harness, refusal};
 
 /// A component that is never connected.
 pub const INBOX: &str = "inbox";
@@ -34,8 +34,8 @@ pub fn short_run() -> Value {
 }
 
 /// Fills everything, one kind after another.
-pub async fn everything(scene: &Arc<Scene>) -> Result<()> {
-    let client = scene.client()?;
+pub async fn everything(harness: &Arc<Harness>) -> Result<()> {
+    let client = harness.client()?;
     client.components().register(INBOX, &RegisterComponent::default()).await?;
     client.workflows().apply(&short_run(), None).await?;
     let filled = |what: &str, count: u64, began: Instant| {
@@ -43,13 +43,14 @@ pub async fn everything(scene: &Arc<Scene>) -> Result<()> {
     };
     for (what, limit) in KINDS {
         let began = Instant::now();
-        let count = until_refused(scene, what, |number| one(scene.clone(), client.clone(), limit, number));
+        let count =
+            until_refused(harness, what, |number| one(harness.clone(), client.clone(), limit, number));
         filled(what, count.await?, began);
     }
     let began = Instant::now();
     let mut count = 0;
     for size in [1_000, 100, 10] {
-        count += tasks(scene, &client, size).await? * size;
+        count += tasks(harness, &client, size).await? * size;
     }
     filled("live tasks", count, began);
     Ok(())
@@ -78,20 +79,22 @@ const KINDS: [(&str, Kind); 8] = [
     ("signals of a run", Kind::Signal),
 ];
 
-async fn one(scene: Arc<Scene>, client: Client, kind: Kind, number: u64) -> Result<(), Error> {
+async fn one(harness: Arc<Harness>, client: Client, kind: Kind, number: u64) -> Result<(), Error> {
     match kind {
         Kind::Run => {
             let run = client.runs().start(Workflow::named("short")).send().await?;
-            scene.runs.add(run.id().to_owned());
+            harness.runs.add(run.id().to_owned());
         }
         Kind::Message => {
             let text = "x".repeat(4096);
             let note = json!({"number": number, "text": text});
             let sent = client.components().send_durable(INBOX, "note", note).await?;
-            scene.messages.add(sent.message_id);
+            harness.messages.add(sent.message_id);
         }
-        Kind::Workflow => drop(client.workflows().apply(&kept(&format!("kept-{number}"), 0), None).await?),
-        Kind::Version => drop(client.workflows().apply(&kept("changed", number), None).await?),
+        Kind::Workflow => {
+            drop(client.workflows().apply(&echo_workflow(&format!("kept-{number}"), 0), None).await?)
+        }
+        Kind::Version => drop(client.workflows().apply(&echo_workflow("changed", number), None).await?),
         Kind::Schedule => {
             let text = json!({"id": format!("s-{number}"), "workflow": "short", "cron": "0 0 29 2 *"});
             let schedule: SetSchedule = serde_json::from_value(text).map_err(Error::Decode)?;
@@ -99,7 +102,7 @@ async fn one(scene: Arc<Scene>, client: Client, kind: Kind, number: u64) -> Resu
         }
         Kind::Snapshot => drop(client.state().snapshots().create(&CreateSnapshot::default()).await?),
         Kind::Signal => {
-            let run = scene.queued.get_or_init(|| scene.runs.last().unwrap_or_default());
+            let run = harness.queued.get_or_init(|| harness.runs.last().unwrap_or_default());
             client.runs().handle(run).signal("go", &number).await?;
         }
         Kind::Pause => client.tasks().pause_action(&format!("paused-{number}")).await.map(drop)?,
@@ -107,13 +110,13 @@ async fn one(scene: Arc<Scene>, client: Client, kind: Kind, number: u64) -> Resu
     Ok(())
 }
 
-fn kept(name: &str, number: u64) -> Value {
+fn echo_workflow(name: &str, number: u64) -> Value {
     let config = json!({"action": "echo", "number": number});
     json!({"name": name, "steps": [{"name": "one", "type": "task", "config": config}]})
 }
 
 /// Creates objects until the cluster rejects one, and returns how many it accepted.
-async fn until_refused<F>(scene: &Scene, what: &'static str, one: impl Fn(u64) -> F) -> Result<u64>
+async fn until_refused<F>(harness: &Harness, what: &'static str, one: impl Fn(u64) -> F) -> Result<u64>
 where
     F: Future<Output = Result<(), Error>>,
 {
@@ -128,7 +131,7 @@ where
                 let refused = refusal(&error);
                 ensure!(refused.starts_with("429"), "{what}: {error}");
                 full.set(full.get() || !refused.ends_with("OVERLOADED"));
-                scene.tally.count(what, refused);
+                harness.tally.count(what, refused);
             }
         }
         ensure!(Instant::now() < deadline, "{what}: {made} were taken within {WITHIN:?} and none refused");
@@ -138,18 +141,18 @@ where
 }
 
 /// Creates batches of tasks until one does not fit, and returns the number of accepted batches.
-async fn tasks(scene: &Scene, client: &Client, size: u64) -> Result<u64> {
+async fn tasks(harness: &Harness, client: &Client, size: u64) -> Result<u64> {
     let deadline = Instant::now() + WITHIN;
     let task = json!({"name": "waits", "action": LATER, "queueTimeout": 86_400_000});
     let task: ScheduleTask = serde_json::from_value(task).context("a task")?;
     for number in 0.. {
         ensure!(Instant::now() < deadline, "{number} batches of {size} were taken within {WITHIN:?}");
         match client.tasks().schedule_batch(vec![task.clone(); usize::try_from(size)?]).await {
-            Ok(made) => made.iter().for_each(|task| scene.tasks.add(task.id().to_owned())),
+            Ok(made) => made.iter().for_each(|task| harness.tasks.add(task.id().to_owned())),
             Err(error) => {
                 let refused = refusal(&error);
                 ensure!(refused == "429 LIMIT_EXCEEDED", "live tasks: {error}");
-                scene.tally.count("live tasks", refused);
+                harness.tally.count("live tasks", refused);
                 return Ok(number);
             }
         }

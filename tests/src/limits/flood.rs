@@ -9,8 +9,8 @@ use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::{
+    harness::{Harness, address, answer},
     holders::{BIG, SMALL_KEYS},
-    scene::{Scene, address, answer},
     sockets::{self, connect},
 };
 
@@ -28,56 +28,60 @@ const BETWEEN_SMALL: Duration = Duration::from_millis(500);
 pub const EXPECTED: [(&str, &str); 2] = [("connections in all", "503 OVERLOADED"), ("headers", "431")];
 
 /// Repeatedly opens many connections at once, to one node after another.
-pub async fn connections(scene: Arc<Scene>) {
+pub async fn connections(harness: Arc<Harness>) {
     for node in 0.. {
         sleep(BETWEEN_BURSTS).await;
-        let url = scene.url(node);
+        let url = harness.url(node);
         let opened: Vec<Result<_>> = join_all((0..BURST).map(|_| connect(url, address(PEER), 4 << 10))).await;
-        let looks = opened.into_iter().filter_map(Result::ok).map(|mut stream| async move {
+        let answers = opened.into_iter().filter_map(Result::ok).map(|mut stream| async move {
             // An accepted connection receives nothing, and is closed soon.
             timeout(Duration::from_millis(500), sockets::answer(&mut stream)).await.ok()?.ok()
         });
-        join_all(looks).await.into_iter().flatten().for_each(|told| scene.tally.count(EXPECTED[0].0, told));
+        join_all(answers)
+            .await
+            .into_iter()
+            .flatten()
+            .for_each(|status| harness.tally.count(EXPECTED[0].0, status));
     }
 }
 
 /// Sends requests with more headers than a node accepts.
-pub async fn headers(scene: Arc<Scene>) {
+pub async fn headers(harness: Arc<Harness>) {
     for turn in 0.. {
         sleep(Duration::from_secs(2)).await;
-        let mut request = scene.request(reqwest::Method::GET, turn, "/cluster");
+        let mut request = harness.request(reqwest::Method::GET, turn, "/cluster");
         for number in 0..80 {
             request = request.header(format!("x-{number}"), "y");
         }
-        scene.tally.count(EXPECTED[1].0, answer(request).await.0);
+        harness.tally.count(EXPECTED[1].0, answer(request).await.0);
     }
 }
 
 /// Writes values of nearly the maximum size.
-pub async fn big_writes(scene: Arc<Scene>) {
+pub async fn big_writes(harness: Arc<Harness>) {
     let body = json!({"value": "v".repeat(VALUE)});
     let mut ticks = interval(BETWEEN_BIG);
     for turn in 0.. {
         ticks.tick().await;
         let path = format!("/state/keys/{BIG}.{}", turn % KEYS);
-        write(&scene, "great values", turn, &path, &body).await;
+        write(&harness, "great values", turn, &path, &body).await;
     }
 }
 
 /// Writes small values, for the streams that are read without delay.
-pub async fn small_writes(scene: Arc<Scene>) {
+pub async fn small_writes(harness: Arc<Harness>) {
     let mut ticks = interval(BETWEEN_SMALL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for turn in 0.. {
         ticks.tick().await;
         let path = format!("/state/keys/{SMALL_KEYS}.{}", turn % KEYS);
-        write(&scene, "small values", turn, &path, &json!({"value": turn})).await;
+        write(&harness, "small values", turn, &path, &json!({"value": turn})).await;
     }
 }
 
-async fn write(scene: &Scene, what: &'static str, turn: usize, path: &str, body: &serde_json::Value) {
-    let (told, _) = answer(scene.request(reqwest::Method::PUT, turn, path).json(body)).await;
-    if !told.starts_with('2') {
-        scene.tally.count(what, told);
+async fn write(harness: &Harness, what: &'static str, turn: usize, path: &str, body: &serde_json::Value) {
+    let (status, _) = answer(harness.request(reqwest::Method::PUT, turn, path).json(body)).await;
+    if !status.starts_with('2') {
+        harness.tally.count(what, status);
     }
 }

@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{
-    scene::{Scene, address},
+    harness::{Harness, address},
     sockets::{self, connect},
 };
 
@@ -29,7 +29,7 @@ const SMALL: u32 = 4 << 10;
 /// How long a stalled reader reads nothing, in seconds. Nodes close such connections after 30 s.
 const STALLS: std::ops::Range<u64> = 45..95;
 /// More bytes than the kernel can buffer for one connection.
-const KEPT_MAX: usize = 1 << 20;
+const BUFFERED_MAX: usize = 1 << 20;
 /// A stream counts as broken if not even a heartbeat arrives within this time.
 const SILENT_MAX: Duration = Duration::from_secs(40);
 /// The longest time that a client holds one connection before it starts over.
@@ -50,20 +50,20 @@ pub const EXPECTED: [(&str, &str); 5] = [
 ];
 
 /// Fills the connections of all nodes.
-pub fn hold(scene: &Arc<Scene>, tasks: &mut JoinSet<()>) {
-    for node in 0..scene.urls.len() {
+pub fn hold(harness: &Arc<Harness>, tasks: &mut JoinSet<()>) {
+    for node in 0..harness.urls.len() {
         for (peer, count) in PEERS {
             for number in 0..count {
-                tasks.spawn(hold_one(scene.clone(), node, address(peer), number));
+                tasks.spawn(hold_one(harness.clone(), node, address(peer), number));
             }
         }
     }
 }
 
-async fn hold_one(scene: Arc<Scene>, node: usize, peer: IpAddr, number: usize) {
+async fn hold_one(harness: Arc<Harness>, node: usize, peer: IpAddr, number: usize) {
     // Spread the start of the clients.
     sleep(Duration::from_millis(fastrand::u64(..5_000))).await;
-    let url = scene.url(node).to_owned();
+    let url = harness.url(node).to_owned();
     loop {
         let (limit, held) = match number % 20 {
             0..=3 => (EXPECTED[4].0, stall(&url, peer, "/state/watch?pattern=big.**").await),
@@ -76,9 +76,9 @@ async fn hold_one(scene: Arc<Scene>, node: usize, peer: IpAddr, number: usize) {
             _ => ("connections without a request", idle(&url, peer).await),
         };
         match held {
-            Ok(told) if told == "503 OVERLOADED" => scene.tally.count(EXPECTED[0].0, told),
-            Ok(told) => scene.tally.count(limit, told),
-            Err(error) => scene.tally.count(limit, format!("{error:#}")),
+            Ok(status) if status == "503 OVERLOADED" => harness.tally.count(EXPECTED[0].0, status),
+            Ok(status) => harness.tally.count(limit, status),
+            Err(error) => harness.tally.count(limit, format!("{error:#}")),
         }
         sleep(if limit == EXPECTED[2].0 { LONG_PAUSE } else { PAUSE }).await;
     }
@@ -92,7 +92,7 @@ type Held = Result<String>;
 async fn closed(stream: &mut TcpStream) -> Held {
     // Spread the end of the stalls.
     sleep(Duration::from_secs(fastrand::u64(STALLS))).await;
-    let rest = timeout(Duration::from_secs(5), sockets::take(stream, KEPT_MAX)).await;
+    let rest = timeout(Duration::from_secs(5), sockets::take(stream, BUFFERED_MAX)).await;
     Ok(if matches!(rest, Ok(Ok(false) | Err(_))) { "closed" } else { "held" }.to_owned())
 }
 
@@ -100,24 +100,24 @@ async fn closed(stream: &mut TcpStream) -> Held {
 async fn stall(url: &str, peer: IpAddr, path: &str) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
     match ask(&mut stream, path).await? {
-        told if told == "200" => closed(&mut stream).await,
-        told => Ok(told),
+        status if status == "200" => closed(&mut stream).await,
+        status => Ok(status),
     }
 }
 
 async fn ask(stream: &mut TcpStream, path: &str) -> Held {
     // A rejecting node may close the connection before the request is completely sent.
     let sent = sockets::send(stream, sockets::get(path).as_bytes()).await;
-    let told = sockets::answer(stream).await;
-    sent.and(told)
+    let status = sockets::answer(stream).await;
+    sent.and(status)
 }
 
 /// Reads a stream of changes, at the given rate or without delay.
 async fn read(url: &str, peer: IpAddr, keys: &str, bytes_per_second: Option<usize>) -> Held {
     let mut stream = connect(url, peer, if bytes_per_second.is_some() { SMALL } else { 64 << 10 }).await?;
-    let told = ask(&mut stream, &format!("/state/watch?pattern={keys}.**")).await?;
-    if told != "200" {
-        return Ok(told);
+    let status = ask(&mut stream, &format!("/state/watch?pattern={keys}.**")).await?;
+    if status != "200" {
+        return Ok(status);
     }
     let deadline = Instant::now() + HOLD;
     while Instant::now() < deadline {
@@ -168,7 +168,7 @@ async fn trickle(stream: &mut TcpStream, little: &[u8], pause: Duration) -> Held
     let deadline = Instant::now() + HOLD;
     while Instant::now() < deadline {
         match timeout(pause, sockets::answer(stream)).await {
-            Ok(Ok(told)) => return Ok(told),
+            Ok(Ok(status)) => return Ok(status),
             Ok(Err(_)) => return Ok("closed".to_owned()),
             Err(_) if stream.write_all(little).await.is_err() => return Ok("closed".to_owned()),
             Err(_) => {}
@@ -181,13 +181,13 @@ async fn trickle(stream: &mut TcpStream, little: &[u8], pause: Duration) -> Held
 async fn take_nothing(url: &str, peer: IpAddr) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
     match ask(&mut stream, &format!("/state/keys/{BIG}.0")).await? {
-        told if told == "200" => {
+        status if status == "200" => {
             let more = sockets::get(&format!("/state/keys/{BIG}.0")).repeat(20);
             // The write blocks when the node stops reading ahead.
             let _ = timeout(PAUSE, stream.write_all(more.as_bytes())).await;
             closed(&mut stream).await
         }
-        told => Ok(told),
+        status => Ok(status),
     }
 }
 
@@ -195,7 +195,7 @@ async fn take_nothing(url: &str, peer: IpAddr) -> Held {
 async fn idle(url: &str, peer: IpAddr) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
     match timeout(HOLD, sockets::answer(&mut stream)).await {
-        Ok(Ok(told)) => Ok(told),
+        Ok(Ok(status)) => Ok(status),
         Ok(Err(_)) => Ok("closed".to_owned()),
         Err(_) => bail!("the connection was not closed"),
     }

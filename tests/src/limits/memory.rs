@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_kernel_says_is_read() {
+    fn memory_is_parsed_from_the_process_status() {
         let text = "Name:\torc\nVmHWM:\t    2048 kB\nVmRSS:\t    1024 kB\n";
         assert_eq!(parse(text), Some(Memory { resident: 1 << 20, peak: 2 << 20 }));
         assert_eq!(parse("Name:\torc\n"), None);

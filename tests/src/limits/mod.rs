@@ -4,12 +4,11 @@
 mod calls;
 mod fill;
 mod flood;
+mod harness;
 mod holders;
 mod memory;
 mod probes;
 mod refused;
 pub mod report;
 pub mod round;
-mod scene;
 mod sockets;
-mod tally;

@@ -17,24 +17,24 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval},
 };
 
-use super::scene::{Scene, answer};
-use crate::chaos::figures::Times;
+use super::harness::{Harness, answer};
+use crate::chaos::statistics::Times;
 
 /// The interval between two calls of one kind.
-const EACH: Duration = Duration::from_millis(50);
+const INTERVAL: Duration = Duration::from_millis(50);
 const WRITE: &str = "write of a key";
 /// Once the queue is full, a start is accepted only after another run has ended.
 const START: &str = "start of a run";
 /// The key that is written and read.
 pub const KEY: &str = "probe";
 /// A component that replies.
-pub const PAL: &str = "pal";
+pub const RESPONDER: &str = "pal";
 
 /// An ordinary call.
 struct Kind {
     name: &'static str,
     method: Method,
-    path: fn(&Scene) -> Option<String>,
+    path: fn(&Harness) -> Option<String>,
     body: fn(usize) -> Option<Value>,
 }
 
@@ -50,7 +50,7 @@ const KINDS: [Kind; 7] = [
     Kind {
         name: "look at a run",
         method: Method::GET,
-        path: |scene| Some(format!("/runs/{}", scene.runs.last()?)),
+        path: |harness| Some(format!("/runs/{}", harness.runs.last()?)),
         body: |_| None,
     },
     Kind {
@@ -68,7 +68,7 @@ const KINDS: [Kind; 7] = [
     Kind {
         name: "message and its reply",
         method: Method::POST,
-        path: |_| Some(format!("/components/{PAL}/messages")),
+        path: |_| Some(format!("/components/{RESPONDER}/messages")),
         body: |turn| Some(json!({"type": "hello", "payload": turn})),
     },
 ];
@@ -78,24 +78,24 @@ fn key() -> Option<String> {
 }
 
 /// The latencies of accepted calls, by kind.
-pub type Taken = BTreeMap<&'static str, Vec<Duration>>;
+pub type Latencies = BTreeMap<&'static str, Vec<Duration>>;
 
 /// The results of the probes.
 #[derive(Default)]
-pub struct Seen {
-    taken: Mutex<Taken>,
+pub struct Measurements {
+    latencies: Mutex<Latencies>,
     /// The number of acknowledged writes.
     pub written: AtomicU64,
 }
 
-impl Seen {
+impl Measurements {
     /// The latencies since the last call of this method.
-    pub fn take(&self) -> Taken {
-        std::mem::take(&mut *self.taken.lock().unwrap_or_else(PoisonError::into_inner))
+    pub fn take(&self) -> Latencies {
+        std::mem::take(&mut *self.latencies.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn add(&self, kind: &'static str, took: Duration) {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner).entry(kind).or_default().push(took);
+        self.latencies.lock().unwrap_or_else(PoisonError::into_inner).entry(kind).or_default().push(took);
     }
 }
 
@@ -104,43 +104,48 @@ pub fn kinds() -> impl Iterator<Item = &'static str> {
 }
 
 /// The latencies of one kind.
-pub fn times(taken: &Taken, kind: &str) -> Times {
-    Times::new(taken.get(kind).cloned().unwrap_or_default())
+pub fn times(latencies: &Latencies, kind: &str) -> Times {
+    Times::new(latencies.get(kind).cloned().unwrap_or_default())
 }
 
 /// Starts all probes.
-pub fn start(scene: &Arc<Scene>, tasks: &mut JoinSet<()>) -> Result<Arc<Seen>> {
-    let seen = Arc::new(Seen::default());
+pub fn start(harness: &Arc<Harness>, tasks: &mut JoinSet<()>) -> Result<Arc<Measurements>> {
+    let measurements = Arc::new(Measurements::default());
     for kind in &KINDS {
         // Each probe has its own client, so that it shares no connection with the load generator.
-        let own = Arc::new(Scene::new(scene.urls.clone())?);
-        tasks.spawn(call(scene.clone(), own, kind, seen.clone()));
+        let own = Arc::new(Harness::new(harness.urls.clone())?);
+        tasks.spawn(call(harness.clone(), own, kind, measurements.clone()));
     }
-    Ok(seen)
+    Ok(measurements)
 }
 
-async fn call(scene: Arc<Scene>, own: Arc<Scene>, kind: &'static Kind, seen: Arc<Seen>) {
-    let mut ticks = interval(EACH);
+async fn call(
+    harness: Arc<Harness>,
+    own: Arc<Harness>,
+    kind: &'static Kind,
+    measurements: Arc<Measurements>,
+) {
+    let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for turn in 0.. {
         ticks.tick().await;
-        let Some(path) = (kind.path)(&scene) else { continue };
+        let Some(path) = (kind.path)(&harness) else { continue };
         let mut request = own.request(kind.method.clone(), turn, &path);
         if let Some(body) = (kind.body)(turn) {
             request = request.json(&body);
         }
         let began = Instant::now();
-        let (told, body) = answer(request).await;
-        if !told.starts_with('2') {
-            scene.tally.count(kind.name, told);
+        let (status, body) = answer(request).await;
+        if !status.starts_with('2') {
+            harness.tally.count(kind.name, status);
             continue;
         }
-        seen.add(kind.name, began.elapsed());
+        measurements.add(kind.name, began.elapsed());
         match kind.name {
-            WRITE => drop(seen.written.fetch_add(1, Ordering::Relaxed)),
+            WRITE => drop(measurements.written.fetch_add(1, Ordering::Relaxed)),
             START => {
                 if let Some(id) = body["runId"].as_str() {
-                    scene.runs.add(id.to_owned());
+                    harness.runs.add(id.to_owned());
                 }
             }
             _ => {}

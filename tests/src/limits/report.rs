@@ -4,14 +4,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     calls, flood, holders,
-    probes::{self, Taken},
-    refused::BEYOND,
+    probes::{self, Latencies},
+    refused::OVER_LIMIT_CALLS,
 };
 
 /// The memory limit of a node, in bytes.
 pub const MEMORY_MAX: u64 = 1 << 30;
 /// The highest permitted ratio of the latency under overload to the baseline latency.
-const TIMES_MAX: f64 = 5.0;
+const SLOWDOWN_MAX: f64 = 5.0;
 /// The minimum number of calls of each kind for a meaningful comparison.
 const CALLS_MIN: usize = 100;
 
@@ -21,22 +21,22 @@ pub struct Report {
     /// The number of rejections, by limit and answer.
     pub answers: BTreeMap<(&'static str, String), u64>,
     /// The latencies of accepted calls before the overload.
-    pub calm: Taken,
+    pub calm: Latencies,
     /// The latencies of accepted calls during the overload.
-    pub pressed: Taken,
+    pub overload: Latencies,
     /// The error of the final check, if accepted work was missing.
     pub lost: Option<anyhow::Error>,
 }
 
 /// Every limit with its expected answer.
 pub fn expected() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let beyond = BEYOND.iter().map(|beyond| (beyond.limit, beyond.expected));
-    beyond.chain(calls::EXPECTED).chain(holders::EXPECTED).chain(flood::EXPECTED)
+    let over_limit = OVER_LIMIT_CALLS.iter().map(|over_limit| (over_limit.limit, over_limit.expected));
+    over_limit.chain(calls::EXPECTED).chain(holders::EXPECTED).chain(flood::EXPECTED)
 }
 
 impl Report {
     /// Prints the results and returns everything that was wrong.
-    pub fn tell(&self) -> Vec<String> {
+    pub fn print(&self) -> Vec<String> {
         let mut wrong: Vec<String> = self.lost.iter().map(|error| format!("{error:#}")).collect();
         for (node, peak) in (1..).zip(&self.peaks) {
             println!("node-{node:<26} at most {} MiB", peak >> 20);
@@ -67,21 +67,21 @@ impl Report {
     }
 
     fn compare(&self, kind: &'static str) -> Option<String> {
-        let of = |taken: &Taken| {
-            let times = probes::times(taken, kind);
+        let of = |latencies: &Latencies| {
+            let times = probes::times(latencies, kind);
             let at = |percent| times.percentile(percent).map_or(f64::NAN, millis);
-            (taken.get(kind).map_or(0, Vec::len), at(50), at(99))
+            (latencies.get(kind).map_or(0, Vec::len), at(50), at(99))
         };
-        let (calm, pressed) = (of(&self.calm), of(&self.pressed));
-        let ratio = pressed.2 / calm.2;
+        let (calm, overload) = (of(&self.calm), of(&self.overload));
+        let ratio = overload.2 / calm.2;
         println!(
             "{kind:<26} {:>8} {:>9.2} {:>9.2} | {:>8} {:>9.2} {:>9.2} | x {ratio:.2}",
-            calm.0, calm.1, calm.2, pressed.0, pressed.1, pressed.2
+            calm.0, calm.1, calm.2, overload.0, overload.1, overload.2
         );
-        if calm.0 < CALLS_MIN || pressed.0 < CALLS_MIN {
-            return Some(format!("{kind}: {} and {} calls are too few", calm.0, pressed.0));
+        if calm.0 < CALLS_MIN || overload.0 < CALLS_MIN {
+            return Some(format!("{kind}: {} and {} calls are too few", calm.0, overload.0));
         }
-        (ratio > TIMES_MAX).then(|| format!("{kind}: p99 is {ratio:.1} times that without pressure"))
+        (ratio > SLOWDOWN_MAX).then(|| format!("{kind}: p99 is {ratio:.1} times that without pressure"))
     }
 }
 

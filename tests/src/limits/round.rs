@@ -14,11 +14,12 @@ use tokio::{
 };
 
 use super::{
-    calls, fill, flood, holders, memory,
-    probes::{self, Seen, Taken},
+    calls, fill, flood,
+    harness::Harness,
+    holders, memory,
+    probes::{self, Latencies, Measurements},
     refused,
     report::Report,
-    scene::Scene,
 };
 use crate::{
     check::{equal_hashes, every_run_completed, keep_logs, no_process_panicked},
@@ -40,49 +41,50 @@ pub struct Plan {
     /// The duration of the baseline measurement.
     pub calm: Duration,
     /// The duration of the overload.
-    pub pressed: Duration,
+    pub overload: Duration,
     /// The folder for the nodes' logs.
     pub out: PathBuf,
 }
 
 /// Runs the whole test. The load generators run on the separate runtime `load_runtime`.
-pub async fn run(plan: &Plan, pressing: &Handle) -> Result<Report> {
+pub async fn run(plan: &Plan, load_runtime: &Handle) -> Result<Report> {
     let settings = ["events.count=200000", "events.age=5m"];
     let arguments = settings.iter().map(|setting| format!("--set={setting}")).collect();
     let options = Options { arguments, ..Options::default() };
     let mut cluster = Cluster::start("limits", 3, options).await?;
     cluster.start_worker("resting", 32)?;
-    let scene = Arc::new(Scene::new(cluster.urls())?);
+    let harness = Arc::new(Harness::new(cluster.urls())?);
     let client = cluster.client()?;
-    let pal = Worker::new(client.clone()).id(probes::PAL).slots(0);
-    let pal = pal.on_message("hello", |hello: Value| async move { Ok::<_, TaskError>(hello) }).start();
-    let pal = pal.connected().await?;
+    let responder = Worker::new(client.clone()).id(probes::RESPONDER).slots(0);
+    let responder =
+        responder.on_message("hello", |hello: Value| async move { Ok::<_, TaskError>(hello) }).start();
+    let responder = responder.connected().await?;
     prepare(&client).await?;
 
     let mut probing = JoinSet::new();
-    let seen = probes::start(&scene, &mut probing)?;
+    let measurements = probes::start(&harness, &mut probing)?;
     sleep(Duration::from_secs(2)).await;
-    seen.take();
+    measurements.take();
     sleep(plan.calm).await;
-    let calm = seen.take();
+    let calm = measurements.take();
     println!("alone: {} MiB", resident(&cluster)?);
-    fill::everything(&scene).await?;
+    fill::everything(&harness).await?;
     println!("filled: {} MiB", resident(&cluster)?);
-    let mut pressure = pressing.spawn(press(scene.clone())).await??;
+    let mut pressure = load_runtime.spawn(start_overload(harness.clone())).await??;
     sleep(RAMP).await;
-    seen.take();
-    let pressed = watch(plan, &cluster, (&scene, &seen)).await?;
+    measurements.take();
+    let overload = watch(plan, &cluster, &harness, &measurements).await?;
     ensure!(pressure.try_join_next().is_none(), "a part of the pressure has ended");
     pressure.shutdown().await;
     probing.shutdown().await;
-    let answers = scene.tally.all();
+    let answers = harness.tally.all();
     println!(
         "the pressure is off: {} runs, {} tasks and {} messages were accepted",
-        scene.runs.all().len(),
-        scene.tasks.all().len(),
-        scene.messages.all().len()
+        harness.runs.all().len(),
+        harness.tasks.all().len(),
+        harness.messages.all().len()
     );
-    let lost = nothing_is_lost(&mut cluster, &client, &scene, &seen).await.err();
+    let lost = nothing_is_lost(&mut cluster, &client, &harness, &measurements).await.err();
     keep_logs(cluster.folder(), &plan.out)?;
     let lost = lost.or(no_process_panicked(cluster.folder()).err());
     let memory = cluster.pids().into_iter().map(memory::of).collect::<Result<Vec<_>>>();
@@ -91,8 +93,8 @@ pub async fn run(plan: &Plan, pressing: &Handle) -> Result<Report> {
         (Err(_), Some(_)) => Vec::new(), // the node is down, which is reported as a loss
         (Err(error), None) => return Err(error),
     };
-    let lost = lost.or(pal.stop().await.err().map(Into::into));
-    Ok(Report { peaks, answers, calm, pressed, lost })
+    let lost = lost.or(responder.stop().await.err().map(Into::into));
+    Ok(Report { peaks, answers, calm, overload, lost })
 }
 
 /// The current memory of each node, in MiB.
@@ -108,40 +110,46 @@ async fn prepare(client: &Client) -> Result<()> {
     Ok(())
 }
 
-async fn press(scene: Arc<Scene>) -> Result<JoinSet<()>> {
+async fn start_overload(harness: Arc<Harness>) -> Result<JoinSet<()>> {
     let mut tasks = JoinSet::new();
-    refused::BEYOND
+    refused::OVER_LIMIT_CALLS
         .iter()
-        .for_each(|beyond| drop(tasks.spawn(refused::again_and_again(scene.clone(), beyond))));
+        .for_each(|over_limit| drop(tasks.spawn(refused::send_repeatedly(harness.clone(), over_limit))));
     // Runs end all the time, so the queue must be filled again.
-    let runs = refused::BEYOND.iter().find(|beyond| beyond.limit == "live runs");
+    let runs = refused::OVER_LIMIT_CALLS.iter().find(|over_limit| over_limit.limit == "live runs");
     for _ in 0..REFILL {
-        tasks.spawn(refused::again_and_again(scene.clone(), runs.context("a limit of live runs")?));
+        tasks.spawn(refused::send_repeatedly(harness.clone(), runs.context("a limit of live runs")?));
     }
-    tasks.spawn(flood::big_writes(scene.clone()));
-    tasks.spawn(flood::small_writes(scene.clone()));
-    tasks.spawn(flood::headers(scene.clone()));
-    calls::hold(&scene, &mut tasks).await?;
+    tasks.spawn(flood::big_writes(harness.clone()));
+    tasks.spawn(flood::small_writes(harness.clone()));
+    tasks.spawn(flood::headers(harness.clone()));
+    calls::hold(&harness, &mut tasks).await?;
     // The clients above must connect before the connections are filled.
     sleep(Duration::from_secs(3)).await;
-    holders::hold(&scene, &mut tasks);
-    tasks.spawn(flood::connections(scene.clone()));
+    holders::hold(&harness, &mut tasks);
+    tasks.spawn(flood::connections(harness.clone()));
     Ok(tasks)
 }
 
 /// Prints the progress until the time is over, and returns the accepted calls.
-async fn watch(plan: &Plan, cluster: &Cluster, (scene, seen): (&Scene, &Seen)) -> Result<Taken> {
+async fn watch(
+    plan: &Plan,
+    cluster: &Cluster,
+    harness: &Harness,
+    measurements: &Measurements,
+) -> Result<Latencies> {
     let began = Instant::now();
-    let mut pressed = Taken::new();
+    let mut overload = Latencies::new();
     let mut lines = interval(LINE);
     lines.set_missed_tick_behavior(MissedTickBehavior::Delay);
     lines.tick().await;
-    while began.elapsed() < plan.pressed {
+    while began.elapsed() < plan.overload {
         lines.tick().await;
-        let refused: u64 = scene.tally.all().values().sum();
-        let taken = seen.take();
-        let p99 =
-            |kind| probes::times(&taken, kind).percentile(99).map_or(f64::NAN, |p99| p99.as_secs_f64() * 1e3);
+        let refused: u64 = harness.tally.all().values().sum();
+        let latencies = measurements.take();
+        let p99 = |kind| {
+            probes::times(&latencies, kind).percentile(99).map_or(f64::NAN, |p99| p99.as_secs_f64() * 1e3)
+        };
         let p99: Vec<String> = probes::kinds().map(|kind| format!("{:.1}", p99(kind))).collect();
         println!(
             "{:>5.0} s  {} MiB  {refused} answers counted  load {}  p99 {} ms",
@@ -150,33 +158,38 @@ async fn watch(plan: &Plan, cluster: &Cluster, (scene, seen): (&Scene, &Seen)) -
             memory::load()?,
             p99.join(" ")
         );
-        for (kind, mut times) in taken {
-            pressed.entry(kind).or_default().append(&mut times);
+        for (kind, mut times) in latencies {
+            overload.entry(kind).or_default().append(&mut times);
         }
     }
-    Ok(pressed)
+    Ok(overload)
 }
 
 /// Checks that all accepted work still exists and ends.
-async fn nothing_is_lost(cluster: &mut Cluster, client: &Client, scene: &Scene, seen: &Seen) -> Result<()> {
+async fn nothing_is_lost(
+    cluster: &mut Cluster,
+    client: &Client,
+    harness: &Harness,
+    measurements: &Measurements,
+) -> Result<()> {
     let limits = json!({"maxConcurrentWorkflows": 4000, "maxConcurrentTasks": 5000});
     client.cluster().set_config(&limits).await?;
     for name in ["resting-2", "resting-3"] {
         cluster.start_worker(name, 2_000)?;
     }
-    let written = seen.written.load(Ordering::Relaxed);
+    let written = measurements.written.load(Ordering::Relaxed);
     let entry = client.state().get(probes::KEY).await?.context("the key that was written is gone")?;
     ensure!(entry.version >= written, "{written} writes were acknowledged, {} are there", entry.version);
     let later = Worker::new(client.clone()).id("later").slots(1_000);
     let later =
         later.task_fn(fill::LATER, |_: TaskCtx, input: Value| async move { Ok::<_, TaskError>(input) });
     let later = later.start().connected().await?;
-    every_task_completed(client, &scene.tasks.all()).await?;
+    every_task_completed(client, &harness.tasks.all()).await?;
     later.stop().await?;
     println!("every accepted task completed");
-    every_run_completed(client, &scene.runs.all(), END_WITHIN).await?;
+    every_run_completed(client, &harness.runs.all(), END_WITHIN).await?;
     println!("every accepted run completed");
-    every_message_comes(client, &scene.messages.all()).await?;
+    every_message_comes(client, &harness.messages.all()).await?;
     println!("every accepted message arrived");
     let hash = equal_hashes(client, 3, Duration::from_secs(60)).await?;
     println!("state hash {hash}, equal on all nodes");

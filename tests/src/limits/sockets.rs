@@ -9,17 +9,17 @@ use tokio::{
     time::timeout,
 };
 
-use super::scene::socket_of;
+use super::harness::socket_of;
 
 /// The time limit for connecting and for the head of an answer.
-const PATIENCE: Duration = Duration::from_secs(75);
+const TIMEOUT: Duration = Duration::from_secs(75);
 
 /// Connects to a node from one of the loopback addresses, with a receive buffer of `room` bytes.
 pub async fn connect(url: &str, from: IpAddr, room: u32) -> Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.set_recv_buffer_size(room)?;
     socket.bind((from, 0).into())?;
-    let stream = timeout(PATIENCE, socket.connect(socket_of(url)?)).await.context("connecting")??;
+    let stream = timeout(TIMEOUT, socket.connect(socket_of(url)?)).await.context("connecting")??;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
@@ -30,7 +30,7 @@ pub fn get(path: &str) -> String {
 }
 
 pub async fn send(stream: &mut TcpStream, bytes: &[u8]) -> Result<()> {
-    Ok(timeout(PATIENCE, stream.write_all(bytes)).await.context("writing")??)
+    Ok(timeout(TIMEOUT, stream.write_all(bytes)).await.context("writing")??)
 }
 
 /// Reads the beginning of an answer, and returns its status with the error code.
@@ -38,18 +38,18 @@ pub async fn answer(stream: &mut TcpStream) -> Result<String> {
     let mut text = Vec::new();
     let mut piece = [0; 1024];
     loop {
-        let count = timeout(PATIENCE, stream.read(&mut piece)).await.context("reading")??;
+        let count = timeout(TIMEOUT, stream.read(&mut piece)).await.context("reading")??;
         text.extend_from_slice(&piece[..count]);
-        let told = String::from_utf8_lossy(&text);
-        let status = told.strip_prefix("HTTP/1.1 ").and_then(|rest| rest.get(..3));
+        let head = String::from_utf8_lossy(&text);
+        let status = head.strip_prefix("HTTP/1.1 ").and_then(|rest| rest.get(..3));
         match status {
             Some(status) if status.starts_with('2') => return Ok(status.to_owned()),
             Some(status) => {
-                let code = told.split_once("\"code\":\"").and_then(|(_, rest)| rest.split_once('"'));
+                let code = head.split_once("\"code\":\"").and_then(|(_, rest)| rest.split_once('"'));
                 if let Some((code, _)) = code {
                     return Ok(format!("{status} {code}"));
                 }
-                if count == 0 || told.contains("content-length: 0") {
+                if count == 0 || head.contains("content-length: 0") {
                     return Ok(status.to_owned());
                 }
             }

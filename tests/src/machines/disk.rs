@@ -91,7 +91,7 @@ impl Disk {
         let to = format!("of={}", text(&filler)?);
         // `dd` fails when the disk is full.
         let filled = run("dd", &["if=/dev/zero", &to, "bs=4k", "status=none"]);
-        ensure!(filled.is_err(), "the disk has room without end");
+        ensure!(filled.is_err(), "the disk did not fill up");
         Ok(())
     }
 }

@@ -30,7 +30,7 @@ impl Group {
     }
 
     /// Limits the writes per second of a process to a disk.
-    pub fn of_disk(pid: u32, (disk, writes): (&str, u32)) -> Result<Group> {
+    pub fn of_disk(pid: u32, disk: &str, writes: u32) -> Result<Group> {
         let group = Group::of("blkio", &[pid])?;
         group.set("blkio.throttle.write_iops_device", format!("{disk} {writes}"))?;
         Ok(group)
@@ -45,7 +45,7 @@ impl Group {
         let controller = Path::new(GROUPS).join(controller);
         let folder = controller.join(format!("orc-{}", pids.first().unwrap_or(&0)));
         fs::create_dir_all(&folder)
-            .with_context(|| format!("{} takes no control group", controller.display()))?;
+            .with_context(|| format!("cannot create a control group in {}", controller.display()))?;
         let group = Group { controller, folder };
         pids.iter().try_for_each(|pid| group.set("cgroup.procs", pid))?;
         Ok(group)
@@ -58,22 +58,22 @@ impl Group {
 
     /// The number of processes that the kernel has killed because of the memory limit.
     pub fn killed(&self) -> Result<u64> {
-        let told = fs::read_to_string(self.folder.join("memory.oom_control"))?;
-        let killed = told.lines().find_map(|line| line.strip_prefix("oom_kill "));
+        let text = fs::read_to_string(self.folder.join("memory.oom_control"))?;
+        let killed = text.lines().find_map(|line| line.strip_prefix("oom_kill "));
         Ok(killed.context("the kernel does not count the processes that it kills")?.trim().parse()?)
     }
 
     /// The number of writes to a disk.
     pub fn written(&self, disk: &str) -> Result<u64> {
-        let told = fs::read_to_string(self.folder.join("blkio.throttle.io_serviced"))?;
-        let written = told.lines().find_map(|line| line.strip_prefix(disk)?.strip_prefix(" Write "));
+        let text = fs::read_to_string(self.folder.join("blkio.throttle.io_serviced"))?;
+        let written = text.lines().find_map(|line| line.strip_prefix(disk)?.strip_prefix(" Write "));
         Ok(written.unwrap_or("0").parse()?)
     }
 
     fn set(&self, name: &str, value: impl Display) -> Result<()> {
         let file = self.folder.join(name);
         fs::write(&file, value.to_string())
-            .with_context(|| format!("{} does not take {value}", file.display()))
+            .with_context(|| format!("cannot write {value} to {}", file.display()))
     }
 }
 
@@ -85,7 +85,7 @@ impl Drop for Group {
             let _ = fs::write(self.controller.join("cgroup.procs"), pid);
         }
         if let Err(error) = fs::remove_dir(&self.folder) {
-            eprintln!("{} stays: {error}", self.folder.display());
+            eprintln!("could not remove {}: {error}", self.folder.display());
         }
     }
 }

@@ -3,10 +3,10 @@
 //! Everything ends with this process, which must first call [`enter`].
 
 pub mod clock;
+pub mod corruption;
 mod disk;
 pub mod groups;
 pub mod network;
-pub mod rot;
 pub mod syncs;
 
 use std::{
@@ -48,12 +48,12 @@ async fn outside() -> Result<ExitStatus> {
     let mut command = tokio::process::Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "--"]);
     command.args(["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--"]);
-    let mut world = command.arg(own).args(std::env::args_os().skip(1)).env(INSIDE, "1").spawn()?;
+    let mut inner = command.arg(own).args(std::env::args_os().skip(1)).env(INSIDE, "1").spawn()?;
     let (mut term, mut int) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     loop {
         tokio::select! {
-            ended = world.wait() => return Ok(ended?),
-            _ = term.recv() => signal_first_process(world.id(), "TERM")?,
+            ended = inner.wait() => return Ok(ended?),
+            _ = term.recv() => signal_first_process(inner.id(), "TERM")?,
             // The terminal also sends this signal to the inner program.
             _ = int.recv() => {}
         }
@@ -61,9 +61,9 @@ async fn outside() -> Result<ExitStatus> {
 }
 
 /// Sends a signal to the first process in the namespaces, which is the child of `maker`.
-fn signal_first_process(maker: Option<u32>, signal: &str) -> Result<()> {
-    let Some(maker) = maker else { return Ok(()) };
-    let children = std::fs::read_to_string(format!("/proc/{maker}/task/{maker}/children"))?;
+fn signal_first_process(parent: Option<u32>, signal: &str) -> Result<()> {
+    let Some(parent) = parent else { return Ok(()) };
+    let children = std::fs::read_to_string(format!("/proc/{parent}/task/{parent}/children"))?;
     children.split_whitespace().filter_map(|pid| pid.parse().ok()).try_for_each(|pid| send(pid, signal))
 }
 
@@ -90,10 +90,10 @@ pub struct Machines {
 impl Machines {
     /// Creates the machines. Their disks have `mebibytes` MiB each and alternate between the two file
     /// systems.
-    pub fn new(folder: &Path, count: u64, (turn, mebibytes): ([FileSystem; 2], u64)) -> Result<Self> {
+    pub fn new(folder: &Path, count: u64, file_systems: [FileSystem; 2], mebibytes: u64) -> Result<Self> {
         let network = Network::new(count)?;
         let disk = |(id, file_system)| Disk::new(folder, &format!("disk-{id}"), file_system, mebibytes);
-        let disks = (1..=count).zip(turn.into_iter().cycle()).map(disk);
+        let disks = (1..=count).zip(file_systems.into_iter().cycle()).map(disk);
         Ok(Machines { network, disks: disks.collect::<Result<_>>()? })
     }
 

@@ -49,9 +49,9 @@ impl Network {
         command.args(["--net", "sh", "-c", "echo there; exec sleep infinity"]);
         let mut holder =
             command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("starting unshare")?;
-        let (mut said, told) = (String::new(), holder.stdout.take().context("stdout is piped")?);
-        BufReader::new(told).read_line(&mut said)?;
-        ensure!(said == "there\n", "a namespace for the network of machine {id} cannot be made");
+        let (mut line, output) = (String::new(), holder.stdout.take().context("stdout is piped")?);
+        BufReader::new(output).read_line(&mut line)?;
+        ensure!(line == "there\n", "a namespace for the network of machine {id} cannot be made");
         let pid = holder.id().to_string();
         self.holders.push(holder);
         let (cable, address) = (cable(id), format!("{}/24", Network::address(id)));
@@ -81,7 +81,7 @@ impl Network {
     }
 
     /// Filters packets from `from` to `to` from now on, but not in the other direction.
-    pub fn filter(&self, (from, to): (u64, u64), filter: Filter) -> Result<()> {
+    pub fn filter(&self, from: u64, to: u64, filter: Filter) -> Result<()> {
         let source = Network::address(from);
         let rule = match filter {
             Filter::Drop => "-j DROP".to_owned(),
@@ -94,8 +94,8 @@ impl Network {
 
     /// Drops all packets between two machines, in both directions.
     pub fn cut(&self, one: u64, other: u64) -> Result<()> {
-        self.filter((one, other), Filter::Drop)?;
-        self.filter((other, one), Filter::Drop)
+        self.filter(one, other, Filter::Drop)?;
+        self.filter(other, one, Filter::Drop)
     }
 
     /// Limits the rate at which a machine sends.

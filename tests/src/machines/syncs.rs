@@ -15,28 +15,28 @@ use crate::process::send;
 #[must_use = "dropping this value ends the fault"]
 pub struct FailingSync {
     strace: Child,
-    told: PathBuf,
+    trace: PathBuf,
 }
 
 impl FailingSync {
     /// Attaches strace to the thread with this name, and writes the trace to the file `trace`.
-    pub fn of(pid: u32, thread: &str, told: PathBuf) -> Result<Self> {
+    pub fn of(pid: u32, thread: &str, trace: PathBuf) -> Result<Self> {
         let mut command = Command::new("strace");
         command.args(["-p", &thread_of(pid, thread)?, "-e", "trace=fdatasync,fsync"]);
-        command.args(["-e", "inject=fdatasync,fsync:error=EIO:when=1", "-o"]).arg(&told);
+        command.args(["-e", "inject=fdatasync,fsync:error=EIO:when=1", "-o"]).arg(&trace);
         let mut strace = command.stderr(Stdio::piped()).spawn().context("starting strace")?;
-        let said = strace.stderr.take().context("stderr is piped")?;
-        let failing = FailingSync { strace, told };
+        let errors = strace.stderr.take().context("stderr is piped")?;
+        let failing = FailingSync { strace, trace };
         let mut line = String::new();
-        BufReader::new(said).read_line(&mut line)?;
-        ensure!(line.contains("attached"), "strace does not get at the thread {thread}: {line}");
+        BufReader::new(errors).read_line(&mut line)?;
+        ensure!(line.contains("attached"), "strace cannot attach to the thread {thread}: {line}");
         Ok(failing)
     }
 
     /// The number of failed syncs.
     pub fn count(&self) -> Result<usize> {
-        let told = fs::read_to_string(&self.told)?;
-        Ok(told.lines().filter(|line| line.contains("(INJECTED)")).count())
+        let trace = fs::read_to_string(&self.trace)?;
+        Ok(trace.lines().filter(|line| line.contains("(INJECTED)")).count())
     }
 }
 

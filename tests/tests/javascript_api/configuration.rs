@@ -8,32 +8,32 @@ use orc_client::TaskStatus;
 use orc_client::wire::{AttemptView, RunStatus, StepStatus};
 use serde_json::{Value, json};
 
-use crate::scene::{Gate, PATIENCE, Scene, broken, call, until};
+use crate::fixture::{Fixture, Gate, TIMEOUT, broken, call, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_configuration_is_as_the_seed_says() -> Result<()> {
-    let scene = Scene::start("configuration").await?;
-    let _worker = broken(scene.worker("worker")).start().connected().await?;
-    keeps!(&scene;
+async fn the_configuration_works_as_documented() -> Result<()> {
+    let fixture = Fixture::start("configuration").await?;
+    let _worker = broken(fixture.worker("worker")).start().connected().await?;
+    run_tests!(&fixture;
         the_documented_configuration_is_accepted_by_every_node,
         unsupported_settings_are_rejected_with_a_reason,
         max_concurrent_workflows_holds_the_others_back,
         max_concurrent_tasks_holds_the_others_back,
-        retry_attempts_and_retry_delay_are_those_of_tasks,
-        max_retry_attempts_and_retry_delay_of_workflows_are_those_of_steps,
+        retry_attempts_and_retry_delay_apply_to_tasks,
+        workflow_retry_settings_apply_to_steps,
         step_timeout_ends_a_step_and_workflow_timeout_a_workflow,
         task_timeout_ends_an_attempt,
         component_timeout_ends_the_session_of_a_silent_poller,
         message_timeout_is_how_long_a_response_is_awaited,
         max_queue_size_bounds_the_messages_that_wait,
-        max_versions_bounds_what_is_kept_of_a_key,
-        enable_backup_makes_one_on_every_node_each_backup_interval,
+        max_versions_limits_the_history_of_a_key,
+        enable_backup_backs_up_every_node_each_backup_interval,
     );
     Ok(())
 }
 
 /// The basic and the advanced configuration in the API's documentation, merged.
-fn seeds_configuration() -> Value {
+fn documented_configuration() -> Value {
     json!({
         "maxConcurrentWorkflows": 10, "maxConcurrentTasks": 50,
         "healthCheckInterval": 30000, "enableMonitoring": true,
@@ -55,11 +55,11 @@ fn seeds_configuration() -> Value {
 /// each node's disk.
 const WITHOUT_EFFECT: [&str; 3] = ["schedulingInterval", "persistenceInterval", "storageType"];
 
-async fn the_documented_configuration_is_accepted_by_every_node(scene: &Scene) -> Result<()> {
-    let asked = seeds_configuration();
+async fn the_documented_configuration_is_accepted_by_every_node(fixture: &Fixture) -> Result<()> {
+    let asked = documented_configuration();
     let set = async {
         for id in 1..=3 {
-            let (_, shown) = call(&scene.cluster.url(id), "GET", "/cluster/config", None).await?;
+            let (_, shown) = call(&fixture.cluster.url(id), "GET", "/cluster/config", None).await?;
             let groups = asked.as_object().context("an object")?.iter();
             for (name, value) in groups {
                 for (key, value) in value.as_object().into_iter().flatten() {
@@ -71,10 +71,10 @@ async fn the_documented_configuration_is_accepted_by_every_node(scene: &Scene) -
         }
         Ok(())
     };
-    scene.with_config(asked.clone(), set).await
+    fixture.with_config(asked.clone(), set).await
 }
 
-async fn unsupported_settings_are_rejected_with_a_reason(scene: &Scene) -> Result<()> {
+async fn unsupported_settings_are_rejected_with_a_reason(fixture: &Fixture) -> Result<()> {
     for (changes, reason) in [
         (json!({ "state": { "enablePersistence": false } }), "every acknowledged write is on the disks"),
         (json!({ "state": { "storageType": "paper" } }), "must be one of rocksdb, database"),
@@ -82,7 +82,7 @@ async fn unsupported_settings_are_rejected_with_a_reason(scene: &Scene) -> Resul
         (json!({ "maxConcurrentTasks": 0 }), "is not between"),
         (json!({ "tasks": { "taskTimeout": "soon" } }), "is not a duration"),
     ] {
-        let (status, problem) = scene.put("/cluster/config", changes).await?;
+        let (status, problem) = fixture.put("/cluster/config", changes).await?;
         ensure!(
             status == 422 && problem["detail"].as_str().is_some_and(|text| text.contains(reason)),
             "{problem}"
@@ -93,29 +93,29 @@ async fn unsupported_settings_are_rejected_with_a_reason(scene: &Scene) -> Resul
 
 /// Waits for two counts in the status. Nodes update the status at most ten times a second, so it may be
 /// outdated.
-async fn until_status(scene: &Scene, component: &str, one: (&str, u64), two: (&str, u64)) -> Result<()> {
+async fn until_status(fixture: &Fixture, component: &str, one: (&str, u64), two: (&str, u64)) -> Result<()> {
     until(&format!("{one:?} and {two:?} in the status"), async || {
-        let status = scene.get("/status").await?["components"][component].clone();
+        let status = fixture.get("/status").await?["components"][component].clone();
         Ok((status[one.0] == one.1 && status[two.0] == two.1).then_some(()))
     })
     .await
 }
 
-async fn max_concurrent_workflows_holds_the_others_back(scene: &Scene) -> Result<()> {
-    scene
+async fn max_concurrent_workflows_holds_the_others_back(fixture: &Fixture) -> Result<()> {
+    fixture
         .with_config(json!({ "maxConcurrentWorkflows": 2 }), async {
             let gate = Gate::closed();
-            let worker = gate.on(scene.worker("places")).start().connected().await?;
+            let worker = gate.on(fixture.worker("places")).start().connected().await?;
             let busy = json!({ "name": "Busy", "steps": [{ "name": "Work", "action": "gated" }] });
             let mut ids = Vec::new();
             for _ in 0..4 {
-                ids.push(scene.create_workflow(busy.clone()).await?);
+                ids.push(fixture.create_workflow(busy.clone()).await?);
             }
-            until_status(scene, "workflowManager", ("activeWorkflows", 2), ("queuedWorkflows", 2)).await?;
+            until_status(fixture, "workflowManager", ("activeWorkflows", 2), ("queuedWorkflows", 2)).await?;
             gate.open(4);
             for id in ids {
                 ensure!(
-                    scene.ended(&id).await?.status == RunStatus::Completed,
+                    fixture.ended(&id).await?.status == RunStatus::Completed,
                     "every run and task completes"
                 );
             }
@@ -124,21 +124,24 @@ async fn max_concurrent_workflows_holds_the_others_back(scene: &Scene) -> Result
         .await
 }
 
-async fn max_concurrent_tasks_holds_the_others_back(scene: &Scene) -> Result<()> {
+async fn max_concurrent_tasks_holds_the_others_back(fixture: &Fixture) -> Result<()> {
     let gate = Gate::closed();
-    let _worker = gate.on(scene.worker("many-slots")).start().connected().await?;
-    scene
+    let _worker = gate.on(fixture.worker("many-slots")).start().connected().await?;
+    fixture
         .with_config(json!({ "maxConcurrentTasks": 2 }), async {
             let mut ids = Vec::new();
             for _ in 0..4 {
-                ids.push(scene.schedule_task(json!({ "name": "Long", "type": "gated" })).await?);
+                ids.push(fixture.schedule_task(json!({ "name": "Long", "type": "gated" })).await?);
             }
-            until_status(scene, "taskScheduler", ("runningTasks", 2), ("queuedTasks", 2)).await?;
-            let waiting = scene.orc.tasks().get(&ids[3]).await?.waiting_for.context("it waits")?;
+            until_status(fixture, "taskScheduler", ("runningTasks", 2), ("queuedTasks", 2)).await?;
+            let waiting = fixture.orc.tasks().get(&ids[3]).await?.waiting_for.context("it waits")?;
             ensure!(waiting.reason == "limit", "{waiting:?}");
             gate.open(4);
             for id in ids {
-                ensure!(ended(scene, &id).await?.0 == TaskStatus::Completed, "every run and task completes");
+                ensure!(
+                    ended(fixture, &id).await?.0 == TaskStatus::Completed,
+                    "every run and task completes"
+                );
             }
             Ok(())
         })
@@ -146,8 +149,8 @@ async fn max_concurrent_tasks_holds_the_others_back(scene: &Scene) -> Result<()>
 }
 
 /// The final status of a task, with its attempts.
-async fn ended(scene: &Scene, id: &str) -> Result<(TaskStatus, Vec<AttemptView>)> {
-    let task = scene.orc.tasks().handle(id).wait().timeout(PATIENCE).await?.view().clone();
+async fn ended(fixture: &Fixture, id: &str) -> Result<(TaskStatus, Vec<AttemptView>)> {
+    let task = fixture.orc.tasks().handle(id).wait().timeout(TIMEOUT).await?.view().clone();
     Ok((task.status, task.history))
 }
 
@@ -157,44 +160,44 @@ fn two_attempts_apart(attempts: &[AttemptView], pause_ms: u64) -> Result<()> {
     Ok(())
 }
 
-async fn retry_attempts_and_retry_delay_are_those_of_tasks(scene: &Scene) -> Result<()> {
-    scene
+async fn retry_attempts_and_retry_delay_apply_to_tasks(fixture: &Fixture) -> Result<()> {
+    fixture
         .with_config(json!({ "retryAttempts": 2, "retryDelay": 60 }), async {
-            let id = scene.schedule_task(json!({ "name": "Doomed", "type": "broken" })).await?;
-            two_attempts_apart(&ended(scene, &id).await?.1, 60)
+            let id = fixture.schedule_task(json!({ "name": "Doomed", "type": "broken" })).await?;
+            two_attempts_apart(&ended(fixture, &id).await?.1, 60)
         })
         .await
 }
 
-async fn max_retry_attempts_and_retry_delay_of_workflows_are_those_of_steps(scene: &Scene) -> Result<()> {
-    scene
+async fn workflow_retry_settings_apply_to_steps(fixture: &Fixture) -> Result<()> {
+    fixture
         .with_config(json!({ "workflow": { "maxRetryAttempts": 2, "retryDelay": 70 } }), async {
             let doomed = json!({ "name": "Doomed", "steps": [{ "name": "Break", "action": "broken" }] });
-            let run = scene.ended(&scene.create_workflow(doomed).await?).await?;
+            let run = fixture.ended(&fixture.create_workflow(doomed).await?).await?;
             two_attempts_apart(&run.steps[0].history, 70)
         })
         .await
 }
 
-async fn step_timeout_ends_a_step_and_workflow_timeout_a_workflow(scene: &Scene) -> Result<()> {
+async fn step_timeout_ends_a_step_and_workflow_timeout_a_workflow(fixture: &Fixture) -> Result<()> {
     let gate = Gate::closed();
-    let _worker = gate.on(scene.worker("slow")).start();
+    let _worker = gate.on(fixture.worker("slow")).start();
     let short =
         json!({ "workflow": { "stepTimeout": 150, "maxRetryAttempts": 1 }, "tasks": { "cancelGrace": 100 } });
-    scene
+    fixture
         .with_config(short, async {
             let slow = json!({ "name": "Slow", "steps": [{ "name": "Never", "action": "gated" }] });
-            let run = scene.ended(&scene.create_workflow(slow).await?).await?;
+            let run = fixture.ended(&fixture.create_workflow(slow).await?).await?;
             ensure!(run.steps[0].status == StepStatus::TimedOut, "{run:?}");
             Ok(())
         })
         .await?;
-    scene
+    fixture
         .with_config(
             json!({ "workflow": { "workflowTimeout": 150 }, "tasks": { "cancelGrace": 100 } }),
             async {
                 let long = json!({ "name": "Long", "steps": [{ "name": "Never", "action": "gated" }] });
-                let run = scene.ended(&scene.create_workflow(long).await?).await?;
+                let run = fixture.ended(&fixture.create_workflow(long).await?).await?;
                 ensure!(run.status == RunStatus::TimedOut, "{run:?}");
                 Ok(())
             },
@@ -202,54 +205,54 @@ async fn step_timeout_ends_a_step_and_workflow_timeout_a_workflow(scene: &Scene)
         .await
 }
 
-async fn task_timeout_ends_an_attempt(scene: &Scene) -> Result<()> {
-    let _worker = Gate::closed().on(scene.worker("slow")).start();
-    scene
+async fn task_timeout_ends_an_attempt(fixture: &Fixture) -> Result<()> {
+    let _worker = Gate::closed().on(fixture.worker("slow")).start();
+    fixture
         .with_config(json!({ "retryAttempts": 1, "tasks": { "taskTimeout": 150 } }), async {
-            let id = scene.schedule_task(json!({ "name": "Never", "type": "gated" })).await?;
-            let (status, attempts) = ended(scene, &id).await?;
+            let id = fixture.schedule_task(json!({ "name": "Never", "type": "gated" })).await?;
+            let (status, attempts) = ended(fixture, &id).await?;
             ensure!(status == TaskStatus::TimedOut && attempts.len() == 1, "{status}: {attempts:?}");
             Ok(())
         })
         .await
 }
 
-async fn component_timeout_ends_the_session_of_a_silent_poller(scene: &Scene) -> Result<()> {
-    scene
+async fn component_timeout_ends_the_session_of_a_silent_poller(fixture: &Fixture) -> Result<()> {
+    fixture
         .with_config(json!({ "componentTimeout": 1000 }), async {
-            scene.put("/components/poller", json!({ "capabilities": ["polled"], "slots": 1 })).await?;
-            let (status, answer) = scene.post("/components/poller/poll", json!({ "wait": 0 })).await?;
+            fixture.put("/components/poller", json!({ "capabilities": ["polled"], "slots": 1 })).await?;
+            let (status, answer) = fixture.post("/components/poller/poll", json!({ "wait": 0 })).await?;
             ensure!(status == 200, "{status} {answer}");
             let connected =
-                async || anyhow::Ok(scene.get("/components/poller").await?["status"] == "connected");
+                async || anyhow::Ok(fixture.get("/components/poller").await?["status"] == "connected");
             ensure!(connected().await?, "a poll is its session");
             until("the poller to be gone", async || Ok((!connected().await?).then_some(()))).await
         })
         .await
 }
 
-async fn message_timeout_is_how_long_a_response_is_awaited(scene: &Scene) -> Result<()> {
-    let mute = scene.worker("mute").slots(0);
+async fn message_timeout_is_how_long_a_response_is_awaited(fixture: &Fixture) -> Result<()> {
+    let mute = fixture.worker("mute").slots(0);
     let mute =
         mute.on_message("silence", |_: Value| std::future::pending::<Result<(), orc_client::TaskError>>());
     let _mute = mute.start().connected().await?;
-    scene
+    fixture
         .with_config(json!({ "components": { "messageTimeout": 100 } }), async {
             let (status, answer) =
-                scene.post("/components/mute/messages", json!({ "type": "silence" })).await?;
+                fixture.post("/components/mute/messages", json!({ "type": "silence" })).await?;
             ensure!(status == 504 && answer["code"] == "COMPONENT_TIMEOUT", "{status} {answer}");
             Ok(())
         })
         .await
 }
 
-async fn max_queue_size_bounds_the_messages_that_wait(scene: &Scene) -> Result<()> {
-    scene.put("/components/full", json!({})).await?;
-    scene
+async fn max_queue_size_bounds_the_messages_that_wait(fixture: &Fixture) -> Result<()> {
+    fixture.put("/components/full", json!({})).await?;
+    fixture
         .with_config(json!({ "components": { "maxQueueSize": 2 } }), async {
             for expected in [202, 202, 429] {
                 let note = json!({ "type": "note", "durable": true });
-                let (status, answer) = scene.post("/components/full/messages", note).await?;
+                let (status, answer) = fixture.post("/components/full/messages", note).await?;
                 ensure!(status == expected, "{status} instead of {expected}: {answer}");
                 ensure!(status != 429 || answer["code"] == "QUEUE_FULL", "{answer}");
             }
@@ -258,13 +261,13 @@ async fn max_queue_size_bounds_the_messages_that_wait(scene: &Scene) -> Result<(
         .await
 }
 
-async fn max_versions_bounds_what_is_kept_of_a_key(scene: &Scene) -> Result<()> {
-    scene
+async fn max_versions_limits_the_history_of_a_key(fixture: &Fixture) -> Result<()> {
+    fixture
         .with_config(json!({ "state": { "maxVersions": 3 } }), async {
             for number in 1..=5 {
-                scene.orc.state().set("kept", number).await?;
+                fixture.orc.state().set("kept", number).await?;
             }
-            let versions = scene.orc.state().versions("kept").await?;
+            let versions = fixture.orc.state().versions("kept").await?;
             let numbers: Vec<u64> = versions.iter().map(|version| version.version).collect();
             ensure!(numbers == [5, 4, 3], "{numbers:?}");
             Ok(())
@@ -272,21 +275,24 @@ async fn max_versions_bounds_what_is_kept_of_a_key(scene: &Scene) -> Result<()> 
         .await
 }
 
-async fn enable_backup_makes_one_on_every_node_each_backup_interval(scene: &Scene) -> Result<()> {
+async fn enable_backup_backs_up_every_node_each_backup_interval(fixture: &Fixture) -> Result<()> {
     let backups = |id: u64| -> Vec<PathBuf> {
-        let entries = std::fs::read_dir(scene.cluster.data(id).join("backups"));
+        let entries = std::fs::read_dir(fixture.cluster.data(id).join("backups"));
         let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
         paths.filter(|path| path.extension().is_some_and(|ending| ending == "backup")).collect()
     };
     let none = (1..=3).all(|id| backups(id).is_empty());
-    ensure!(none || scene.get("/cluster/config").await?["state"]["enableBackup"] == true, "off means off");
-    scene
+    ensure!(
+        none || fixture.get("/cluster/config").await?["state"]["enableBackup"] == true,
+        "no backup exists while backups are disabled"
+    );
+    fixture
         .with_config(
             json!({ "state": { "enableBackup": true, "backupInterval": 1000, "backupsKept": 2 } }),
             async {
                 let mut first = Vec::new();
                 until("two backups on each node, later ones in their place", async || {
-                    scene.orc.state().set("moved", 1).await?;
+                    fixture.orc.state().set("moved", 1).await?;
                     let now: Vec<_> = (1..=3).map(backups).collect();
                     if first.is_empty() && now.iter().all(|kept| kept.len() >= 2) {
                         first = now.concat();
@@ -298,7 +304,7 @@ async fn enable_backup_makes_one_on_every_node_each_backup_interval(scene: &Scen
                 // There may briefly be an extra backup, because a new one is written before the oldest is
                 // deleted.
                 let most = (1..=3).map(|id| backups(id).len()).max();
-                ensure!(most <= Some(3), "{most:?} are kept");
+                ensure!(most <= Some(3), "too many backups: {most:?}");
                 Ok(())
             },
         )

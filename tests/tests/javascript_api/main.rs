@@ -4,7 +4,7 @@
 //! restores them afterwards.
 
 #[macro_use]
-mod scene;
+mod fixture;
 
 mod components;
 mod configuration;

@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 async fn settings(preset: &str, change: &str) -> Result<Value> {
     let arguments = ["--preset", preset, "--set", change].map(str::to_owned).to_vec();
     let cluster =
-        Cluster::start(&format!("seed-{preset}"), 1, Options { arguments, ..Options::default() }).await?;
+        Cluster::start(&format!("js-api-{preset}"), 1, Options { arguments, ..Options::default() }).await?;
     Ok(cluster.client()?.cluster().config().await?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn orchestrator_factory_development() -> Result<()> {
     let config = settings("development", "cluster.maxConcurrentWorkflows=5").await?;
-    ensure!(config["maxConcurrentWorkflows"] == 5, "the change of the listing: {config}");
+    ensure!(config["maxConcurrentWorkflows"] == 5, "`--set` overrides the preset: {config}");
     ensure!(config["healthCheckInterval"] == 60_000 && config["enableErrorRecovery"] == false, "{config}");
     Ok(())
 }

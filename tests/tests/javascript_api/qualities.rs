@@ -10,36 +10,36 @@ use orc_tests::{Load, every_run_completed, three_echo_steps};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::scene::{PATIENCE, Scene, echoing};
+use crate::fixture::{Fixture, TIMEOUT, echoing};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_performance_metrics_are_as_the_seed_says() -> Result<()> {
-    let mut scene = Scene::start("qualities").await?;
-    scene
+async fn the_performance_targets_are_met() -> Result<()> {
+    let mut fixture = Fixture::start("qualities").await?;
+    fixture
         .orc
         .cluster()
         .set_config(&json!({ "maxConcurrentWorkflows": 2000, "maxConcurrentTasks": 4000 }))
         .await?;
-    let worker = echoing(scene.worker("measured").slots(64))
+    let worker = echoing(fixture.worker("measured").slots(64))
         .task_fn("unlucky", |ctx: TaskCtx, _: Value| async move {
             if ctx.attempt() == 1 { Err(TaskError::new("BAD_LUCK", "not this time")) } else { Ok(()) }
         })
         .on_message("ask", |question: u32| async move { Ok(question) });
     let _worker = worker.start().connected().await?;
-    keeps!(&scene;
+    run_tests!(&fixture;
         workflow_creation_takes_less_than_5_seconds,
         component_communication_takes_less_than_100_ms,
         more_than_95_percent_of_errors_are_recovered_from,
     );
-    keeps!(&mut scene; more_than_99_9_percent_of_calls_are_answered_though_the_leader_is_killed);
+    run_tests!(&mut fixture; more_than_99_9_percent_of_calls_are_answered_though_the_leader_is_killed);
     Ok(())
 }
 
-async fn workflow_creation_takes_less_than_5_seconds(scene: &Scene) -> Result<()> {
+async fn workflow_creation_takes_less_than_5_seconds(fixture: &Fixture) -> Result<()> {
     let mut slowest = Duration::ZERO;
     for _ in 0..50 {
         let begun = Instant::now();
-        scene.orc.runs().start(Workflow::definition(three_echo_steps())).send().await?;
+        fixture.orc.runs().start(Workflow::definition(three_echo_steps())).send().await?;
         slowest = slowest.max(begun.elapsed());
     }
     ensure!(slowest < Duration::from_secs(5), "the slowest took {slowest:?}");
@@ -47,12 +47,12 @@ async fn workflow_creation_takes_less_than_5_seconds(scene: &Scene) -> Result<()
 }
 
 /// Only nine in ten messages must be fast, because the machine may briefly be busy with other work.
-async fn component_communication_takes_less_than_100_ms(scene: &Scene) -> Result<()> {
+async fn component_communication_takes_less_than_100_ms(fixture: &Fixture) -> Result<()> {
     let mut took = Vec::new();
     for id in (1..=3).cycle().take(60) {
-        let asking = scene.cluster.client_of(id)?;
+        let asking = fixture.cluster.client_of(id)?;
         let begun = Instant::now();
-        asking.components().send("measured", "ask", id).timeout(PATIENCE).await?;
+        asking.components().send("measured", "ask", id).timeout(TIMEOUT).await?;
         took.push(begun.elapsed());
     }
     took.sort_unstable();
@@ -60,12 +60,12 @@ async fn component_communication_takes_less_than_100_ms(scene: &Scene) -> Result
     Ok(())
 }
 
-async fn more_than_95_percent_of_errors_are_recovered_from(scene: &Scene) -> Result<()> {
+async fn more_than_95_percent_of_errors_are_recovered_from(fixture: &Fixture) -> Result<()> {
     let unlucky = |number: u32| async move {
         let task =
             json!({ "name": format!("Unlucky {number}"), "type": "unlucky", "retry": { "delay": 10 } });
-        let id = scene.schedule_task(task).await?;
-        let task = scene.orc.tasks().handle(id).wait().timeout(PATIENCE).await?;
+        let id = fixture.schedule_task(task).await?;
+        let task = fixture.orc.tasks().handle(id).wait().timeout(TIMEOUT).await?;
         anyhow::Ok(task.output::<Value>().is_ok() && task.view().attempts == 2)
     };
     let ended: Vec<Result<bool>> = stream::iter((0..100).map(unlucky)).buffer_unordered(16).collect().await;
@@ -75,15 +75,15 @@ async fn more_than_95_percent_of_errors_are_recovered_from(scene: &Scene) -> Res
 }
 
 async fn more_than_99_9_percent_of_calls_are_answered_though_the_leader_is_killed(
-    scene: &mut Scene,
+    fixture: &mut Fixture,
 ) -> Result<()> {
     let begun = Instant::now();
-    let load = Load::start(scene.orc.clone(), 100, three_echo_steps());
-    let leader = scene.cluster.leader().await?;
-    scene.cluster.kill_node(leader)?;
-    scene.cluster.leader().await?;
-    scene.cluster.start_node(leader)?;
-    scene.cluster.ready(leader).await?;
+    let load = Load::start(fixture.orc.clone(), 100, three_echo_steps());
+    let leader = fixture.cluster.leader().await?;
+    fixture.cluster.kill_node(leader)?;
+    fixture.cluster.leader().await?;
+    fixture.cluster.start_node(leader)?;
+    fixture.cluster.ready(leader).await?;
     // Wait for enough calls to distinguish 99.9 % from 100 %.
     sleep(Duration::from_secs(10).saturating_sub(begun.elapsed())).await;
     let report = load.finish().await?;
@@ -93,5 +93,5 @@ async fn more_than_99_9_percent_of_calls_are_answered_though_the_leader_is_kille
         "{answered} answered, {lost} not: {:?}",
         report.failed
     );
-    every_run_completed(&scene.orc, &report.accepted, PATIENCE).await
+    every_run_completed(&fixture.orc, &report.accepted, TIMEOUT).await
 }

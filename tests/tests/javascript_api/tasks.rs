@@ -7,52 +7,53 @@ use orc_client::wire::TaskView;
 use orc_client::{TaskCtx, TaskError, TaskStatus};
 use serde_json::{Value, json};
 
-use crate::scene::{Gate, PATIENCE, Scene, broken, echoing, until};
+use crate::fixture::{Fixture, Gate, TIMEOUT, broken, echoing, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tasks_are_as_the_seed_says() -> Result<()> {
-    let scene = Scene::start("tasks").await?;
-    let _worker = broken(echoing(scene.worker("worker"))).start().connected().await?;
-    keeps!(&scene;
+async fn tasks_work_as_documented() -> Result<()> {
+    let fixture = Fixture::start("tasks").await?;
+    let _worker = broken(echoing(fixture.worker("worker"))).start().connected().await?;
+    run_tests!(&fixture;
         schedule_task_returns_an_id_and_the_payload_reaches_a_component,
         task_priorities_decide_who_goes_first,
-        task_dependencies_are_waited_for_all_of_them,
+        a_task_waits_for_all_its_dependencies,
         a_dependency_that_fails_fails_its_dependants,
         a_task_without_a_component_says_what_it_waits_for,
     );
     Ok(())
 }
 
-async fn ended(scene: &Scene, id: &str) -> Result<TaskView> {
-    Ok(scene.orc.tasks().handle(id).wait().timeout(PATIENCE).await?.view().clone())
+async fn ended(fixture: &Fixture, id: &str) -> Result<TaskView> {
+    Ok(fixture.orc.tasks().handle(id).wait().timeout(TIMEOUT).await?.view().clone())
 }
 
-async fn schedule_task_returns_an_id_and_the_payload_reaches_a_component(scene: &Scene) -> Result<()> {
+async fn schedule_task_returns_an_id_and_the_payload_reaches_a_component(fixture: &Fixture) -> Result<()> {
     let task =
         json!({ "name": "High Priority Analysis", "priority": 5, "payload": { "dataset": "customer_data" } });
-    let task = ended(scene, &scene.schedule_task(task).await?).await?;
+    let task = ended(fixture, &fixture.schedule_task(task).await?).await?;
     ensure!(task.status == TaskStatus::Completed && task.priority.level() == 5, "{task:?}");
     let output = task.output.as_deref().map(|output| output.get());
     ensure!(output == Some(r#"{"dataset":"customer_data"}"#), "{output:?}");
     Ok(())
 }
 
-async fn task_priorities_decide_who_goes_first(scene: &Scene) -> Result<()> {
+async fn task_priorities_decide_who_goes_first(fixture: &Fixture) -> Result<()> {
     let mut ids = Vec::new();
     // The priorities as words and numbers. The least urgent tasks are scheduled first.
     for priority in [json!("LOW"), json!(1), json!("NORMAL"), json!("HIGH"), json!("CRITICAL"), json!(5)] {
         let task = json!({ "name": "Regular Maintenance", "type": "ranked", "priority": priority, "payload": priority });
-        ids.push(scene.schedule_task(task).await?);
+        ids.push(fixture.schedule_task(task).await?);
     }
     let order = Arc::new(Mutex::new(Vec::new()));
     let noted = Arc::clone(&order);
-    let worker = scene.worker("one-at-a-time").slots(1).task_fn("ranked", move |_: TaskCtx, rank: Value| {
-        noted.lock().unwrap_or_else(PoisonError::into_inner).push(rank);
-        async { Ok::<_, TaskError>(()) }
-    });
+    let worker =
+        fixture.worker("one-at-a-time").slots(1).task_fn("ranked", move |_: TaskCtx, rank: Value| {
+            noted.lock().unwrap_or_else(PoisonError::into_inner).push(rank);
+            async { Ok::<_, TaskError>(()) }
+        });
     let _worker = worker.start();
     for id in &ids {
-        ended(scene, id).await?;
+        ended(fixture, id).await?;
     }
     let order = order.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let expected = [json!(5), json!("CRITICAL"), json!("HIGH"), json!("NORMAL"), json!("LOW"), json!(1)];
@@ -60,26 +61,29 @@ async fn task_priorities_decide_who_goes_first(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-async fn task_dependencies_are_waited_for_all_of_them(scene: &Scene) -> Result<()> {
+async fn a_task_waits_for_all_its_dependencies(fixture: &Fixture) -> Result<()> {
     let gate = Gate::closed();
-    let _worker = gate.on(scene.worker("collector")).start();
-    let collection = scene.schedule_task(json!({ "name": "Data Collection", "type": "gated" })).await?;
+    let _worker = gate.on(fixture.worker("collector")).start();
+    let collection = fixture.schedule_task(json!({ "name": "Data Collection", "type": "gated" })).await?;
     let processing = json!({ "name": "Data Processing", "type": "echo", "dependencies": [collection] });
-    let processing = scene.schedule_task(processing).await?;
+    let processing = fixture.schedule_task(processing).await?;
     let report = json!({ "name": "Report", "type": "echo", "dependencies": [collection, processing] });
-    let report = scene.schedule_task(report).await?;
+    let report = fixture.schedule_task(report).await?;
     until("the collection to run", async || {
-        let running = scene.orc.tasks().get(&collection).await?.status == TaskStatus::Running;
+        let running = fixture.orc.tasks().get(&collection).await?.status == TaskStatus::Running;
         Ok(running.then_some(()))
     })
     .await?;
     for waiting in [&processing, &report] {
-        let task = scene.orc.tasks().get(waiting).await?;
+        let task = fixture.orc.tasks().get(waiting).await?;
         ensure!(task.status == TaskStatus::Blocked, "{task:?}");
     }
     gate.open(1);
-    let [first, second, third] =
-        [ended(scene, &collection).await?, ended(scene, &processing).await?, ended(scene, &report).await?];
+    let [first, second, third] = [
+        ended(fixture, &collection).await?,
+        ended(fixture, &processing).await?,
+        ended(fixture, &report).await?,
+    ];
     ensure!(
         second.started_at >= first.ended_at && third.started_at >= second.ended_at,
         "{first:?} {second:?} {third:?}"
@@ -88,18 +92,18 @@ async fn task_dependencies_are_waited_for_all_of_them(scene: &Scene) -> Result<(
     Ok(())
 }
 
-async fn a_dependency_that_fails_fails_its_dependants(scene: &Scene) -> Result<()> {
+async fn a_dependency_that_fails_fails_its_dependants(fixture: &Fixture) -> Result<()> {
     let doomed = json!({ "name": "Doomed", "type": "broken", "retry": { "limit": 1 } });
-    let doomed = scene.schedule_task(doomed).await?;
+    let doomed = fixture.schedule_task(doomed).await?;
     let next = json!({ "name": "Next", "type": "echo", "dependencies": [doomed] });
-    let task = ended(scene, &scene.schedule_task(next).await?).await?;
+    let task = ended(fixture, &fixture.schedule_task(next).await?).await?;
     ensure!(task.error.as_ref().is_some_and(|error| error.code == "DEPENDENCY_FAILED"), "{task:?}");
     Ok(())
 }
 
-async fn a_task_without_a_component_says_what_it_waits_for(scene: &Scene) -> Result<()> {
-    let id = scene.schedule_task(json!({ "name": "Nobody can", "type": "unheard_of" })).await?;
-    let waiting = scene.orc.tasks().get(&id).await?.waiting_for;
+async fn a_task_without_a_component_says_what_it_waits_for(fixture: &Fixture) -> Result<()> {
+    let id = fixture.schedule_task(json!({ "name": "Nobody can", "type": "unheard_of" })).await?;
+    let waiting = fixture.orc.tasks().get(&id).await?.waiting_for;
     ensure!(waiting.as_ref().is_some_and(|waiting| waiting.reason == "component"), "{waiting:?}");
     Ok(())
 }

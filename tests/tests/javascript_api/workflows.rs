@@ -9,19 +9,19 @@ use orc_client::wire::{RunStatus, StepStatus};
 use orc_client::{TaskCtx, TaskError};
 use serde_json::{Value, json};
 
-use crate::scene::{Scene, broken, echoing, told};
+use crate::fixture::{Fixture, broken, echoing, wait_for_event};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn workflows_are_as_the_seed_says() -> Result<()> {
-    let scene = Scene::start("workflows").await?;
-    let _worker = broken(echoing(scene.worker("worker"))).start().connected().await?;
-    keeps!(&scene;
+async fn workflows_work_as_documented() -> Result<()> {
+    let fixture = Fixture::start("workflows").await?;
+    let _worker = broken(echoing(fixture.worker("worker"))).start().connected().await?;
+    run_tests!(&fixture;
         create_workflow_returns_an_id_and_starts_at_once,
         the_data_processing_pipeline_runs_step_after_step,
         the_model_training_pipeline_decides_by_its_condition,
-        on_workflow_created_tells_the_definition,
-        on_workflow_completed_tells_the_workflow,
-        on_workflow_failed_tells_the_error,
+        on_workflow_created_reports_the_definition,
+        on_workflow_completed_reports_the_workflow,
+        on_workflow_failed_reports_the_error,
     );
     Ok(())
 }
@@ -52,10 +52,10 @@ fn model_training() -> Value {
     })
 }
 
-async fn create_workflow_returns_an_id_and_starts_at_once(scene: &Scene) -> Result<()> {
-    let (status, answer) = scene.post("/runs", json!({ "definition": data_processing() })).await?;
+async fn create_workflow_returns_an_id_and_starts_at_once(fixture: &Fixture) -> Result<()> {
+    let (status, answer) = fixture.post("/runs", json!({ "definition": data_processing() })).await?;
     ensure!(status == 201 && answer["workflowId"] == answer["runId"], "{status} {answer}");
-    let run = scene.ended(answer["workflowId"].as_str().context("an id")?).await?;
+    let run = fixture.ended(answer["workflowId"].as_str().context("an id")?).await?;
     ensure!(
         run.status == RunStatus::Completed && run.started_at.is_some(),
         "the run starts on its own: {run:?}"
@@ -63,15 +63,15 @@ async fn create_workflow_returns_an_id_and_starts_at_once(scene: &Scene) -> Resu
     Ok(())
 }
 
-async fn the_data_processing_pipeline_runs_step_after_step(scene: &Scene) -> Result<()> {
-    let id = scene.create_workflow(data_processing()).await?;
-    let run = scene.ended(&id).await?;
+async fn the_data_processing_pipeline_runs_step_after_step(fixture: &Fixture) -> Result<()> {
+    let id = fixture.create_workflow(data_processing()).await?;
+    let run = fixture.ended(&id).await?;
     ensure!(
         run.steps.len() == 3 && run.steps.iter().all(|step| step.status == StepStatus::Completed),
         "{run:?}"
     );
     let mut lives = Vec::new();
-    for event in scene.events_of(&id).await? {
+    for event in fixture.events_of(&id).await? {
         if let kind @ ("step.started" | "step.completed") = event.kind.as_str() {
             lives.push((event.data::<Value>()?["step"].as_u64(), kind.to_owned()));
         }
@@ -81,11 +81,11 @@ async fn the_data_processing_pipeline_runs_step_after_step(scene: &Scene) -> Res
     Ok(())
 }
 
-async fn the_model_training_pipeline_decides_by_its_condition(scene: &Scene) -> Result<()> {
+async fn the_model_training_pipeline_decides_by_its_condition(fixture: &Fixture) -> Result<()> {
     let deployed = Arc::new(AtomicU32::new(0));
     for (accuracy, conclusion, deployments) in [(0.9, None, 1), (0.5, Some("gated"), 1)] {
         let counter = Arc::clone(&deployed);
-        let trainer = scene.worker("trainer");
+        let trainer = fixture.worker("trainer");
         let trainer = trainer
             .task_fn("prepare_data", |_: TaskCtx, _: Value| async { Ok("prepared") })
             .task_fn("train_model", move |ctx: TaskCtx, _: Value| async move {
@@ -101,27 +101,29 @@ async fn the_model_training_pipeline_decides_by_its_condition(scene: &Scene) -> 
                 async { Ok("deployed") }
             });
         let trainer = trainer.start();
-        let run = scene.ended(&scene.create_workflow(model_training()).await?).await?;
+        let run = fixture.ended(&fixture.create_workflow(model_training()).await?).await?;
         ensure!(run.status == RunStatus::Completed, "{run:?}");
-        let said = run.conclusion.as_deref().filter(|said| *said == "gated");
-        ensure!(said == conclusion, "accuracy {accuracy}: {:?}", run.conclusion);
+        let actual = run.conclusion.as_deref().filter(|actual| *actual == "gated");
+        ensure!(actual == conclusion, "accuracy {accuracy}: {:?}", run.conclusion);
         ensure!(deployed.load(Ordering::Relaxed) == deployments, "accuracy {accuracy} deployed wrongly");
         trainer.stop().await?;
     }
     Ok(())
 }
 
-async fn on_workflow_created_tells_the_definition(scene: &Scene) -> Result<()> {
-    let id = scene.create_workflow(data_processing()).await?;
-    let created = told(scene.orc.events().types(["workflow.created"]), |data| data["runId"] == *id).await?;
+async fn on_workflow_created_reports_the_definition(fixture: &Fixture) -> Result<()> {
+    let id = fixture.create_workflow(data_processing()).await?;
+    let created =
+        wait_for_event(fixture.orc.events().types(["workflow.created"]), |data| data["runId"] == *id).await?;
     ensure!(created["workflow"] == "Data Processing Pipeline", "{created}");
     Ok(())
 }
 
-async fn on_workflow_completed_tells_the_workflow(scene: &Scene) -> Result<()> {
-    let id = scene.create_workflow(data_processing()).await?;
+async fn on_workflow_completed_reports_the_workflow(fixture: &Fixture) -> Result<()> {
+    let id = fixture.create_workflow(data_processing()).await?;
     let completed =
-        told(scene.orc.events().types(["workflow.completed"]), |data| data["runId"] == *id).await?;
+        wait_for_event(fixture.orc.events().types(["workflow.completed"]), |data| data["runId"] == *id)
+            .await?;
     ensure!(
         completed["workflow"] == "Data Processing Pipeline" && completed["error"].is_null(),
         "{completed}"
@@ -129,10 +131,11 @@ async fn on_workflow_completed_tells_the_workflow(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-async fn on_workflow_failed_tells_the_error(scene: &Scene) -> Result<()> {
+async fn on_workflow_failed_reports_the_error(fixture: &Fixture) -> Result<()> {
     let step = json!({ "name": "Break", "action": "broken", "retry": { "limit": 1 } });
-    let id = scene.create_workflow(json!({ "name": "Doomed", "steps": [step] })).await?;
-    let failed = told(scene.orc.events().types(["workflow.failed"]), |data| data["runId"] == *id).await?;
+    let id = fixture.create_workflow(json!({ "name": "Doomed", "steps": [step] })).await?;
+    let failed =
+        wait_for_event(fixture.orc.events().types(["workflow.failed"]), |data| data["runId"] == *id).await?;
     ensure!(failed["workflow"] == "Doomed" && failed["error"]["message"].is_string(), "{failed}");
     Ok(())
 }

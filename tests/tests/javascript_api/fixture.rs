@@ -15,34 +15,34 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 /// A generous time limit for any condition that these tests wait for.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs all tests of a topic one after another, and reports those that failed.
-macro_rules! keeps {
-    ($scene:expr; $($promise:ident),+ $(,)?) => {{
+macro_rules! run_tests {
+    ($fixture:expr; $($test:ident),+ $(,)?) => {{
         let mut broken: Vec<String> = Vec::new();
         $(
             let begun = tokio::time::Instant::now();
-            match tokio::time::timeout($crate::scene::PATIENCE * 2, $promise($scene)).await {
-                Ok(Ok(())) => println!("kept in {:>7.1?}: {}", begun.elapsed(), stringify!($promise)),
-                Ok(Err(error)) => broken.push(format!("{}: {error:?}", stringify!($promise))),
-                Err(_) => broken.push(format!("{}: it takes too long", stringify!($promise))),
+            match tokio::time::timeout($crate::fixture::TIMEOUT * 2, $test($fixture)).await {
+                Ok(Ok(())) => println!("passed in {:>7.1?}: {}", begun.elapsed(), stringify!($test)),
+                Ok(Err(error)) => broken.push(format!("{}: {error:?}", stringify!($test))),
+                Err(_) => broken.push(format!("{}: timed out", stringify!($test))),
             }
         )+
-        anyhow::ensure!(broken.is_empty(), "{} broken promises:\n{}", broken.len(), broken.join("\n"));
+        anyhow::ensure!(broken.is_empty(), "{} tests failed:\n{}", broken.len(), broken.join("\n"));
     }};
 }
 
-pub struct Scene {
+pub struct Fixture {
     pub cluster: Cluster,
     pub orc: Client,
 }
 
-impl Scene {
-    pub async fn start(name: &str) -> Result<Scene> {
-        let cluster = Cluster::start(&format!("seed-{name}"), 3, Options::default()).await?;
+impl Fixture {
+    pub async fn start(name: &str) -> Result<Fixture> {
+        let cluster = Cluster::start(&format!("js-api-{name}"), 3, Options::default()).await?;
         let orc = cluster.client()?;
-        Ok(Scene { cluster, orc })
+        Ok(Fixture { cluster, orc })
     }
 
     /// A worker that runs in this process.
@@ -80,7 +80,7 @@ impl Scene {
 
     /// Waits until a run has ended.
     pub async fn ended(&self, run: &str) -> Result<RunView> {
-        Ok(self.orc.runs().handle(run).wait().timeout(PATIENCE).await?.view().clone())
+        Ok(self.orc.runs().handle(run).wait().timeout(TIMEOUT).await?.view().clone())
     }
 
     pub async fn events_of(&self, run: &str) -> Result<Vec<Event>> {
@@ -116,14 +116,14 @@ pub async fn http(node: &str, method: &str, path: &str, body: Option<Value>) -> 
         stream.read_to_string(&mut answer).await?;
         anyhow::Ok(answer)
     };
-    let answer = timeout(PATIENCE * 2, exchange).await??;
+    let answer = timeout(TIMEOUT * 2, exchange).await??;
     let (head, body) = answer.split_once("\r\n\r\n").context("an answer has a head")?;
     let status = head.split(' ').nth(1).context("a status")?.parse()?;
     Ok((status, body.to_owned()))
 }
 
 /// Waits for the first matching event, including past ones.
-pub async fn told(events: Events, fits: impl Fn(&Value) -> bool) -> Result<Value> {
+pub async fn wait_for_event(events: Events, fits: impl Fn(&Value) -> bool) -> Result<Value> {
     let mut events = events.since(0).stream().await?;
     let awaited = async {
         loop {
@@ -134,12 +134,12 @@ pub async fn told(events: Events, fits: impl Fn(&Value) -> bool) -> Result<Value
             }
         }
     };
-    timeout(PATIENCE, awaited).await.context("no such event arrived")?
+    timeout(TIMEOUT, awaited).await.context("no such event arrived")?
 }
 
 /// Waits until `look` returns a value.
 pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(seen) = look().await? {
             return Ok(seen);
@@ -171,7 +171,7 @@ impl Gate {
     /// Waits until this many attempts have reached their components.
     pub async fn begun(&self, attempts: usize) -> Result<()> {
         let mut begun = self.begun.subscribe();
-        timeout(PATIENCE, begun.wait_for(|begun| *begun >= attempts))
+        timeout(TIMEOUT, begun.wait_for(|begun| *begun >= attempts))
             .await
             .context("an attempt to begin")??;
         Ok(())

@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use anyhow::{Context, Result, ensure};
 use tokio::time::Duration;
 
-use super::stage::{ENDS_WITHIN, Stage};
+use super::injector::{ENDS_WITHIN, Injector};
 
 /// Each entry has the name of a fail point, the minimum number of passes before the abort, and whether only
 /// followers reach the point. For such a point, the node first falls behind until it needs a snapshot. This
@@ -27,31 +27,31 @@ const POINTS: [(&str, u64, bool); 12] = [
 ];
 const SIGABRT: i32 = 6;
 
-impl Stage<'_> {
+impl Injector<'_> {
     /// Aborts a node at every fail point and returns the affected nodes.
     pub(super) async fn end_at_points(&mut self) -> Result<Vec<u64>> {
         let mut nodes = Vec::new();
         for (point, passed, follows) in POINTS {
             let ids = self.cluster.ids();
             let node = ids[self.rng.usize(..ids.len())];
-            self.end_at(node, (point, passed), follows).await?;
+            self.end_at(node, point, passed, follows).await?;
             nodes.push(node);
         }
         Ok(nodes)
     }
 
-    async fn end_at(&mut self, node: u64, (point, passed): (&str, u64), follows: bool) -> Result<()> {
+    async fn end_at(&mut self, node: u64, point: &str, passed: u64, follows: bool) -> Result<()> {
         self.cluster.kill_node(node)?;
         if follows {
             let other = self.cluster.ids().into_iter().find(|other| *other != node);
-            self.miss_records(other.context("a node is alone")?).await?;
+            self.wait_for_log_growth(other.context("a node is alone")?).await?;
         }
         let passed = passed + self.rng.u64(0..=4 * passed);
         let action = if passed == 0 { "return".to_owned() } else { format!("{passed}*off->return") };
-        let told = self.cluster.output(node)?.len();
+        let offset = self.cluster.output(node)?.len();
         self.cluster.start_node_with(node, &[("FAILPOINTS", &format!("{point}={action}"))])?;
         let ended = self.cluster.process(node)?.ended(ENDS_WITHIN).await;
-        let output = self.cluster.output(node)?.split_off(told);
+        let output = self.cluster.output(node)?.split_off(offset);
         ensure!(
             output.contains(&format!("fail point {point}")),
             "this program has no fail points: `make fail-points` builds one that has"

@@ -8,8 +8,8 @@ use orc_check::history::{Answer, Outcome};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 
-const PATIENCE: Duration = Duration::from_secs(3);
-const TO_CONNECT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client process in the history. Its calls share connections.
 #[derive(Clone)]
@@ -19,7 +19,7 @@ pub struct PlainHttpClient {
 
 impl PlainHttpClient {
     pub fn new() -> Result<Self> {
-        let http = reqwest::Client::builder().timeout(PATIENCE).connect_timeout(TO_CONNECT).build()?;
+        let http = reqwest::Client::builder().timeout(TIMEOUT).connect_timeout(CONNECT_TIMEOUT).build()?;
         Ok(PlainHttpClient { http })
     }
 

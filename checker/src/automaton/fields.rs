@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Facts {
+pub(crate) struct EventData {
     pub(crate) run_id: Option<String>,
     pub(crate) parent_run_id: Option<String>,
     /// The kind of handler, if the event creates a handler run or ends a handler.
@@ -58,7 +58,7 @@ pub(crate) fn concerns(kind: &str) -> bool {
         || matches!(kind, "cluster.configured" | "cluster.rulesRaised")
 }
 
-impl Facts {
+impl EventData {
     /// The cluster settings that apply from this event on.
     pub(crate) fn settings(&self, kind: &str) -> Option<Settings> {
         let config = self.config.as_ref().filter(|_| kind == "cluster.configured")?;

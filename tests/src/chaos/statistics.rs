@@ -86,13 +86,13 @@ mod tests {
     }
 
     #[test]
-    fn every_time_is_in_one_bar() {
+    fn every_duration_is_in_one_bin() {
         let text = times(&[0.05, 0.1, 0.11, 1.9, 2.0, 7.0]).histogram();
         assert_eq!(text, "<= 0.1 s 2, <= 0.5 s 1, <= 2 s 2, more 1");
     }
 
     #[test]
-    fn bounds_that_are_exceeded_are_told() {
+    fn exceeded_bounds_are_reported() {
         let bounds = Bounds(vec![(50, 2.0), (100, 5.0)]);
         assert_eq!(bounds.broken_by("late", &times(&[1.0, 2.0, 5.0])), Vec::<String>::new());
         assert_eq!(bounds.broken_by("late", &times(&[1.0, 2.0, 5.1])), ["late: p100 is 5.10 s, above 5 s"]);

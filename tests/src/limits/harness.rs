@@ -1,6 +1,8 @@
 //! The shared state of the overload test: node addresses, rejection counts, and accepted work.
 
 use std::{
+    collections::BTreeMap,
+    fmt::Display,
     net::IpAddr,
     sync::{Mutex, OnceLock, PoisonError},
     time::Duration,
@@ -11,12 +13,10 @@ use orc_client::Client;
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
 
-use super::tally::Tally;
-
 /// The timeout of the load generator's calls.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub struct Scene {
+pub struct Harness {
     pub urls: Vec<String>,
     /// The counted rejections.
     pub tally: Tally,
@@ -29,6 +29,21 @@ pub struct Scene {
     /// A run that stays in the queue until the end.
     pub queued: OnceLock<String>,
     http: reqwest::Client,
+}
+
+/// Counts rejections by limit and answer.
+#[derive(Default)]
+pub struct Tally(Mutex<BTreeMap<(&'static str, String), u64>>);
+
+impl Tally {
+    pub fn count(&self, limit: &'static str, answer: impl Display) {
+        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *counts.entry((limit, answer.to_string())).or_default() += 1;
+    }
+
+    pub fn all(&self) -> BTreeMap<(&'static str, String), u64> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
 }
 
 /// The ids of accepted objects.
@@ -50,11 +65,11 @@ impl Accepted {
     }
 }
 
-impl Scene {
+impl Harness {
     pub fn new(urls: Vec<String>) -> Result<Self> {
-        let http = reqwest::Client::builder().timeout(PATIENCE).build()?;
+        let http = reqwest::Client::builder().timeout(TIMEOUT).build()?;
         let (runs, tasks, messages) = Default::default();
-        Ok(Scene { urls, tally: Tally::default(), runs, tasks, messages, queued: OnceLock::new(), http })
+        Ok(Harness { urls, tally: Tally::default(), runs, tasks, messages, queued: OnceLock::new(), http })
     }
 
     /// Picks a node in round-robin order and returns its address.

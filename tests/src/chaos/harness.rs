@@ -10,24 +10,24 @@ use std::{
 use anyhow::{Context, Result};
 use orc_check::{
     history::{Call, Outcome, Recorder},
-    receipts::{self, Got},
+    receipts::{self, Delivery},
 };
 use tokio::{sync::watch, time::Instant};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Load {
-    Going,
-    Held,
+    Running,
+    Paused,
     Over,
     Closed,
 }
 
-pub struct Scene {
+pub struct Harness {
     folder: PathBuf,
     began: Instant,
     load: watch::Sender<Load>,
     /// True while components take no tasks.
-    rests: watch::Sender<bool>,
+    polling_paused: watch::Sender<bool>,
     history: Recorder<File>,
     receipts: receipts::Recorder<File>,
     /// All addresses at which a node may run.
@@ -36,14 +36,23 @@ pub struct Scene {
     last: OnceLock<Vec<usize>>,
 }
 
-impl Scene {
+impl Harness {
     /// The round is recorded in `folder`.
     pub fn new(folder: &Path, urls: Vec<String>) -> Result<Arc<Self>> {
         let history = Recorder::new(File::create(folder.join("history.jsonl"))?);
         let receipts = receipts::Recorder::new(File::create(folder.join("receipts.jsonl"))?);
         let (folder, began) = (folder.to_owned(), Instant::now());
-        let (load, rests) = (watch::Sender::new(Load::Going), watch::Sender::new(false));
-        Ok(Arc::new(Scene { folder, began, load, rests, history, receipts, urls, last: OnceLock::new() }))
+        let (load, polling_paused) = (watch::Sender::new(Load::Running), watch::Sender::new(false));
+        Ok(Arc::new(Harness {
+            folder,
+            began,
+            load,
+            polling_paused,
+            history,
+            receipts,
+            urls,
+            last: OnceLock::new(),
+        }))
     }
 
     /// Nanoseconds since the start, on the clock that all parts share.
@@ -57,19 +66,19 @@ impl Scene {
     }
 
     /// Pauses the load between two calls, or continues it.
-    pub fn hold(&self, held: bool) {
-        self.load.send_replace(if held { Load::Held } else { Load::Going });
+    pub fn pause_load(&self, paused: bool) {
+        self.load.send_replace(if paused { Load::Paused } else { Load::Running });
     }
 
     /// Pauses or resumes the components' polling for tasks.
-    pub fn rest(&self, rests: bool) {
-        self.rests.send_replace(rests);
+    pub fn pause_polling(&self, polling_paused: bool) {
+        self.polling_paused.send_replace(polling_paused);
     }
 
     /// Waits until components may poll for tasks.
-    pub async fn rested(&self) {
+    pub async fn polling_allowed(&self) {
         // This cannot fail, because the sender exists as long as `self`.
-        let _ = self.rests.subscribe().wait_for(|rests| !rests).await;
+        let _ = self.polling_paused.subscribe().wait_for(|polling_paused| !polling_paused).await;
     }
 
     /// Ends the load.
@@ -110,9 +119,9 @@ impl Scene {
     }
 
     /// Waits while the load is paused, and returns whether it continues.
-    pub async fn goes_on(&self) -> bool {
+    pub async fn should_continue(&self) -> bool {
         let mut load = self.load.subscribe();
-        load.wait_for(|load| *load != Load::Held).await.is_ok_and(|load| *load == Load::Going)
+        load.wait_for(|load| *load != Load::Paused).await.is_ok_and(|load| *load == Load::Running)
     }
 
     /// The name under which the node at this index is recorded. A replacement node inherits the name.
@@ -126,18 +135,20 @@ impl Scene {
     }
 
     /// Records that a component received something.
-    pub fn got(&self, component: &str, got: Got) -> Result<()> {
-        Ok(self.receipts.got(component, self.now(), got)?)
+    pub fn record_receipt(&self, component: &str, got: Delivery) -> Result<()> {
+        Ok(self.receipts.record(component, self.now(), got)?)
     }
 
     /// Makes a call and records it in the history.
     pub async fn recorded(
         &self,
-        (process, op): (&str, u64),
-        (node, call): (&str, Call),
+        process: &str,
+        op: u64,
+        node: &str,
+        call: Call,
         asked: impl Future<Output = Outcome>,
     ) -> Result<Outcome> {
-        self.history.called(process, op, self.now(), (node, &call))?;
+        self.history.called(process, op, self.now(), node, &call)?;
         let outcome = asked.await;
         self.history.returned(process, op, self.now(), &outcome)?;
         Ok(outcome)

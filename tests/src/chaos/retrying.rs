@@ -11,16 +11,16 @@ use serde_json::{Value, json};
 use tokio::time::{Duration, Instant, sleep};
 
 use super::{
-    asker::{PlainHttpClient, outcome},
+    harness::Harness,
+    http::{PlainHttpClient, outcome},
     registers::{KEYS, key},
-    scene::Scene,
 };
 use crate::load::three_echo_steps;
 
 const PAUSE: Duration = Duration::from_millis(20);
-const BEFORE_AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// A call counts as failed if it has not succeeded within this time.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Statistics of the retried calls.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,26 +41,26 @@ impl Calls {
 }
 
 pub struct Client {
-    scene: Arc<Scene>,
+    harness: Arc<Harness>,
     name: String,
-    asker: PlainHttpClient,
+    http: PlainHttpClient,
     rng: Rng,
     calls: Calls,
 }
 
 impl Client {
-    pub fn new(scene: Arc<Scene>, name: String, rng: Rng) -> Result<Self> {
-        Ok(Client { scene, name, asker: PlainHttpClient::new()?, rng, calls: Calls::default() })
+    pub fn new(harness: Arc<Harness>, name: String, rng: Rng) -> Result<Self> {
+        Ok(Client { harness, name, http: PlainHttpClient::new()?, rng, calls: Calls::default() })
     }
 
     /// Writes keys and starts runs until the load ends.
     pub async fn work(mut self) -> Result<Calls> {
-        while self.scene.goes_on().await {
+        while self.harness.should_continue().await {
             self.calls.made += 1;
             let own = format!("{}-{}", self.name, self.calls.made);
             let call = match self.rng.u32(..10) {
                 0 => Call::Start { what: Started::Run, idempotency_key: own.clone() },
-                _ => Call::Write { key: key(&self.scene, self.rng.u64(..KEYS)), value: json!(own) },
+                _ => Call::Write { key: key(&self.harness, self.rng.u64(..KEYS)), value: json!(own) },
             };
             self.finish(&own, call).await?;
             sleep(PAUSE).await;
@@ -71,11 +71,11 @@ impl Client {
     /// Makes one call, with all of its attempts recorded as a single operation.
     async fn finish(&mut self, own: &str, call: Call) -> Result<()> {
         let began = Instant::now();
-        let first = self.rng.usize(..self.scene.urls.len());
-        let node = Scene::node(first);
-        let attempts = self.until_done(own, &call, first, began + PATIENCE);
-        let me = (self.name.as_str(), self.calls.made);
-        let outcome = self.scene.recorded(me, (&node, call.clone()), attempts).await?;
+        let first = self.rng.usize(..self.harness.urls.len());
+        let node = Harness::node(first);
+        let attempts = self.until_done(own, &call, first, began + TIMEOUT);
+        let outcome =
+            self.harness.recorded(&self.name, self.calls.made, &node, call.clone(), attempts).await?;
         if !matches!(outcome, Outcome::Ok(_)) {
             self.calls.failed += 1;
             eprintln!("{own} failed after {:?}: {outcome:?}", began.elapsed());
@@ -99,20 +99,20 @@ impl Client {
                 let is_ok = matches!(answered, Outcome::Ok(_));
                 return if is_ok { answered } else { Outcome::Unknown };
             }
-            place = (place + 1) % self.scene.urls.len();
-            sleep(BEFORE_AGAIN).await;
+            place = (place + 1) % self.harness.urls.len();
+            sleep(RETRY_DELAY).await;
         }
     }
 
     fn request(&self, own: &str, call: &Call, place: usize) -> RequestBuilder {
-        let url = &self.scene.urls[place];
+        let url = &self.harness.urls[place];
         let request = match call.key() {
             Some(key) => {
-                let request = self.asker.request(Method::PUT, url, &format!("/state/keys/{key}"));
+                let request = self.http.request(Method::PUT, url, &format!("/state/keys/{key}"));
                 request.json(&json!({"value": call.written()}))
             }
             None => {
-                let request = self.asker.request(Method::POST, url, "/runs");
+                let request = self.http.request(Method::POST, url, "/runs");
                 request.json(&json!({"definition": three_echo_steps(), "labels": {"key": own}}))
             }
         };

@@ -15,29 +15,29 @@ use fastrand::Rng;
 use orc_check::{
     guards::Injection,
     history::{Answer, Call, Outcome, Recorder},
-    receipts::{self, Got},
+    receipts::{self, Delivery},
 };
 
 /// The phases of a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     /// The cluster is being bootstrapped.
-    Founding,
+    Bootstrap,
     /// Load and faults.
     Faults,
     /// The load continues. A majority of the nodes has no faults.
-    Calm,
+    Recovery,
     /// The load has stopped, and all remaining work must end.
     Ending,
     /// All nodes run again, and their states must converge.
-    Whole,
+    Convergence,
     /// The simulation has ended.
     Over,
 }
 
 /// A membership change for the simulated operator.
 #[derive(Debug, Clone, Copy)]
-pub struct Order {
+pub struct Replacement {
     /// The joining node. Once it is a voter, another node is removed.
     pub new: u64,
     /// Whether the node to remove is the leader.
@@ -55,7 +55,7 @@ pub struct Interrupted {
 }
 
 /// The shared state of a simulation.
-pub struct Scene {
+pub struct Harness {
     folder: PathBuf,
     history: Recorder<File>,
     receipts: receipts::Recorder<File>,
@@ -68,7 +68,7 @@ pub struct Scene {
     /// The highest node number so far.
     newest: Cell<u64>,
     /// The membership change that the operator must start.
-    pub order: Cell<Option<Order>>,
+    pub replacement: Cell<Option<Replacement>>,
     /// The node that the operator has just removed.
     pub removed: Cell<Option<u64>>,
     /// The last known leader.
@@ -88,24 +88,24 @@ pub struct Scene {
     /// how long it was down.
     pub time_lost: Cell<bool>,
     /// Descriptions of violations that were observed.
-    pub seen: RefCell<Vec<String>>,
+    pub violations: RefCell<Vec<String>>,
     /// Nodes that stay down for now.
     pub down: RefCell<Vec<u64>>,
 }
 
-impl Scene {
+impl Harness {
     /// The recorded files are written to `folder`.
-    pub fn new(folder: &Path, nodes: usize) -> Result<Rc<Scene>> {
-        Ok(Rc::new(Scene {
+    pub fn new(folder: &Path, nodes: usize) -> Result<Rc<Harness>> {
+        Ok(Rc::new(Harness {
             folder: folder.to_owned(),
             history: Recorder::new(File::create(folder.join("history.jsonl"))?),
             receipts: receipts::Recorder::new(File::create(folder.join("receipts.jsonl"))?),
             injections: RefCell::new(File::create(folder.join("injections.jsonl"))?),
-            phase: Cell::new(Phase::Founding),
+            phase: Cell::new(Phase::Bootstrap),
             nodes,
             members: RefCell::new((1..=nodes as u64).collect()),
             newest: Cell::new(nodes as u64),
-            order: Cell::default(),
+            replacement: Cell::default(),
             removed: Cell::default(),
             leader: Cell::new(None),
             started: RefCell::default(),
@@ -114,7 +114,7 @@ impl Scene {
             refused: RefCell::default(),
             paused: RefCell::default(),
             time_lost: Cell::default(),
-            seen: RefCell::default(),
+            violations: RefCell::default(),
             down: RefCell::default(),
         }))
     }
@@ -147,13 +147,13 @@ impl Scene {
     }
 
     /// A random member.
-    pub fn any(&self, rng: &mut Rng) -> u64 {
+    pub fn random_member(&self, rng: &mut Rng) -> u64 {
         let members = self.members.borrow();
         members[rng.usize(..members.len())]
     }
 
     /// Adds a node and returns its number.
-    pub fn comes(&self) -> u64 {
+    pub fn add_member(&self) -> u64 {
         self.newest.set(self.newest.get() + 1);
         self.members.borrow_mut().push(self.newest.get());
         self.newest.get()
@@ -165,7 +165,7 @@ impl Scene {
     }
 
     /// Removes a node for good.
-    pub fn goes(&self, node: u64) {
+    pub fn remove_member(&self, node: u64) {
         self.members.borrow_mut().retain(|member| *member != node);
     }
 
@@ -197,18 +197,20 @@ impl Scene {
     }
 
     /// Records that a component received an attempt.
-    pub fn given(&self, component: &str, (task, token): (String, u64)) -> Result<()> {
-        Ok(self.receipts.got(component, self.now(), Got::Attempt { task, token })?)
+    pub fn record_attempt(&self, component: &str, task: String, token: u64) -> Result<()> {
+        Ok(self.receipts.record(component, self.now(), Delivery::Attempt { task, token })?)
     }
 
     /// Makes a call and records it in the history.
     pub async fn recorded(
         &self,
-        (process, op): (&str, u64),
-        (node, call): (&str, Call),
+        process: &str,
+        op: u64,
+        node: &str,
+        call: Call,
         asked: impl Future<Output = Outcome>,
     ) -> Result<Outcome> {
-        self.history.called(process, op, self.now(), (node, &call))?;
+        self.history.called(process, op, self.now(), node, &call)?;
         let writes = !call.is_read();
         let outcome = asked.await;
         if writes && outcome == (Outcome::Rejected { conflict: false }) {

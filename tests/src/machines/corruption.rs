@@ -29,7 +29,7 @@ pub const FILE_DAMAGES: [FileDamage; 3] = [FileDamage::Flip, FileDamage::Cut, Fi
 impl FileDamage {
     /// Damages the file at a random offset. `tenths` limits the offset, in tenths of the file's length.
     /// Returns whether the content has changed.
-    pub fn happen(self, path: &Path, tenths: Range<usize>, rng: &mut Rng) -> Result<bool> {
+    pub fn apply(self, path: &Path, tenths: Range<usize>, rng: &mut Rng) -> Result<bool> {
         let before = fs::read(path)?;
         let (first, end) = (before.len() * tenths.start / 10, before.len() * tenths.end / 10);
         let at = rng.usize(first..end.max(first + 1));
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_does_what_it_says() {
+    fn each_kind_of_damage_changes_the_expected_bytes() {
         let whole: Vec<u8> = (0..10_000).map(|number| (number % 251 + 1) as u8).collect();
         let differ = |damaged: &[u8]| whole.iter().zip(damaged).filter(|(one, other)| one != other).count();
         assert_eq!(differ(&FileDamage::Flip.damaged(&whole, 5000)), 1);

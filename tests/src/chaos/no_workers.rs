@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use orc_client::wire::TasksQuery;
 use tokio::time::{Duration, sleep};
 
-use super::stage::Stage;
+use super::injector::Injector;
 
 /// The workers of a round, and the slots of each.
 pub const WORKERS: [&str; 2] = ["w-1", "w-2"];
@@ -13,10 +13,10 @@ pub const SLOTS: u32 = 32;
 /// The minimum number of tasks that must be queued before the workers return.
 const WAITING_MIN: u32 = 100;
 
-impl Stage<'_> {
+impl Injector<'_> {
     /// Kills all workers, stops the components from taking tasks, and then starts all of them again.
     pub(super) async fn without_workers(&mut self, lasts: Duration) -> Result<()> {
-        self.scene.rest(true);
+        self.harness.pause_polling(true);
         WORKERS.iter().try_for_each(|name| self.cluster.kill_worker(name))?;
         sleep(lasts).await;
         let (status, limit) = (Some("queued,retrying".to_owned()), Some(WAITING_MIN));
@@ -24,7 +24,7 @@ impl Stage<'_> {
         let waiting = self.cluster.client()?.tasks().list(&query).await?.items.len();
         ensure!(waiting == WAITING_MIN as usize, "only {waiting} tasks wait for a worker");
         WORKERS.iter().try_for_each(|name| self.cluster.start_worker(name, SLOTS))?;
-        self.scene.rest(false);
+        self.harness.pause_polling(false);
         Ok(())
     }
 }

@@ -1,0 +1,138 @@
+//! Injects faults: chooses the affected nodes, runs the fault, and records it.
+
+use std::{fs::File, io::Write as _, ops::Range};
+
+use anyhow::{Result, ensure};
+use fastrand::Rng;
+use orc_check::guards::Injection;
+use tokio::time::Duration;
+
+use super::{
+    faults::{Fault, Kind, Target},
+    harness::Harness,
+};
+use crate::cluster::Cluster;
+
+/// The time within which a node must exit by itself.
+pub const ENDS_WITHIN: Duration = Duration::from_secs(30);
+/// The exit code of a node that cannot trust its disk.
+pub const EXIT_DATA: i32 = 74;
+
+/// More successive elections than this count as an election storm.
+const ELECTIONS_MAX: u64 = 3;
+
+/// Everything that a fault needs.
+pub struct Injector<'a> {
+    pub cluster: &'a mut Cluster,
+    /// Provides the shared clock and controls the load.
+    pub harness: &'a Harness,
+    pub rng: Rng,
+    /// The file `injections.jsonl`.
+    pub injections: File,
+    /// How often the fault has been started so far.
+    pub round: u32,
+}
+
+impl Fault {
+    /// Injects the fault once. Afterwards every node runs and can be reached.
+    pub async fn inject(&self, injector: &mut Injector<'_>) -> Result<()> {
+        injector.round += 1;
+        let began = injector.harness.now();
+        let nodes = self.hit(injector).await?;
+        let end = Some(injector.harness.now());
+        for node in nodes {
+            let node = Some(format!("node-{node}"));
+            let injection = Injection { at: began, fault: self.name.to_owned(), node, end };
+            writeln!(injector.injections, "{}", serde_json::to_string(&injection)?)?;
+        }
+        Ok(())
+    }
+
+    /// Runs the final actions after the last injection.
+    pub async fn conclude(&self, injector: &mut Injector<'_>) -> Result<()> {
+        match self.kind {
+            Kind::RollingUpgrade => injector.upgrade_for_good().await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn hit(&self, injector: &mut Injector<'_>) -> Result<Vec<u64>> {
+        let leader = injector.cluster.leader().await?;
+        let nodes = injector.chosen(self.target, leader);
+        let lasts = injector.between(self.lasts_ms.0..self.lasts_ms.1);
+        match self.kind {
+            Kind::Kill => injector.kill(&nodes, lasts).await?,
+            Kind::OutOfMemory => injector.out_of_memory(nodes[0], lasts).await?,
+            Kind::Pause => injector.pause(&nodes, lasts).await?,
+            Kind::Power => injector.power(&nodes, lasts).await?,
+            Kind::IoError => injector.io_error(nodes[0], lasts).await?,
+            Kind::FailingSync => injector.failing_sync(nodes[0], lasts).await?,
+            Kind::Freeze => injector.freeze(nodes[0], lasts).await?,
+            Kind::SlowDisk => injector.slow_disk(nodes[0], lasts).await?,
+            Kind::FullDisk => injector.full_disk(nodes[0], lasts).await?,
+            Kind::Links(links) => injector.disturb(links, nodes[0], lasts).await?,
+            Kind::RollingRestart => injector.restart_each(&nodes).await?,
+            Kind::Damage(part) => injector.damage_stopped(nodes[0], part).await?,
+            Kind::DamageRunning(part) => injector.damage_running(nodes[0], part).await?,
+            Kind::TornLog => injector.tear_logs(nodes[0]).await?,
+            Kind::WallClock => injector.set_clocks(&nodes, lasts).await?,
+            Kind::Jump => injector.jump(nodes[0], leader, lasts).await?,
+            Kind::Starve => injector.starve(lasts).await?,
+            Kind::Behind(extra_fault) => injector.fall_behind(nodes[0], extra_fault).await?,
+            Kind::NoWorkers => injector.without_workers(lasts).await?,
+            Kind::RollingUpgrade => return injector.upgrade_each().await,
+            Kind::FailPoints => return injector.end_at_points().await,
+            Kind::Members(change) => return injector.change_members(change).await,
+        }
+        Ok(nodes)
+    }
+}
+
+impl Injector<'_> {
+    fn chosen(&mut self, target: Target, leader: u64) -> Vec<u64> {
+        let mut others = self.cluster.ids();
+        let count = others.len();
+        others.retain(|node| *node != leader);
+        self.rng.shuffle(&mut others);
+        match target {
+            Target::Leader => vec![leader],
+            Target::Follower => vec![others[0]],
+            Target::Majority => others.into_iter().take(count / 2).chain([leader]).collect(),
+            Target::Any if self.rng.bool() => vec![leader],
+            Target::Any => vec![others[0]],
+            Target::All => others.into_iter().chain([leader]).collect(),
+        }
+    }
+
+    /// A random duration from a range of milliseconds.
+    pub(super) fn between(&mut self, milliseconds: Range<u64>) -> Duration {
+        Duration::from_millis(self.rng.u64(milliseconds))
+    }
+
+    pub(super) async fn start(&mut self, nodes: &[u64]) -> Result<()> {
+        nodes.iter().try_for_each(|node| self.cluster.start_node(*node))?;
+        for node in nodes {
+            self.cluster.ready(*node).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the node exits because of its disk.
+    pub(super) async fn ends(&mut self, node: u64) -> Result<()> {
+        let status = self.cluster.process(node)?.ended(ENDS_WITHIN).await?;
+        ensure!(status.code() == Some(EXIT_DATA), "node-{node} ended with {status}, not with {EXIT_DATA}");
+        self.cluster.kill_node(node)
+    }
+
+    /// The current term, once there is a leader.
+    pub(super) async fn term(&self) -> Result<u64> {
+        Ok(self.cluster.until("a leader", |status| status.leader.is_some()).await?.term)
+    }
+
+    /// Checks that there were only a few elections since this term.
+    pub(super) async fn few_elections_since(&self, term: u64) -> Result<()> {
+        let elections = self.term().await? - term;
+        ensure!(elections <= ELECTIONS_MAX, "{elections} elections one after another");
+        Ok(())
+    }
+}
