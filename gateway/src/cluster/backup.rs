@@ -28,7 +28,7 @@ use crate::{
 /// The maximum number of pieces buffered for the reader.
 const PIECES_MAX: usize = 2;
 /// A reader that accepts no data for this long is disconnected, since an open backup occupies disk space.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const BUSY_FOR: Duration = Duration::from_secs(5);
 
 type Pieces = mpsc::Sender<Result<Bytes, BackupError>>;
@@ -37,7 +37,7 @@ type Pieces = mpsc::Sender<Result<Bytes, BackupError>>;
 /// `consistency=stale`, it contains the writes that this node has applied.
 pub async fn backup(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.actors()?;
-    if let Err(refusal) = gateway.fresh(&call).await {
+    if let Err(refusal) = gateway.await_consistency(&call).await {
         return Err(match call.consistency()? {
             Consistency::Linearizable => {
                 refusal.hint("`?consistency=stale` backs up the state of this node, also without a leader")
@@ -80,7 +80,7 @@ async fn send(mut backup: Backup, pieces: Pieces) {
             }
         };
         let is_last = piece.is_err();
-        match pieces.send_timeout(piece, PATIENCE).await {
+        match pieces.send_timeout(piece, STALL_TIMEOUT).await {
             Ok(()) if is_last => return,
             Ok(()) => {}
             Err(mpsc::error::SendTimeoutError::Timeout(_)) => {

@@ -18,14 +18,14 @@ use crate::{
 
 /// `GET /cluster/config`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     Ok(Reply::json(&cluster_config_to_json(&gateway.cluster.config())))
 }
 
 /// `PUT /cluster/config`: settings that the body does not name keep their values.
 pub async fn put(gateway: Arc<Gateway>, call: Call) -> Answered {
     let changes: Value = call.json()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let merged = merge_cluster_config(&gateway.cluster.config(), &changes).map_err(refuse)?;
     let shown = cluster_config_to_json(&merged.config);
     let accepted = gateway.command(&call, Command::Configure(Box::new(merged.config))).await?;

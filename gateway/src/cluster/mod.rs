@@ -23,8 +23,8 @@ use crate::{
     replica::{RaiseError, raise},
 };
 
-const SNAPSHOT_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// `GET /cluster`: the status of the cluster as this node knows it, even if there is no leader.
 pub async fn status(gateway: Arc<Gateway>, _: Call) -> Answered {
@@ -35,12 +35,12 @@ pub async fn status(gateway: Arc<Gateway>, _: Call) -> Answered {
 pub async fn snapshot(gateway: Arc<Gateway>, _: Call) -> Answered {
     let replica = gateway.cluster.replica();
     let wanted = gateway.cluster.applied();
-    let until = Instant::now() + SNAPSHOT_WITHIN;
+    let until = Instant::now() + SNAPSHOT_TIMEOUT;
     replica.trigger_snapshot().await;
     while Instant::now() < until {
         match gateway.cluster.snapshot_index().await {
             Some(snapshot) if snapshot >= wanted => return Ok(Reply::json(&SnapshotMade { snapshot })),
-            Some(_) | None => sleep(LOOK_EVERY).await,
+            Some(_) | None => sleep(POLL_INTERVAL).await,
         }
     }
     let refusal = Refusal::new(codes::OUTCOME_UNKNOWN, "the snapshot is not finished yet").maybe_executed();

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Gateway, http::problem::Refusal, settings::Secrets};
 
 /// How long to wait for the answer of another node.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A request to another node, encoded as JSON so that nodes of different versions understand it.
 #[derive(Serialize, Deserialize)]
@@ -105,7 +105,7 @@ impl Gateway {
         }
         let question = serde_json::to_vec(&Question::HasSecrets(wanted.clone()));
         let question = question.expect("names have a JSON form");
-        let answer = self.cluster.ask(node, question, ANSWER_WITHIN).await;
+        let answer = self.cluster.ask(node, question, RESPONSE_TIMEOUT).await;
         (node, answer.ok().and_then(|answer| serde_json::from_slice(&answer).ok()))
     }
 }

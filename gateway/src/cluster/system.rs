@@ -39,7 +39,7 @@ pub async fn readyz(gateway: Arc<Gateway>, _: Call) -> Answered {
         return refuse(code, reason);
     }
     let behind = health::apply_lag(&gateway.cluster.replica().progress().await);
-    let mut reasons = unfit(&behind, &gateway.health());
+    let mut reasons = readiness_failures(&behind, &gateway.health());
     // The health report may be outdated, so the free disk space is checked here, too.
     let tight = gateway.room().filter(|room| room.stage() != Stage::Plenty);
     reasons.extend(tight.map(|room| format!("{}: {room}: new work is refused", health::DISK_SPACE)));
@@ -51,15 +51,15 @@ pub async fn readyz(gateway: Arc<Gateway>, _: Call) -> Answered {
 
 /// The reasons why callers should use another node. A slow disk is not one of them: the node still works, and
 /// the disks of the other nodes may be just as slow.
-fn unfit(behind: &Check, report: &Report) -> Vec<String> {
+fn readiness_failures(behind: &Check, report: &Report) -> Vec<String> {
     let cannot_write = |check: &&Check| {
         [health::DISK_SPACE, health::DISK_LATENCY].contains(&check.name.as_str()) && check.measured.is_none()
     };
     // A lag that could not be measured is ignored here. Consensus has a health check of its own, and
     // `Gateway::not_ready_reason` reports a missing leader.
     let lags = Some(behind).filter(|check| !check.is_ok && check.measured.is_some());
-    let unfit = lags.into_iter().chain(report.unhealthy().filter(cannot_write));
-    unfit.map(|check| format!("{}: {}", check.name, check.message)).collect()
+    let readiness_failures = lags.into_iter().chain(report.unhealthy().filter(cannot_write));
+    readiness_failures.map(|check| format!("{}: {}", check.name, check.message)).collect()
 }
 
 /// `GET /metrics`
@@ -85,7 +85,7 @@ pub async fn info(gateway: Arc<Gateway>, _: Call) -> Answered {
 
 /// `GET /status`: the same data as `getStatus()` in the JavaScript orchestrator API.
 pub async fn status(gateway: Arc<Gateway>, call: Call) -> Answered {
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let census = gateway.cluster.census().await?;
     let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     let counts = census.counts;

@@ -46,7 +46,7 @@ pub async fn fail(gateway: Arc<Gateway>, call: Call) -> Answered {
     if output.is_some_and(|output| output.len() > PAYLOAD_MAX) {
         return Err(too_large());
     }
-    let command = gateway.failed((task, Token(body.token)), &body.error, retry_after, output);
+    let command = gateway.failed(task, Token(body.token), &body.error, retry_after, output);
     let accepted = gateway.command(&call, command).await?;
     gateway.changed(task, accepted, TaskStatus::Failed).await
 }
@@ -69,7 +69,7 @@ pub async fn heartbeat(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.task_id()?;
     let body: AttemptHeartbeat = call.json()?;
     let token = Token(body.token);
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let stale = || Refusal::from(Rejection::StaleAttempt { task: id, token });
     let task = gateway.cluster.task(&id).filter(|task| task.is_current(token)).ok_or_else(stale)?;
     if let Some(assignment) = &task.assignment
@@ -91,7 +91,8 @@ impl Gateway {
     /// within the limits and the cluster's rules support it.
     pub fn failed(
         &self,
-        (task, token): (TaskId, Token),
+        task: TaskId,
+        token: Token,
         error: &ErrorBody,
         retry_after: Option<Duration>,
         output: Option<&str>,
@@ -110,11 +111,11 @@ impl Gateway {
 
     /// Answers with the status of a task after its result was applied. If the task has no row any more, the
     /// answer contains the status that the component reported.
-    async fn changed(&self, id: TaskId, accepted: Accepted, told: TaskStatus) -> Answered {
+    async fn changed(&self, id: TaskId, accepted: Accepted, reported: TaskStatus) -> Answered {
         self.cluster.wait_applied(accepted.rev).await?;
         let status = match self.cluster.find_task(id).await? {
             Some(task) => render::task_status(task.status),
-            None => told,
+            None => reported,
         };
         let changed = TaskChanged { id: id.to_string(), status };
         Ok(Reply::json(&changed).rev(accepted.rev).replayed(accepted.replayed))

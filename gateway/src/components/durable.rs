@@ -32,12 +32,7 @@ const BROADCAST_BYTES_MAX: usize = 2 * 1024 * 1024;
 const IDS_MAX: usize = 1_000;
 
 /// Sends a message to one component. Answers 202 once the message is in the log.
-pub async fn send(
-    gateway: &Gateway,
-    call: &Call,
-    to: ComponentId,
-    (kind, payload): (Text, Json),
-) -> Answered {
+pub async fn send(gateway: &Gateway, call: &Call, to: ComponentId, kind: Text, payload: Json) -> Answered {
     let new = NewMessage { id: MessageId(Uuid::now_v7()), component: to, kind, payload };
     let (accepted, sent) = gateway.enqueue(call, vec![new]).await?;
     let Some(message) = sent.into_iter().next() else { return Err(unexpected(&accepted.answer)) };
@@ -48,8 +43,8 @@ pub async fn send(
 
 /// Sends a message to every registered component. All messages are in one log entry, so either every
 /// component receives the message or none does.
-pub async fn broadcast(gateway: &Gateway, call: &Call, (kind, payload): (Text, Json)) -> Answered {
-    gateway.fresh(call).await?;
+pub async fn broadcast(gateway: &Gateway, call: &Call, kind: Text, payload: Json) -> Answered {
+    gateway.await_consistency(call).await?;
     let to = gateway.cluster.components();
     if to.len() * (payload.as_str().len() + 128) > BROADCAST_BYTES_MAX {
         let detail =
@@ -71,7 +66,7 @@ pub async fn broadcast(gateway: &Gateway, call: &Call, (kind, payload): (Text, J
 /// `GET /messages/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = message_id(&call)?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     if let Some(message) = gateway.cluster.message(id) {
         return Ok(Reply::json(&render::queued(&message)));
     }
@@ -87,7 +82,7 @@ pub async fn queue(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: MessagesQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let from = paging::cursor::<u64>(query.cursor.as_deref())?.map_or(0, |last| last + 1);
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     if gateway.cluster.component(&component).is_none() {
         return Err(Rejection::ComponentUnknown { component }.into());
     }
@@ -127,7 +122,7 @@ pub async fn list_dead(gateway: Arc<Gateway>, call: Call) -> Answered {
     let before = paging::cursor::<MessageId>(query.cursor.as_deref())?;
     let component = query.component.map(|text| text.parse::<ComponentId>()).transpose();
     let component = component.map_err(|error| Refusal::bad_request(format!("in the query: {error}")))?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let wanted = |dead: &DeadMessage| component.as_ref().is_none_or(|of| dead.message.component == *of);
     let found = gateway.cluster.dead_messages(before, limit + 1, wanted);
     let shown = paging::within_bytes(found.iter().take(limit), |dead| dead.message.payload.as_str().len());

@@ -26,23 +26,23 @@ pub async fn send(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     let (message, durable) = outgoing(&gateway, &call)?;
     if durable {
-        return durable::send(&gateway, &call, id, (message.kind, message.payload)).await;
+        return durable::send(&gateway, &call, id, message.kind, message.payload).await;
     }
-    gateway.reach(&call).await?;
+    gateway.await_min_index(&call).await?;
     let coordinator = gateway.actors()?.coordinator.clone();
     let sent = match coordinator.send(&id, message.clone()).await {
         // The component was not found. The state of this node may be outdated, so the node catches up and
         // tries to deliver the message once more.
         Err(MessageError::ComponentUnknown { .. } | MessageError::ComponentDisconnected { .. }) => {
-            gateway.fresh(&call).await?;
+            gateway.await_consistency(&call).await?;
             coordinator.send(&id, message).await
         }
         sent => sent,
     };
     match sent {
-        Ok(payload) => Ok(Reply::json(&said(id.to_string(), Ok(payload)))),
+        Ok(payload) => Ok(Reply::json(&reply_view(id.to_string(), Ok(payload)))),
         Err(MessageError::Remote(error)) => {
-            Ok(Reply::json(&said(id.to_string(), Err(ErrorBody::new(&*error.code, &*error.message)))))
+            Ok(Reply::json(&reply_view(id.to_string(), Err(ErrorBody::new(&*error.code, &*error.message)))))
         }
         Err(error) => Err(refuse(error)),
     }
@@ -52,12 +52,12 @@ pub async fn send(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn broadcast(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (message, durable) = outgoing(&gateway, &call)?;
     if durable {
-        return durable::broadcast(&gateway, &call, (message.kind, message.payload)).await;
+        return durable::broadcast(&gateway, &call, message.kind, message.payload).await;
     }
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let coordinator = gateway.actors()?.coordinator.clone();
     let replies = coordinator.broadcast(message).await;
-    let responses = replies.into_iter().map(|(id, reply)| said(id.to_string(), reply.map_err(as_body)));
+    let responses = replies.into_iter().map(|(id, reply)| reply_view(id.to_string(), reply.map_err(as_body)));
     Ok(Reply::json(&BroadcastReplies { responses: responses.collect() }))
 }
 
@@ -97,7 +97,7 @@ fn outgoing(gateway: &Gateway, call: &Call) -> Result<(Outgoing, bool), Refusal>
     Ok((Outgoing { kind, payload, timeout: timeout.min(TIMEOUT_MAX) }, body.durable))
 }
 
-fn said(component_id: String, reply: Result<Json, ErrorBody>) -> MessageReply {
+fn reply_view(component_id: String, reply: Result<Json, ErrorBody>) -> MessageReply {
     match reply {
         Ok(payload) => MessageReply { component_id, payload: Some(render::raw(&payload)), error: None },
         Err(error) => MessageReply { component_id, payload: None, error: Some(error) },

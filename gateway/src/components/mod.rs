@@ -4,6 +4,7 @@ pub mod attempts;
 pub mod durable;
 pub mod message_view;
 pub mod messages;
+pub mod orders;
 pub mod poll;
 pub mod session;
 pub mod session_results;
@@ -92,7 +93,7 @@ pub fn registration(id: ComponentId, body: Body) -> Result<RegisterComponent, Re
 /// `GET /components/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let row = gateway.cluster.component(&id).ok_or_else(|| unknown(&id))?;
     Ok(Reply::json(&gateway.show_component(&row).await?))
 }
@@ -101,7 +102,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: ComponentsQuery = call.query()?;
     let statuses = paging::words(query.status.as_deref());
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let census = gateway.cluster.census().await?;
     let offers = |row: &Component, action: &str| row.capabilities.iter().any(|offered| **offered == *action);
     let fits = |row: &&Arc<Component>| {

@@ -27,7 +27,7 @@ use crate::{
     Gateway,
     components::{
         messages::component_reply,
-        poll::{cancel_order, durable_order, message_order},
+        orders::{cancel_order, durable_order, message_order},
         registration,
         session_results::Results,
     },
@@ -43,7 +43,7 @@ use crate::{
 /// The maximum size of a frame from a component, in bytes.
 const FRAME_MAX: usize = 1024 * 1024;
 /// How long a component may take to send its first message.
-const HELLO_WITHIN: Duration = Duration::from_secs(5);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// A component that accepts no data for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum number of messages in one frame, and the size in bytes from which a frame gets no more
@@ -83,7 +83,7 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
     let (sink, frames) = socket.split();
     let mut frames = frames.peekable();
     let mut writer = Writer { sink };
-    let first = match timeout(HELLO_WITHIN, next_text(&mut frames)).await {
+    let first = match timeout(HELLO_TIMEOUT, next_text(&mut frames)).await {
         Ok(Some(text)) => text,
         Ok(None) => return,
         Err(_) => return writer.bye(ByeReason::Protocol).await,
@@ -243,9 +243,9 @@ impl Reader {
             }
             ComponentMessage::Unknown(_) => {}
             ComponentMessage::Reply(reply) => {
-                let said = component_reply(reply.payload.as_deref().map(|raw| raw.get()), reply.error);
-                let told = reply.message_id.parse().map(|message| self.link.reply(message, said));
-                if !matches!(told, Ok(Ok(()))) {
+                let result = component_reply(reply.payload.as_deref().map(|raw| raw.get()), reply.error);
+                let delivered = reply.message_id.parse().map(|message| self.link.reply(message, result));
+                if !matches!(delivered, Ok(Ok(()))) {
                     tracing::debug!(component = %self.link.component(), "a component replied too late");
                 }
             }
@@ -292,7 +292,7 @@ impl Writer {
         loop {
             let first = tokio::select! {
                 order = session.next() => match order {
-                    Some(order) => told(gateway, order),
+                    Some(order) => to_message(gateway, order),
                     None => return,
                 },
                 Some(answer) = answers.recv() => Some(answer),
@@ -305,7 +305,7 @@ impl Writer {
             let mut frame: Vec<NodeMessage> = first.into_iter().collect();
             let mut over = frame.iter().any(is_bye);
             while !over && frame.len() < COALESCE_MAX && size(&frame) < FRAME_BYTES {
-                let next = session.try_next().and_then(|order| told(gateway, order));
+                let next = session.try_next().and_then(|order| to_message(gateway, order));
                 let Some(next) = next.or_else(|| answers.try_recv().ok()) else { break };
                 over = is_bye(&next);
                 frame.push(next);
@@ -360,7 +360,7 @@ fn size(frame: &[NodeMessage]) -> usize {
 }
 
 /// Converts an order to a message of the protocol. Returns `None` for an attempt that has ended.
-fn told(gateway: &Gateway, order: Order) -> Option<NodeMessage> {
+fn to_message(gateway: &Gateway, order: Order) -> Option<NodeMessage> {
     Some(match order {
         Order::Task(delivery) => NodeMessage::Task(gateway.task_order(&delivery)?),
         Order::Cancel(cancel) => NodeMessage::Cancel(cancel_order(&cancel)),
@@ -385,14 +385,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_disconnected_component_gets_no_session() {
-        let said = |messages: Vec<Message>| stream::iter(messages.into_iter().map(Ok)).peekable();
+        let incoming = |messages: Vec<Message>| stream::iter(messages.into_iter().map(Ok)).peekable();
         let ping = || Message::ping(Vec::new());
-        assert_eq!(unless_disconnected(&mut said(vec![ping()]), pending::<()>()).await, None);
+        assert_eq!(unless_disconnected(&mut incoming(vec![ping()]), pending::<()>()).await, None);
         assert_eq!(
-            unless_disconnected(&mut said(vec![ping(), Message::close()]), pending::<()>()).await,
+            unless_disconnected(&mut incoming(vec![ping(), Message::close()]), pending::<()>()).await,
             None
         );
-        let mut eager = said(vec![Message::text("more")]);
+        let mut eager = incoming(vec![Message::text("more")]);
         assert_eq!(unless_disconnected(&mut eager, tokio::task::yield_now()).await, Some(()));
         assert_eq!(next_text(&mut eager).await.as_deref(), Some("more"), "the message can still be read");
     }

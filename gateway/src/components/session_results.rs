@@ -20,24 +20,24 @@ use crate::{
 };
 
 /// The maximum number of pending results of one session.
-const UNDER_WAY_MAX: usize = 256;
+const IN_FLIGHT_MAX: usize = 256;
 
 /// Proposes the results of one session.
 pub struct Results {
     gateway: Arc<Gateway>,
     answers: mpsc::Sender<NodeMessage>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 /// The attempt that a result belongs to, as the component identifies it.
-struct Named {
+struct AttemptRef {
     task_id: String,
     token: u64,
 }
 
 impl Results {
     pub fn new(gateway: Arc<Gateway>, answers: mpsc::Sender<NodeMessage>) -> Results {
-        Results { gateway, answers, places: Arc::new(Semaphore::new(UNDER_WAY_MAX)) }
+        Results { gateway, answers, permits: Arc::new(Semaphore::new(IN_FLIGHT_MAX)) }
     }
 
     /// Completes an attempt. If the state cannot store the output, the attempt fails instead.
@@ -52,7 +52,7 @@ impl Results {
             _ => None,
         };
         let output = self.gateway.secrets.redact_json(output);
-        self.propose(Named { task_id, token }, |task| match misfit {
+        self.propose(AttemptRef { task_id, token }, |task| match misfit {
             None => Command::CompleteTask { task, token: Token(token), output },
             Some(message) => Command::FailTask {
                 task,
@@ -69,8 +69,8 @@ impl Results {
         let Fail { task_id, token, error, retry_after, output } = fail;
         let retry_after = retry_after.map(Duration::from_millis);
         let output = output.as_deref().map(RawValue::get);
-        let command = |task| self.gateway.failed((task, Token(token)), &error, retry_after, output);
-        self.propose(Named { task_id, token }, command).await;
+        let command = |task| self.gateway.failed(task, Token(token), &error, retry_after, output);
+        self.propose(AttemptRef { task_id, token }, command).await;
     }
 
     /// Acknowledges a durable message.
@@ -94,8 +94,8 @@ impl Results {
     /// component need not repeat its message.
     async fn settle(&self, named: Settled, command: impl FnOnce(MessageId) -> MessageCommand) {
         let stale = Settled { stale: true, ..named.clone() };
-        let Ok(message) = named.message_id.parse() else { return self.tell(stale.into()).await };
-        let Ok(place) = self.places.clone().acquire_owned().await else { return };
+        let Ok(message) = named.message_id.parse() else { return self.send_answer(stale.into()).await };
+        let Ok(permit) = self.permits.clone().acquire_owned().await else { return };
         let (gateway, answers, command) = (self.gateway.clone(), self.answers.clone(), command(message));
         tokio::spawn(async move {
             let Ok(proposer) = gateway.actors().map(|actors| actors.proposer.clone()) else { return };
@@ -107,35 +107,37 @@ impl Results {
             // If the session has ended, the answer is lost. The message is then delivered again, unless it
             // was acknowledged.
             let _ = answers.send(if is_stale { stale } else { named }.into()).await;
-            drop(place);
+            drop(permit);
         });
     }
 
     /// Waits until fewer than the maximum number of results are pending, then proposes this one in the
     /// background. The component receives the answer later.
-    async fn propose(&self, named: Named, command: impl FnOnce(TaskId) -> Command) {
+    async fn propose(&self, named: AttemptRef, command: impl FnOnce(TaskId) -> Command) {
         let task = match named.task_id.parse::<TaskId>() {
             Ok(task) => task,
-            Err(error) => return self.tell(refused(named, codes::NOT_FOUND, &error.to_string())).await,
+            Err(error) => {
+                return self.send_answer(refused(named, codes::NOT_FOUND, &error.to_string())).await;
+            }
         };
-        let Ok(place) = self.places.clone().acquire_owned().await else { return };
+        let Ok(permit) = self.permits.clone().acquire_owned().await else { return };
         let (gateway, answers, command) = (self.gateway.clone(), self.answers.clone(), command(task));
         tokio::spawn(async move {
             let answer = gateway.result(named, command).await;
             // If the session has ended, the component repeats the result in its next session.
             let _ = answers.send(answer).await;
-            drop(place);
+            drop(permit);
         });
     }
 
-    async fn tell(&self, answer: NodeMessage) {
+    async fn send_answer(&self, answer: NodeMessage) {
         // Sending fails only if the session has ended.
         let _ = self.answers.send(answer).await;
     }
 }
 
 impl Gateway {
-    async fn result(&self, named: Named, command: Command) -> NodeMessage {
+    async fn result(&self, named: AttemptRef, command: Command) -> NodeMessage {
         let proposer = match self.actors() {
             Ok(actors) => &actors.proposer,
             Err(_) => return retry(named, &Unavailable::ShuttingDown),
@@ -156,12 +158,12 @@ impl Gateway {
     }
 }
 
-fn refused(named: Named, code: &str, detail: &str) -> NodeMessage {
-    let Named { task_id, token } = named;
+fn refused(named: AttemptRef, code: &str, detail: &str) -> NodeMessage {
+    let AttemptRef { task_id, token } = named;
     NodeMessage::Refused(Refused { task_id, token, code: code.to_owned(), detail: detail.to_owned() })
 }
 
-fn retry(named: Named, unavailable: &Unavailable) -> NodeMessage {
+fn retry(named: AttemptRef, unavailable: &Unavailable) -> NodeMessage {
     let pause = match unavailable {
         Unavailable::Overloaded { retry_after } => *retry_after,
         Unavailable::NoLeader | Unavailable::Unknown | Unavailable::ShuttingDown => {

@@ -15,14 +15,13 @@ use crate::{
     Gateway,
     events::{
         names::EventNames,
-        view::{envelope, kind},
-        view_sent::component_of,
+        view::{component_of, envelope, kind},
     },
     http::{
         problem::Refusal,
         reply::Answered,
-        sse, stream_buffer as outlet,
-        stream_buffer::{Room, StreamWriter},
+        sse,
+        stream_buffer::{self, Reservation, StreamWriter},
     },
 };
 
@@ -36,7 +35,7 @@ const PIECE_BYTES: usize = 256 * 1024;
 /// The filters of an event stream. If `run` or `key` is set, events with another run or key are rejected.
 /// Events that have neither a run nor a key are then accepted only if their type is listed in `types`.
 #[derive(Debug, Default)]
-pub struct Wanted {
+pub struct EventFilter {
     /// Patterns of event types. An empty list accepts all types.
     pub types: Vec<Pattern>,
     pub run: Option<RunId>,
@@ -46,7 +45,7 @@ pub struct Wanted {
     pub above_rev: u64,
 }
 
-impl Wanted {
+impl EventFilter {
     pub fn accepts(&self, event: &Event) -> bool {
         if !self.types.is_empty() && !self.types.iter().any(|pattern| pattern.matches(kind(event))) {
             return false;
@@ -64,11 +63,11 @@ impl Wanted {
 
 impl Gateway {
     /// Answers with a stream of the events after the number `after`.
-    pub async fn feed(self: Arc<Self>, wanted: Wanted, after: u64) -> Answered {
+    pub async fn feed(self: Arc<Self>, wanted: EventFilter, after: u64) -> Answered {
         let wanted = Arc::new(wanted);
         // If there are too many subscriptions, this refuses the call before the stream begins.
         drop(self.subscribe(&wanted).await?);
-        let (pieces, mut body) = outlet::stream(self.streams.clone());
+        let (pieces, mut body) = stream_buffer::stream(self.streams.clone());
         let guard = self.metrics.sse_client();
         let feed = Feed { gateway: self, wanted, after, names: EventNames::default(), pieces };
         tokio::spawn(async move {
@@ -78,7 +77,7 @@ impl Gateway {
         Ok(sse::response(move |context| body.poll_next(context)))
     }
 
-    async fn subscribe(&self, wanted: &Arc<Wanted>) -> Result<Subscription, Refusal> {
+    async fn subscribe(&self, wanted: &Arc<EventFilter>) -> Result<Subscription, Refusal> {
         let wanted = wanted.clone();
         let filter = Filter::new(move |event| wanted.accepts(event));
         self.actors()?.state_manager.subscribe(filter).await.map_err(|error| match error {
@@ -94,7 +93,7 @@ impl Gateway {
 
 struct Feed {
     gateway: Arc<Gateway>,
-    wanted: Arc<Wanted>,
+    wanted: Arc<EventFilter>,
     /// The number of the last event that was sent or filtered out.
     after: u64,
     names: EventNames,
@@ -103,10 +102,10 @@ struct Feed {
 
 /// The stream has ended, because the reader is disconnected, the events cannot be read, or the node is
 /// stopping.
-struct Over;
+struct StreamEnd;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reach {
+enum CatchUp {
     /// All stored events were sent.
     Live,
     /// The reader's buffer is full, so not all stored events were sent.
@@ -117,7 +116,7 @@ impl Feed {
     async fn run(mut self) {
         let draining = self.gateway.draining();
         tokio::select! {
-            Over = self.follow() => {}
+            StreamEnd = self.follow() => {}
             () = draining => {}
         }
     }
@@ -125,18 +124,18 @@ impl Feed {
     /// Sends events until the stream ends. Each round first sends the stored events at the reader's pace, and
     /// then live events as long as the reader keeps up. While the stream waits for a slow reader, it holds no
     /// subscription and no events.
-    async fn follow(&mut self) -> Over {
-        if let Err(over) = self.tell(sse::RETRY.to_owned()).await {
+    async fn follow(&mut self) -> StreamEnd {
+        if let Err(over) = self.send_text(sse::RETRY.to_owned()).await {
             return over;
         }
         loop {
             if let Err(over) = self.catch_up(true).await {
                 return over;
             }
-            let Ok(mut live) = self.gateway.subscribe(&self.wanted).await else { return Over };
+            let Ok(mut live) = self.gateway.subscribe(&self.wanted).await else { return StreamEnd };
             match self.catch_up(false).await {
-                Ok(Reach::Live) => {}
-                Ok(Reach::Behind) => continue,
+                Ok(CatchUp::Live) => {}
+                Ok(CatchUp::Behind) => continue,
                 Err(over) => return over,
             }
             if let Err(over) = self.listen(&mut live).await {
@@ -147,7 +146,7 @@ impl Feed {
 
     /// Sends stored events. When the reader's buffer is full, waits for room if `patient` is set, and returns
     /// otherwise.
-    async fn catch_up(&mut self, patient: bool) -> Result<Reach, Over> {
+    async fn catch_up(&mut self, patient: bool) -> Result<CatchUp, StreamEnd> {
         let few = if patient { PIECE_BYTES } else { PIECE_BYTES / 16 };
         let mut bytes = few;
         loop {
@@ -155,7 +154,7 @@ impl Feed {
                 true => Some(self.room(bytes, BATCH_MAX).await?),
                 false => self.pieces.try_reserve(bytes, BATCH_MAX),
             };
-            let Some(room) = room else { return Ok(Reach::Behind) };
+            let Some(room) = room else { return Ok(CatchUp::Behind) };
             let wanted = self.wanted.clone();
             let filter = move |recorded: &Recorded| wanted.accepts(&recorded.event);
             let most = (BATCH_MAX, few);
@@ -171,18 +170,18 @@ impl Feed {
                     self.send_events(room, &page.events).await?;
                     self.after = self.after.max(page.upto);
                     if !page.more {
-                        return Ok(Reach::Live);
+                        return Ok(CatchUp::Live);
                     }
                     bytes = few;
                 }
                 Err(EventsError::Compacted { first_seq }) => {
                     drop(room);
-                    self.tell(sse::reset(first_seq)).await?;
+                    self.send_text(sse::reset(first_seq)).await?;
                     self.after = first_seq.saturating_sub(1);
                 }
                 Err(EventsError::Read(error)) => {
                     tracing::error!(%error, "an event stream ended, because the events cannot be read");
-                    return Err(Over);
+                    return Err(StreamEnd);
                 }
             }
         }
@@ -190,7 +189,7 @@ impl Feed {
 
     /// Sends live events. Returns when the reader falls behind or when the subscription was cut because it
     /// missed events.
-    async fn listen(&mut self, live: &mut Subscription) -> Result<(), Over> {
+    async fn listen(&mut self, live: &mut Subscription) -> Result<(), StreamEnd> {
         let mut beat = Instant::now() + HEARTBEAT;
         loop {
             let first = tokio::select! {
@@ -217,7 +216,7 @@ impl Feed {
                         }
                     }
                 }
-                () = self.pieces.closed() => return Err(Over),
+                () = self.pieces.closed() => return Err(StreamEnd),
             };
             let mut bytes = first.weight();
             let mut batch = vec![first];
@@ -243,7 +242,11 @@ impl Feed {
         }
     }
 
-    async fn send_events(&mut self, mut room: Room, events: &[Arc<Recorded>]) -> Result<(), Over> {
+    async fn send_events(
+        &mut self,
+        mut room: Reservation,
+        events: &[Arc<Recorded>],
+    ) -> Result<(), StreamEnd> {
         let (mut text, mut count) = (String::new(), 0);
         self.gateway.load_event_names(events, &mut self.names).await;
         for recorded in events.iter().filter(|recorded| recorded.rev > self.wanted.above_rev) {
@@ -254,23 +257,23 @@ impl Feed {
             return Ok(());
         }
         room.fit(text.len(), count);
-        self.pieces.send(room, text).map_err(|_| Over)
+        self.pieces.send(room, text).map_err(|_| StreamEnd)
     }
 
     /// Sends a short text, such as a heartbeat.
-    async fn tell(&self, text: String) -> Result<(), Over> {
+    async fn send_text(&self, text: String) -> Result<(), StreamEnd> {
         let room = self.room(text.len(), 1).await?;
         self.send_short(room, text)
     }
 
-    fn send_short(&self, mut room: Room, text: String) -> Result<(), Over> {
+    fn send_short(&self, mut room: Reservation, text: String) -> Result<(), StreamEnd> {
         room.fit(text.len(), 1);
-        self.pieces.send(room, text).map_err(|_| Over)
+        self.pieces.send(room, text).map_err(|_| StreamEnd)
     }
 
     /// Waits until the buffer has room for a piece. If the buffer is empty and only the budget that all
     /// streams share is used up, the reader gets heartbeats in the meantime.
-    async fn room(&self, bytes: usize, events: usize) -> Result<Room, Over> {
+    async fn room(&self, bytes: usize, events: usize) -> Result<Reservation, StreamEnd> {
         loop {
             let room = self.pieces.room(bytes, events, Instant::now() + HEARTBEAT).await;
             match room {
@@ -281,13 +284,13 @@ impl Feed {
                         self.send_short(room, text)?;
                     }
                 }
-                Err(outlet::Over::Gone) => return Err(Over),
-                Err(outlet::Over::Slow) => {
+                Err(stream_buffer::StreamEnd::Gone) => return Err(StreamEnd),
+                Err(stream_buffer::StreamEnd::Slow) => {
                     tracing::warn!(
                         resume_after = self.after,
                         "the reader of an event stream is too slow: closing the stream"
                     );
-                    return Err(Over);
+                    return Err(StreamEnd);
                 }
             }
         }
@@ -321,18 +324,18 @@ mod tests {
                 origin: ChangeOrigin::Write,
             })
         };
-        let all = Wanted::default();
+        let all = EventFilter::default();
         assert!(all.accepts(&started(1)) && all.accepts(&changed("a")));
-        let one = Wanted { run: Some(run(1)), ..Wanted::default() };
+        let one = EventFilter { run: Some(run(1)), ..EventFilter::default() };
         assert_eq!(
             [one.accepts(&started(1)), one.accepts(&started(2)), one.accepts(&changed("a"))],
             [true, false, false]
         );
-        let both = Wanted {
+        let both = EventFilter {
             types: vec![pattern("workflow.*"), pattern("state.*")],
             run: Some(run(1)),
             key: Some(pattern("app.*")),
-            ..Wanted::default()
+            ..EventFilter::default()
         };
         assert_eq!([both.accepts(&started(1)), both.accepts(&started(2))], [true, false]);
         assert_eq!([both.accepts(&changed("app.x")), both.accepts(&changed("b"))], [true, false]);

@@ -3,9 +3,6 @@
 pub mod feed;
 pub mod names;
 pub mod view;
-pub mod view_family;
-pub mod view_sent;
-pub mod view_stored;
 
 use std::sync::Arc;
 
@@ -17,7 +14,7 @@ use warp::http::StatusCode;
 
 use crate::{
     Gateway,
-    events::{feed::Wanted, names::EventNames, view::envelope},
+    events::{feed::EventFilter, names::EventNames, view::envelope},
     http::{
         call::Call,
         paging,
@@ -29,7 +26,7 @@ use crate::{
 use orc_workflow::definition::own_event_type;
 
 /// The maximum number of reads from the event log for one page.
-const LOOKS_MAX: usize = 32;
+const READ_ATTEMPTS_MAX: usize = 32;
 
 /// `GET /events`
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -46,7 +43,7 @@ pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let text = call.param("seq")?;
     let seq: u64 = text.parse().map_err(|_| Refusal::bad_request(format!("`{text}` is not a number")))?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let found = match gateway.cluster.events_since(seq.saturating_sub(1), 1, |_| true).await {
         Ok(found) => found.events,
         Err(EventsError::Compacted { first_seq }) => return Err(compacted(first_seq)),
@@ -77,7 +74,7 @@ pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
 async fn page(gateway: &Gateway, call: &Call, query: EventsQuery) -> Answered {
     let limit = paging::limit(query.limit)?;
     let wanted = Arc::new(wanted(&query)?);
-    gateway.fresh(call).await?;
+    gateway.await_consistency(call).await?;
     let last_seq = gateway.cluster.last_seq();
     let found = match query.sort.as_deref() {
         None | Some("seq") => gateway.oldest_events(query.since, limit, &wanted).await?,
@@ -102,11 +99,11 @@ impl Gateway {
         &self,
         since: Option<u64>,
         limit: usize,
-        wanted: &Arc<Wanted>,
+        wanted: &Arc<EventFilter>,
     ) -> Result<Vec<Arc<Recorded>>, Refusal> {
         let mut after = since.unwrap_or_else(|| self.cluster.first_seq().saturating_sub(1));
         let (mut found, mut bytes) = (Vec::new(), 0);
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..READ_ATTEMPTS_MAX {
             let wanted = wanted.clone();
             let filter = move |recorded: &Recorded| wanted.accepts(&recorded.event);
             let most = (limit - found.len(), paging::PAGE_BYTES.saturating_sub(bytes));
@@ -134,11 +131,11 @@ impl Gateway {
         &self,
         since: Option<u64>,
         limit: usize,
-        wanted: &Arc<Wanted>,
+        wanted: &Arc<EventFilter>,
     ) -> Result<Vec<Arc<Recorded>>, Refusal> {
         let oldest = since.unwrap_or_default().max(self.cluster.first_seq().saturating_sub(1));
         let (mut found, mut upto, mut part) = (Vec::new(), self.cluster.last_seq(), limit as u64);
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..READ_ATTEMPTS_MAX {
             if upto <= oldest || found.len() >= limit {
                 break;
             }
@@ -173,7 +170,7 @@ pub async fn stream(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: EventsQuery = call.query()?;
     let wanted = wanted(&query)?;
     let since = resume(&call, query.since)?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let after = since.unwrap_or_else(|| gateway.cluster.last_seq());
     gateway.feed(wanted, after).await
 }
@@ -192,11 +189,11 @@ pub fn resume(call: &Call, since: Option<u64>) -> Result<Option<u64>, Refusal> {
     }
 }
 
-fn wanted(query: &EventsQuery) -> Result<Wanted, Refusal> {
+fn wanted(query: &EventsQuery) -> Result<EventFilter, Refusal> {
     let types = paging::words(query.types.as_deref()).into_iter();
     let types = types.map(|word| pattern(if word == "*" { "**" } else { &word }));
     let wrong = |error: BadId| Refusal::bad_request(format!("in the query: {error}"));
-    Ok(Wanted {
+    Ok(EventFilter {
         types: types.collect::<Result<_, _>>()?,
         run: query.run.as_deref().map(str::parse).transpose().map_err(wrong)?,
         key: query.key.as_deref().map(pattern).transpose()?,

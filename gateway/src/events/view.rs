@@ -1,13 +1,13 @@
 //! The public name and data of every event. The matches are exhaustive, so a new event must be added here.
 
-use orc_api;
 use orc_domain::{
-    ClusterConfig, CreateRun, EvalPoint, Event, Failure, Priority, Recorded, RegisterComponent, RunId,
-    RunStatus, SessionEnd, Skip, StepIx, StepOutcome, Task, TaskId, Timestamp,
+    CacheEvent, ChangeOrigin, ClusterConfig, Concerned, CreateRun, DueReason, EvalPoint, Event, Failure,
+    KeyChange, MessageEvent, MessageId, MessagePlace, Parent, Priority, Recorded, RegisterComponent, Role,
+    RunId, RunStatus, ScheduleEvent, ScheduleId, SessionEnd, Skip, SnapshotEvent, SnapshotId, StepIx,
+    StepOutcome, Task, TaskId, Timestamp, TroubleEvent, WorkflowEvent, WorkflowName,
 };
 
 use crate::{
-    events::{view_family as event_family, view_sent as event_sent, view_stored as event_kept},
     render::{data::Data, labels, time},
     settings::cluster_config_to_json,
 };
@@ -21,7 +21,7 @@ pub trait Names {
 
 /// An event as the API shows it.
 pub fn envelope(recorded: &Recorded, names: &dyn Names) -> orc_api::Event {
-    let EventText(subject, data) = tell(&recorded.event, names);
+    let EventContent(subject, data) = describe(&recorded.event, names);
     let (kind, data) = (kind(&recorded.event).to_owned(), data.finish());
     orc_api::Event { seq: recorded.seq, rev: recorded.rev, kind, at: time(recorded.at), subject, data }
 }
@@ -50,9 +50,7 @@ pub fn kind(event: &Event) -> &str {
         Event::HandlersDropped { .. } => "workflow.handlersDropped",
         Event::Emitted { kind, .. } | Event::Posted(kind, _) => kind,
         Event::DefinitionAdded(_) => "workflow.defined",
-        Event::RunCreated(create) => {
-            event_family::child_kind(create.parent.as_deref(), None).unwrap_or("workflow.created")
-        }
+        Event::RunCreated(create) => child_kind(create.parent.as_deref(), None).unwrap_or("workflow.created"),
         Event::RunStarted { .. } => "workflow.started",
         Event::RunPaused { .. } => "workflow.paused",
         Event::RunResumed { .. } => "workflow.resumed",
@@ -61,7 +59,7 @@ pub fn kind(event: &Event) -> &str {
         Event::RunCancelRequested { .. } => "workflow.cancelling",
         Event::RunTimedOut { .. } => "workflow.timingOut",
         Event::RunEnded { status, parent, .. } => {
-            event_family::child_kind(parent.as_deref(), Some(*status)).unwrap_or(run_ended(*status))
+            child_kind(parent.as_deref(), Some(*status)).unwrap_or(run_ended(*status))
         }
         Event::EvaluationAwaited { point: EvalPoint::Outputs, .. } => "workflow.finishing",
         Event::EvaluationAwaited { point: EvalPoint::Step(_) | EvalPoint::StepOutputs(_), .. } => {
@@ -86,9 +84,9 @@ pub fn kind(event: &Event) -> &str {
         Event::DrainTimedOut(_) => "component.drainTimedOut",
         Event::ComponentDeregistered { .. } => "component.deregistered",
         Event::StateChanged(_) => "state.changed",
-        Event::Snapshot(event) => event_sent::snapshot_kind(event),
-        Event::Message(event) => event_sent::message_kind(event),
-        Event::Trouble(event) => event_sent::trouble_kind(event),
+        Event::Snapshot(event) => snapshot_kind(event),
+        Event::Message(event) => message_kind(event),
+        Event::Trouble(event) => trouble_kind(event),
         Event::Configured(_) => "cluster.configured",
         Event::RulesRaised(_) => "cluster.rulesRaised",
         Event::RunsDeleted { .. } => "workflow.deleted",
@@ -101,19 +99,19 @@ pub fn kind(event: &Event) -> &str {
         Event::ActionResumed { .. } => "action.resumed",
         Event::DeadlockDetected { .. } => "deadlock.detected",
         Event::DeadlockResolved { .. } => "deadlock.resolved",
-        Event::Workflow(event) => event_kept::workflow_kind(event),
-        Event::Schedule(event) => event_kept::schedule_kind(event),
-        Event::Cache(event) => event_family::cache_kind(event),
+        Event::Workflow(event) => workflow_kind(event),
+        Event::Schedule(event) => schedule_kind(event),
+        Event::Cache(event) => cache_kind(event),
     }
 }
 
 /// Subject and data of an event.
-pub struct EventText(pub String, pub Data);
+struct EventContent(pub String, pub Data);
 
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
-fn tell(event: &Event, names: &dyn Names) -> EventText {
+fn describe(event: &Event, names: &dyn Names) -> EventContent {
     match event {
-        Event::DefinitionAdded(definition) => EventText(hex(&definition.id.0), {
+        Event::DefinitionAdded(definition) => EventContent(hex(&definition.id.0), {
             let steps = definition.steps.iter().map(|step| step.id.to_string()).collect::<Vec<_>>();
             Data::default().text("workflow", &definition.name).with("steps", steps)
         }),
@@ -128,7 +126,7 @@ fn tell(event: &Event, names: &dyn Names) -> EventText {
         Event::RunCancelRequested { run, reason } => named(of_run(*run, names), "reason", reason),
         Event::RunEnded { run, status, conclusion, outputs, failure, parent } => {
             of_run(*run, names).and(|data| {
-                let data = event_family::with_parent(data, parent.as_deref());
+                let data = with_parent(data, parent.as_deref());
                 let data = data.text("status", status.name()).text("conclusion", conclusion.name());
                 data.carry("outputs", Some(outputs)).error(failure.as_ref())
             })
@@ -136,16 +134,16 @@ fn tell(event: &Event, names: &dyn Names) -> EventText {
         Event::RunReturned { run, outputs } => of_run(*run, names)
             .and(|data| data.carry("outputs", outputs.as_ref().ok()).error(outputs.as_ref().err())),
         Event::EvaluationAwaited { run, point: EvalPoint::Step(step) | EvalPoint::StepOutputs(step) } => {
-            of_step((*run, *step), names)
+            of_step(*run, *step, names)
         }
-        Event::StepHeld { run, step } => of_step((*run, *step), names),
-        Event::StepDecided { run, step, decision } => of_step((*run, *step), names)
+        Event::StepHeld { run, step } => of_step(*run, *step, names),
+        Event::StepDecided { run, step, decision } => of_step(*run, *step, names)
             .and(|data| data.with("value", decision.value).carry("inputs", Some(&decision.inputs))),
         Event::StepStarted { run, step, config } => {
-            of_step((*run, *step), names).and(|data| data.carry("config", config.as_ref()))
+            of_step(*run, *step, names).and(|data| data.carry("config", config.as_ref()))
         }
         Event::StepEnded { run, step, outcome } => {
-            of_step((*run, *step), names).and(|data| with_outcome(data, outcome))
+            of_step(*run, *step, names).and(|data| with_outcome(data, outcome))
         }
         Event::TaskCreated(task) => task_created(task),
         Event::DependencyCompleted { task, dependency } => {
@@ -156,8 +154,8 @@ fn tell(event: &Event, names: &dyn Names) -> EventText {
             data.text("componentId", component).with("token", token.0).text("deadline", time(*deadline))
         }),
         Event::AttemptFailed { task, token, failure, lost, retry_at } => {
-            let told = of_task(*task, names);
-            told.and(|data| attempt_failed(data, token.0, failure, (*lost, *retry_at)))
+            let description = of_task(*task, names);
+            description.and(|data| attempt_failed(data, token.0, failure, *lost, *retry_at))
         }
         Event::TaskCancelRequested { task, reason, deadline } => {
             of_task(*task, names).and(|data| data.text("reason", reason).text("deadline", time(*deadline)))
@@ -168,8 +166,8 @@ fn tell(event: &Event, names: &dyn Names) -> EventText {
             data.text("node", session.node).text("session", session.id.0).with("held", held.len())
         }),
         Event::SessionEnded { component, session, until, .. } => {
-            let told = of_component(component);
-            told.and(|data| {
+            let description = of_component(component);
+            description.and(|data| {
                 data.text("session", session.0).maybe("until", until.map(|at| time(at).to_string()))
             })
         }
@@ -179,32 +177,73 @@ fn tell(event: &Event, names: &dyn Names) -> EventText {
         Event::ComponentDraining(component, until) => {
             of_component(component).and(|data| data.maybe("until", until.map(|at| time(at).to_string())))
         }
-        Event::StateChanged(change) => event_sent::tell_change(change),
-        Event::Snapshot(event) => event_sent::tell_snapshot(event),
-        Event::Message(event) => event_sent::tell_message(event),
-        Event::Trouble(event) => event_sent::tell_trouble(event, names),
-        Event::ForEachStarted { .. }
-        | Event::ItemEnded { .. }
-        | Event::ItemsCollected { .. }
-        | Event::FailedAttemptOutput { .. }
-        | Event::StepStopping { .. }
-        | Event::StepReturned { .. }
-        | Event::TimeAwaited { .. }
-        | Event::SignalAwaited { .. }
-        | Event::EventAwaited { .. }
-        | Event::ApprovalAwaited { .. }
-        | Event::MessageAwaited { .. }
-        | Event::ApprovalDecided { .. }
-        | Event::RunSignalled { .. }
-        | Event::SignalTaken { .. }
-        | Event::RunConcluding { .. }
-        | Event::HandlerEnded { .. }
-        | Event::HandlersDropped { .. }
-        | Event::Cache(_)
-        | Event::Emitted { .. } => {
-            event_family::tell(event, names).expect("`event_family` describes these events")
+        Event::StateChanged(change) => describe_change(change),
+        Event::Snapshot(event) => describe_snapshot(event),
+        Event::Message(event) => describe_message(event),
+        Event::Trouble(event) => describe_trouble(event, names),
+        Event::ForEachStarted { run, step, items } => {
+            of_step(*run, *step, names).and(|data| data.with("items", items.len()))
         }
-        Event::Posted(kind, data) => EventText(kind.to_string(), Data::default().carry("data", Some(data))),
+        Event::ItemEnded { run, step, index, outcome } => {
+            of_step(*run, *step, names).and(|data| with_outcome(data.with("index", *index), outcome))
+        }
+        Event::ItemsCollected { run, step, output }
+        | Event::FailedAttemptOutput { run, step, output }
+        | Event::StepReturned { run, step, output } => {
+            of_step(*run, *step, names).and(|data| data.carry("output", Some(output)))
+        }
+        Event::StepStopping { run, step, outcome } => {
+            of_step(*run, *step, names).and(|data| with_outcome(data, outcome))
+        }
+        Event::TimeAwaited { run, step, until } => {
+            of_step(*run, *step, names).and(|data| data.text("until", time(*until)))
+        }
+        Event::SignalAwaited { run, step, name } => {
+            of_step(*run, *step, names).and(|data| data.text("name", name))
+        }
+        Event::EventAwaited { run, step, kind } => {
+            of_step(*run, *step, names).and(|data| data.text("event", kind))
+        }
+        Event::ApprovalAwaited { run, step, request } | Event::MessageAwaited { run, step, request } => {
+            of_step(*run, *step, names).and(|data| data.carry("request", Some(request)))
+        }
+        Event::ApprovalDecided { run, step, approved, by, comment } => {
+            of_step(*run, *step, names).and(|data| {
+                let data = data.with("approved", *approved).text("by", by);
+                data.maybe("comment", comment.as_deref())
+            })
+        }
+        Event::RunSignalled { run, name, data: sent } => {
+            of_run(*run, names).and(|data| data.text("name", name).carry("data", Some(sent)))
+        }
+        Event::SignalTaken { run, name } => of_run(*run, names).and(|data| data.text("name", name)),
+        Event::RunConcluding { run, conclusion, jobs } => of_run(*run, names).and(|data| {
+            let jobs: Vec<&str> = jobs.iter().map(|job| job.name()).collect();
+            data.text("conclusion", conclusion.name()).with("handlers", jobs)
+        }),
+        Event::HandlerEnded { run, job, outcome } => of_run(*run, names).and(|data| {
+            let data = data.text("handler", job.name()).text("status", outcome.status().name());
+            match outcome {
+                StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) => data.error(Some(failure)),
+                StepOutcome::Completed(_) | StepOutcome::Skipped { .. } | StepOutcome::Cancelled(_) => data,
+            }
+        }),
+        Event::HandlersDropped { run } => of_run(*run, names),
+        Event::Emitted { run, step, data: sent, .. } => {
+            of_step(*run, *step, names).and(|data| data.carry("data", Some(sent)))
+        }
+        Event::Cache(event) => {
+            let (run, step) = event.step();
+            of_step(run, step, names).and(|data| match event {
+                CacheEvent::Hit { from, .. } => data.text("fromRunId", from),
+                CacheEvent::Missed { key, .. } | CacheEvent::Kept { key, .. } => {
+                    data.text("key", hex(&key.0))
+                }
+            })
+        }
+        Event::Posted(kind, data) => {
+            EventContent(kind.to_string(), Data::default().carry("data", Some(data)))
+        }
         Event::Configured(config) => configured(config),
         Event::RulesRaised(rules) => of_cluster().and(|data| data.with("rules", rules.number())),
         Event::TaskDeadLettered { task, action } => named(of_task(*task, names), "action", action),
@@ -215,92 +254,92 @@ fn tell(event: &Event, names: &dyn Names) -> EventText {
         Event::TaskPriorityChanged { task, priority } => preferred(*task, *priority, names),
         Event::ActionPaused(action) | Event::ActionResumed(action) => of_action(action),
         Event::DeadlockDetected(work) | Event::DeadlockResolved(work) => named(of_cluster(), "work", work),
-        Event::Workflow(event) => event_kept::tell_workflow(event),
-        Event::Schedule(event) => event_kept::tell_schedule(event),
+        Event::Workflow(event) => describe_workflow(event),
+        Event::Schedule(event) => describe_schedule(event),
         Event::RunsDeleted { runs, .. } => deleted("runIds", runs),
         Event::TasksDeleted(tasks) => deleted("taskIds", tasks),
     }
 }
 
-impl EventText {
-    pub fn and(self, more: impl FnOnce(Data) -> Data) -> EventText {
-        EventText(self.0, more(self.1))
+impl EventContent {
+    fn and(self, more: impl FnOnce(Data) -> Data) -> EventContent {
+        EventContent(self.0, more(self.1))
     }
 }
 
-pub fn of_run(run: RunId, names: &dyn Names) -> EventText {
+fn of_run(run: RunId, names: &dyn Names) -> EventContent {
     let data = Data::default().text("runId", run).maybe("workflow", names.workflow(run));
-    EventText(run.to_string(), data)
+    EventContent(run.to_string(), data)
 }
 
-pub fn of_step((run, step): (RunId, StepIx), names: &dyn Names) -> EventText {
+fn of_step(run: RunId, step: StepIx, names: &dyn Names) -> EventContent {
     let data = Data::default().text("runId", run).with("step", step).maybe("stepId", names.step(run, step));
-    EventText(run.to_string(), data)
+    EventContent(run.to_string(), data)
 }
 
-pub fn of_task(task: TaskId, names: &dyn Names) -> EventText {
+fn of_task(task: TaskId, names: &dyn Names) -> EventContent {
     let data = Data::default().text("taskId", task);
     let data = match task.step() {
         Some((run, step)) => data.text("runId", run).maybe("stepId", names.step(run, step)),
         None => data,
     };
-    EventText(task.to_string(), data)
+    EventContent(task.to_string(), data)
 }
 
-pub fn of_component(component: &orc_domain::ComponentId) -> EventText {
-    EventText(component.to_string(), Data::default().text("componentId", component))
+fn of_component(component: &orc_domain::ComponentId) -> EventContent {
+    EventContent(component.to_string(), Data::default().text("componentId", component))
 }
 
 /// An event about one or more deleted rows. Its subject is the id of the first row.
-fn deleted<I: ToString>(name: &'static str, ids: &[I]) -> EventText {
+fn deleted<I: ToString>(name: &'static str, ids: &[I]) -> EventContent {
     let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-    EventText(ids.first().cloned().unwrap_or_default(), Data::default().with(name, ids))
+    EventContent(ids.first().cloned().unwrap_or_default(), Data::default().with(name, ids))
 }
 
-pub fn of_cluster() -> EventText {
-    EventText("cluster".to_owned(), Data::default())
+fn of_cluster() -> EventContent {
+    EventContent("cluster".to_owned(), Data::default())
 }
 
-fn of_action(action: &str) -> EventText {
-    named(EventText(action.to_owned(), Data::default()), "action", action)
+fn of_action(action: &str) -> EventContent {
+    named(EventContent(action.to_owned(), Data::default()), "action", action)
 }
 
-fn named(told: EventText, name: &str, value: impl ToString) -> EventText {
-    told.and(|data| data.text(name, value))
+fn named(description: EventContent, name: &str, value: impl ToString) -> EventContent {
+    description.and(|data| data.text(name, value))
 }
 
-fn configured(config: &ClusterConfig) -> EventText {
+fn configured(config: &ClusterConfig) -> EventContent {
     of_cluster().and(|data| data.with("config", cluster_config_to_json(config)))
 }
 
-fn dead_dropped(tasks: &[TaskId], overflow: bool) -> EventText {
+fn dead_dropped(tasks: &[TaskId], overflow: bool) -> EventContent {
     let tasks: Vec<String> = tasks.iter().map(ToString::to_string).collect();
     of_cluster().and(|data| data.with("taskIds", tasks).with("overflow", overflow))
 }
 
-fn preferred(task: TaskId, priority: Priority, names: &dyn Names) -> EventText {
+fn preferred(task: TaskId, priority: Priority, names: &dyn Names) -> EventContent {
     of_task(task, names).and(|data| data.with("priority", priority.level()))
 }
 
-fn created(create: &CreateRun, names: &dyn Names) -> EventText {
+fn created(create: &CreateRun, names: &dyn Names) -> EventContent {
     of_run(create.id, names).and(|data| {
         let data = data.text("definition", hex(&create.definition.0)).carry("inputs", Some(&create.inputs));
         let data = data
             .with("labels", serde_json::json!(labels(&create.labels)))
             .with("priority", create.priority.level())
             .text("startedBy", create.origin.by.name());
-        event_family::with_parent(data, create.parent.as_deref())
+        with_parent(data, create.parent.as_deref())
     })
 }
 
-fn task_created(task: &Task) -> EventText {
+fn task_created(task: &Task) -> EventContent {
     let data = Data::default().text("taskId", task.id).text("name", &task.name).text("action", &task.action);
     let dependencies: Vec<String> = task.dependencies.iter().map(ToString::to_string).collect();
     let data = data.with("priority", task.priority.level()).with("dependencies", dependencies);
-    EventText(task.id.to_string(), data.text("status", task.status.name()))
+    EventContent(task.id.to_string(), data.text("status", task.status.name()))
 }
 
-fn registered(info: &RegisterComponent) -> EventText {
+fn registered(info: &RegisterComponent) -> EventContent {
     of_component(&info.id).and(|data| {
         let capabilities: Vec<String> = info.capabilities.iter().map(ToString::to_string).collect();
         let data = data.text("name", &info.name).text("type", &info.kind).text("version", &info.version);
@@ -312,13 +351,14 @@ fn attempt_failed(
     data: Data,
     token: u64,
     failure: &Failure,
-    (lost, retry_at): (bool, Option<Timestamp>),
+    lost: bool,
+    retry_at: Option<Timestamp>,
 ) -> Data {
     let retry_at = retry_at.map(|at| time(at).to_string());
     data.with("token", token).with("lost", lost).maybe("retryAt", retry_at).error(Some(failure))
 }
 
-pub fn with_outcome(data: Data, outcome: &StepOutcome) -> Data {
+fn with_outcome(data: Data, outcome: &StepOutcome) -> Data {
     match outcome {
         StepOutcome::Completed(output) => data.carry("output", Some(output)),
         StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) => data.error(Some(failure)),
@@ -378,17 +418,293 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// The type of an event about the start or end of a child run that executes an item or a handler. `status` is
+/// `None` for the start.
+fn child_kind(parent: Option<&Parent>, status: Option<RunStatus>) -> Option<&'static str> {
+    match parent?.role {
+        Role::Step(_) => return None,
+        Role::Item { .. } | Role::Handler(_) => {}
+    }
+    Some(match status {
+        None => "workflow.childCreated",
+        Some(RunStatus::Failed) => "workflow.childFailed",
+        Some(RunStatus::Cancelled | RunStatus::Cancelling) => "workflow.childCancelled",
+        Some(RunStatus::TimedOut) => "workflow.childTimedOut",
+        Some(
+            RunStatus::Completed
+            | RunStatus::Queued
+            | RunStatus::Running
+            | RunStatus::Paused
+            | RunStatus::Waiting
+            | RunStatus::Woken,
+        ) => "workflow.childCompleted",
+    })
+}
+
+/// Adds the parent of a run and the role that the run has in its parent.
+fn with_parent(data: Data, parent: Option<&Parent>) -> Data {
+    let Some(parent) = parent else { return data };
+    let data = data.text("parentRunId", parent.run);
+    match parent.role {
+        Role::Item { step, index } => data.with("parentStep", step).with("index", index),
+        Role::Step(step) => data.with("parentStep", step),
+        Role::Handler(job) => data.text("handler", job.name()),
+    }
+}
+
+fn cache_kind(event: &CacheEvent) -> &'static str {
+    match event {
+        CacheEvent::Missed { .. } => "step.cacheMissed",
+        CacheEvent::Hit { .. } => "step.cacheHit",
+        CacheEvent::Kept { .. } => "step.outputKept",
+    }
+}
+
+fn snapshot_kind(event: &SnapshotEvent) -> &'static str {
+    match event {
+        SnapshotEvent::Created(_) => "snapshot.created",
+        SnapshotEvent::Restored { .. } => "snapshot.restored",
+        SnapshotEvent::Deleted { .. } => "snapshot.deleted",
+    }
+}
+
+fn message_kind(event: &MessageEvent) -> &'static str {
+    match event {
+        MessageEvent::Queued(_) => "message.queued",
+        MessageEvent::Delivered { .. } => "message.delivered",
+        MessageEvent::Acknowledged { .. } => "message.acknowledged",
+        MessageEvent::Returned { .. } => "message.returned",
+        MessageEvent::Ready { .. } => "message.ready",
+        MessageEvent::DeadLettered { .. } => "message.deadLettered",
+        MessageEvent::Requeued(_) => "message.requeued",
+        MessageEvent::Dropped { .. } => "message.dropped",
+    }
+}
+
+/// The type of an event about an error, a recovery or a health check. The JavaScript orchestrator API has the
+/// same names in camel case.
+fn trouble_kind(event: &TroubleEvent) -> &'static str {
+    match event {
+        TroubleEvent::Raised { .. } => "error",
+        TroubleEvent::Recovered { .. } => "error.recovered",
+        TroubleEvent::RecoveryFailed { .. } => "error.recoveryFailed",
+        TroubleEvent::HealthChecked(report) if report.unhealthy.is_empty() => "health.checkPassed",
+        TroubleEvent::HealthChecked(_) => "health.checkFailed",
+    }
+}
+
+fn describe_change(change: &KeyChange) -> EventContent {
+    let KeyChange { key, old, value, version, version_min: _, expires_at, origin } = change;
+    let data = Data::default().text("key", key).with("version", *version);
+    let data = data.maybe("expiresAt", expires_at.map(|at| time(at).to_string()));
+    let data = match origin {
+        ChangeOrigin::Write => data,
+        ChangeOrigin::Version(version) => data.with("restoredFrom", *version),
+        ChangeOrigin::Snapshot(snapshot) => data.text("restoredFrom", snapshot),
+        ChangeOrigin::Expiry => data.with("expired", true),
+    };
+    EventContent(key.to_string(), data.carry("oldValue", old.as_ref()).carry("newValue", value.as_ref()))
+}
+
+fn of_snapshot(id: SnapshotId) -> EventContent {
+    EventContent(id.to_string(), Data::default().text("snapshotId", id))
+}
+
+fn describe_snapshot(event: &SnapshotEvent) -> EventContent {
+    match event {
+        SnapshotEvent::Created(snapshot) => of_snapshot(snapshot.id).and(|data| {
+            let data = data.maybe("name", snapshot.name.as_deref()).with("keys", snapshot.keys);
+            data.with("automatic", snapshot.automatic).carry("metadata", Some(&snapshot.metadata))
+        }),
+        SnapshotEvent::Restored { restore, keys } => of_snapshot(restore.snapshot).and(|data| {
+            data.maybe("prefix", restore.prefix.as_deref())
+                .with("keepNew", restore.keep_new)
+                .with("keys", *keys)
+        }),
+        SnapshotEvent::Deleted { snapshot, overflow, .. } => {
+            of_snapshot(*snapshot).and(|data| data.with("overflow", *overflow))
+        }
+    }
+}
+
+fn of_message(id: MessageId, place: &MessagePlace) -> EventContent {
+    let data = Data::default().text("messageId", id).text("componentId", &place.0);
+    EventContent(id.to_string(), data.with("number", place.1))
+}
+
+fn describe_message(event: &MessageEvent) -> EventContent {
+    match event {
+        MessageEvent::Queued(message) => of_message(message.id, &message.place())
+            .and(|data| data.text("messageType", &message.kind).carry("payload", Some(&message.payload))),
+        MessageEvent::Delivered { place, message, delivery } => {
+            of_message(*message, place).and(|data| data.with("token", delivery.token.0))
+        }
+        MessageEvent::Acknowledged { place, message } | MessageEvent::Ready { place, message } => {
+            of_message(*message, place)
+        }
+        MessageEvent::Returned { place, message, failure, retry_at } => {
+            of_message(*message, place).and(|data| {
+                data.maybe("retryAt", retry_at.map(|at| time(at).to_string())).error(failure.as_ref())
+            })
+        }
+        MessageEvent::DeadLettered { place, message, failure } => {
+            of_message(*message, place).and(|data| data.error(Some(failure)))
+        }
+        MessageEvent::Requeued(id) => EventContent(id.to_string(), Data::default().text("messageId", id)),
+        MessageEvent::Dropped { messages, overflow } => of_cluster().and(|data| {
+            let ids: Vec<String> = messages.iter().map(ToString::to_string).collect();
+            data.with("messageIds", ids).with("overflow", *overflow)
+        }),
+    }
+}
+
+fn of_concerned(concerned: &Concerned, names: &dyn Names) -> EventContent {
+    let description = match (concerned.run, concerned.task, &concerned.component) {
+        (_, Some(task), _) => of_task(task, names),
+        (Some(run), None, _) => of_run(run, names),
+        (None, None, Some(component)) => return of_component(component),
+        (None, None, None) => of_cluster(),
+    };
+    description.and(|data| data.maybe("componentId", concerned.component.as_ref().map(ToString::to_string)))
+}
+
+fn describe_trouble(event: &TroubleEvent, names: &dyn Names) -> EventContent {
+    match event {
+        TroubleEvent::Raised { code, message, concerned, count } => {
+            of_concerned(concerned, names).and(|data| {
+                // The JavaScript orchestrator API calls the id of a run `workflowId`.
+                let data = data.maybe("workflowId", concerned.run.map(|run| run.to_string()));
+                data.text("code", code).text("message", message).with("count", *count)
+            })
+        }
+        TroubleEvent::Recovered { task, failure, attempts } => of_task(*task, names).and(|data| {
+            let data = data.text("code", &failure.code).text("message", &failure.message);
+            data.with("attempts", *attempts)
+        }),
+        TroubleEvent::RecoveryFailed { task, original, failure, attempts } => {
+            of_task(*task, names).and(|data| {
+                let error = |failure| serde_json::to_value(crate::render::error(failure)).ok();
+                let data =
+                    data.maybe("originalError", error(original)).maybe("recoveryError", error(failure));
+                data.with("attempts", *attempts)
+            })
+        }
+        TroubleEvent::HealthChecked(report) => of_cluster().and(|data| {
+            let unhealthy: Vec<String> = report.unhealthy.iter().map(ToString::to_string).collect();
+            let data = data.text("node", report.node).with("unhealthyComponents", unhealthy);
+            data.carry("measured", Some(&report.measured))
+        }),
+    }
+}
+
+/// The component that an event is about.
+pub fn component_of(event: &Event) -> Option<&orc_domain::ComponentId> {
+    match event {
+        Event::ComponentRegistered(info) => Some(&info.id),
+        Event::ComponentConnected { component, .. }
+        | Event::SessionEnded { component, .. }
+        | Event::ComponentDisconnected(component)
+        | Event::ComponentDraining(component, _)
+        | Event::DrainTimedOut(component)
+        | Event::ComponentDeregistered(component)
+        | Event::TaskAssigned { component, .. } => Some(component),
+        Event::Message(
+            MessageEvent::Delivered { place, .. }
+            | MessageEvent::Acknowledged { place, .. }
+            | MessageEvent::Ready { place, .. }
+            | MessageEvent::Returned { place, .. }
+            | MessageEvent::DeadLettered { place, .. },
+        ) => Some(&place.0),
+        Event::Message(MessageEvent::Queued(message)) => Some(&message.component),
+        Event::Trouble(TroubleEvent::Raised { concerned, .. }) => concerned.component.as_ref(),
+        _ => None,
+    }
+}
+
+fn workflow_kind(event: &WorkflowEvent) -> &'static str {
+    match event {
+        WorkflowEvent::Applied { .. } => "definition.applied",
+        WorkflowEvent::Deleted { .. } => "definition.deleted",
+        WorkflowEvent::Paused { .. } => "definition.paused",
+        WorkflowEvent::Resumed { .. } => "definition.resumed",
+        WorkflowEvent::StartsSkipped(_) => "trigger.skipped",
+        WorkflowEvent::Labelled { .. } => "definition.labelled",
+    }
+}
+
+fn schedule_kind(event: &ScheduleEvent) -> &'static str {
+    match event {
+        ScheduleEvent::Set(_) => "schedule.set",
+        ScheduleEvent::Deleted { .. } => "schedule.deleted",
+        ScheduleEvent::Paused { .. } => "schedule.paused",
+        ScheduleEvent::Resumed { .. } => "schedule.resumed",
+        ScheduleEvent::Planned { .. } => "schedule.planned",
+        ScheduleEvent::Fired { .. } => "schedule.fired",
+        ScheduleEvent::Skipped { .. } => "schedule.skipped",
+        ScheduleEvent::Queued { .. } => "schedule.queued",
+    }
+}
+
+fn describe_workflow(event: &WorkflowEvent) -> EventContent {
+    match event {
+        WorkflowEvent::Applied { name, version, definition } => {
+            of_workflow(name).and(|data| data.with("version", *version).text("digest", hex(&definition.0)))
+        }
+        WorkflowEvent::Deleted { name }
+        | WorkflowEvent::Paused { name }
+        | WorkflowEvent::Resumed { name } => of_workflow(name),
+        WorkflowEvent::Labelled { name, labels } => of_workflow(name)
+            .and(|data| data.with("labels", serde_json::json!(crate::render::labels(labels)))),
+        WorkflowEvent::StartsSkipped(skipped) => of_workflow(&skipped.workflow).and(|data| {
+            let data = data.text("trigger", &skipped.trigger).with("seq", skipped.seq);
+            data.with("count", skipped.count)
+                .text("cause", skipped.cause.name())
+                .text("detail", &skipped.detail)
+        }),
+    }
+}
+
+fn describe_schedule(event: &ScheduleEvent) -> EventContent {
+    match event {
+        ScheduleEvent::Set(spec) => of_schedule(&spec.id).and(|data| {
+            let data = data.text("workflow", &spec.workflow).with("ofFile", spec.of_file);
+            data.text("cron", &spec.cron)
+                .text("timezone", &spec.timezone)
+                .text("overlap", spec.overlap.name())
+        }),
+        ScheduleEvent::Deleted { schedule }
+        | ScheduleEvent::Paused { schedule }
+        | ScheduleEvent::Resumed { schedule } => of_schedule(schedule),
+        ScheduleEvent::Planned { schedule, instant, missed } => of_schedule(schedule).and(|data| {
+            data.text("instant", time(*instant)).maybe("missed", missed.as_ref().map(|missed| missed.count))
+        }),
+        ScheduleEvent::Fired { schedule, instant, turn, run } => of_schedule(schedule).and(|data| {
+            let data = data.text("instant", time(*instant)).with("manual", *turn == DueReason::Hand);
+            data.text("runId", run)
+        }),
+        ScheduleEvent::Skipped { schedule, instant, cause, .. } => {
+            of_schedule(schedule).and(|data| data.text("instant", time(*instant)).text("cause", cause.name()))
+        }
+        ScheduleEvent::Queued { schedule, instant } => {
+            of_schedule(schedule).and(|data| data.text("instant", time(*instant)))
+        }
+    }
+}
+
+fn of_workflow(name: &WorkflowName) -> EventContent {
+    EventContent(name.to_string(), Data::default().text("workflow", name))
+}
+
+fn of_schedule(id: &ScheduleId) -> EventContent {
+    EventContent(id.to_string(), Data::default().text("schedule", id))
+}
+
 #[cfg(test)]
 mod tests {
     #[test]
     fn every_event_type_has_a_row_in_the_reference() {
         let page = include_str!("../../../docs/reference/events.md");
-        let sources = [
-            include_str!("view.rs"),
-            include_str!("view_family.rs"),
-            include_str!("view_stored.rs"),
-            include_str!("view_sent.rs"),
-        ];
+        let source = include_str!("view.rs");
         let is_kind = |word: &&str| {
             let parts = word.split_once('.');
             parts.is_some_and(|(family, rest)| {
@@ -398,7 +714,7 @@ mod tests {
                 })
             })
         };
-        let arms = sources.iter().flat_map(|source| source.lines()).filter(|line| line.contains(" => \""));
+        let arms = source.lines().filter(|line| line.contains(" => \""));
         let kinds: Vec<&str> = arms.filter_map(|line| line.split('"').nth(1)).filter(is_kind).collect();
         assert!(kinds.len() > 60, "only {} types were found", kinds.len());
         let missing: Vec<&&str> = kinds.iter().filter(|kind| !page.contains(&format!("`{kind}`"))).collect();

@@ -8,7 +8,7 @@ use tokio::{sync::watch, time::sleep};
 
 /// Interval between measurements. A state that grows by 100 MiB/s cannot fill the memory of a small machine
 /// between two measurements.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The default limit on systems that do not report their memory. It is so high that it has no effect.
 const NO_LIMIT: u64 = 1 << 40;
 /// The lowest default limit in bytes. It is enough for an idle node and some work.
@@ -32,7 +32,7 @@ impl Memory {
 
     /// Measures the resident memory of the process. The result is 0 if the system does not report the memory,
     /// and in simulations, where several nodes share a process.
-    fn look(self) -> Memory {
+    fn measure(self) -> Memory {
         let status = if SIMULATED { None } else { read_to_string("/proc/self/status").ok() };
         self.with(status.and_then(|status| proc_bytes(&status, "VmRSS:")).unwrap_or(0))
     }
@@ -72,13 +72,13 @@ pub fn default_memory_max() -> u64 {
 /// Measures the memory use repeatedly until all receivers are dropped. The first measurement is done before
 /// the function returns.
 pub fn follow(max: u64) -> watch::Receiver<Memory> {
-    let (told, memory) = watch::channel(Memory::of(max).look());
+    let (sender, memory) = watch::channel(Memory::of(max).measure());
     tokio::spawn(async move {
-        while !told.is_closed() {
-            sleep(LOOK_EVERY).await;
-            let before = *told.borrow();
-            let found = before.look();
-            told.send_replace(found);
+        while !sender.is_closed() {
+            sleep(POLL_INTERVAL).await;
+            let before = *sender.borrow();
+            let found = before.measure();
+            sender.send_replace(found);
             match (before.is_over_limit(), found.is_over_limit()) {
                 (false, true) => {
                     tracing::warn!(memory = %found, "little memory is left: new work is refused")
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn new_work_is_accepted_only_well_below_the_memory_limit() {
-        let own = Memory::of(1 << 20).look();
+        let own = Memory::of(1 << 20).measure();
         assert!(own.is_over_limit() && own.used > 1 << 20, "{own:?}");
         let mut memory = Memory::of(100);
         for (used, is_over_limit) in [(100, false), (101, true), (96, true), (95, false), (96, false)] {

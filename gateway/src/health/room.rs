@@ -12,7 +12,7 @@ use tokio::{sync::watch, time::sleep};
 
 /// Interval between measurements. Even at 300 MiB/s, a node writes less between two measurements than most
 /// disks have left when the node stops.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The limits that separate the stages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,7 +91,7 @@ pub async fn follow(folder: PathBuf, limits: RoomLimits) -> watch::Receiver<Room
     look(&told, &folder, limits).await;
     tokio::spawn(async move {
         while !told.is_closed() {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             look(&told, &folder, limits).await;
         }
     });

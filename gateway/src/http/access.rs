@@ -26,7 +26,7 @@ pub struct Accepted {
 
 impl Gateway {
     /// Waits until this node has applied the log index that the caller names, usually that of its last write.
-    pub async fn reach(&self, call: &Call) -> Result<(), Refusal> {
+    pub async fn await_min_index(&self, call: &Call) -> Result<(), Refusal> {
         if let Some(index) = call.min_index()? {
             self.cluster.wait_applied(index).await?;
         }
@@ -34,8 +34,8 @@ impl Gateway {
     }
 
     /// Waits until reads on this node are as recent as the call demands.
-    pub async fn fresh(&self, call: &Call) -> Result<(), Refusal> {
-        self.reach(call).await?;
+    pub async fn await_consistency(&self, call: &Call) -> Result<(), Refusal> {
+        self.await_min_index(call).await?;
         match call.consistency()? {
             Consistency::Linearizable => Ok(self.cluster.read_barrier().await?),
             Consistency::Stale => Ok(()),
@@ -46,7 +46,7 @@ impl Gateway {
     /// too, even if its command would be rejected now.
     pub async fn was_answered(&self, call: &Call) -> Result<bool, Refusal> {
         let Some(idempotency) = call.idempotency()? else { return Ok(false) };
-        self.fresh(call).await?;
+        self.await_consistency(call).await?;
         Ok(self.cluster.was_answered(idempotency).await?)
     }
 

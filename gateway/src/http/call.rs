@@ -53,7 +53,7 @@ impl Effect {
     }
 
     /// If a command was accepted, changes the refusal to say that the call may have been executed.
-    pub fn told(&self, refusal: Refusal) -> Refusal {
+    pub fn annotate(&self, refusal: Refusal) -> Refusal {
         if self.0.load(Ordering::Relaxed) { refusal.maybe_executed() } else { refusal }
     }
 }
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn a_node_that_cannot_answer_after_the_effect_does_not_deny_it() {
         let executed = |effect: &Effect| {
-            let refusal = effect.clone().told(Unavailable::ShuttingDown.into());
+            let refusal = effect.clone().annotate(Unavailable::ShuttingDown.into());
             refusal.into_parts().0.executed
         };
         let effect = Effect::default();

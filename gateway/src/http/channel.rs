@@ -51,24 +51,24 @@ struct Gone;
 /// Serves calls until the client disconnects, or until the gateway closes and the pending calls are answered.
 async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>) {
     let (mut sink, mut messages) = socket.split();
-    let mut under_way = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     let mut closed = std::pin::pin!(gateway.closed());
     let (mut open, mut idle_at) = (true, Instant::now() + IDLE_MAX);
-    while open || !under_way.is_empty() {
+    while open || !in_flight.is_empty() {
         let served = tokio::select! {
-            message = next(&mut messages), if open && under_way.len() < CALLS_MAX + REFUSALS_MAX => match message {
+            message = next(&mut messages), if open && in_flight.len() < CALLS_MAX + REFUSALS_MAX => match message {
                 Some(message) => {
-                    let admitted = under_way.len() < CALLS_MAX;
-                    begin(&gateway, &message, slot.as_ref(), admitted).map(|call| under_way.push(call))
+                    let admitted = in_flight.len() < CALLS_MAX;
+                    begin(&gateway, &message, slot.as_ref(), admitted).map(|call| in_flight.push(call))
                 }
                 None => Err(Gone),
             },
-            Some(answer) = under_way.next() => tell(&mut sink, answer, &mut under_way).await,
+            Some(answer) = in_flight.next() => send_answers(&mut sink, answer, &mut in_flight).await,
             () = &mut closed, if open => {
                 open = false;
                 Ok(())
             }
-            () = sleep_until(idle_at), if under_way.is_empty() => Err(Gone),
+            () = sleep_until(idle_at), if in_flight.is_empty() => Err(Gone),
         };
         if let Err(Gone) = served {
             return;
@@ -125,19 +125,19 @@ fn header_map(headers: &Headers<'_>) -> Result<HeaderMap, Gone> {
 
 /// Writes an answer together with all other answers that are ready. One log entry often completes many calls,
 /// so this function first yields to let them finish.
-async fn tell<C: Future<Output = Bytes>>(
+async fn send_answers<C: Future<Output = Bytes>>(
     sink: &mut SplitSink<WebSocket, Message>,
     first: Bytes,
-    under_way: &mut FuturesUnordered<C>,
+    in_flight: &mut FuturesUnordered<C>,
 ) -> Result<(), Gone> {
-    if !under_way.is_empty() {
+    if !in_flight.is_empty() {
         tokio::task::yield_now().await;
     }
     let written = async {
         let mut ready = Some(first);
         while let Some(answer) = ready {
             sink.feed(Message::binary(answer)).await?;
-            ready = under_way.next().now_or_never().flatten();
+            ready = in_flight.next().now_or_never().flatten();
         }
         sink.flush().await
     };

@@ -141,7 +141,7 @@ impl Gateway {
         // The answer to a write is sent even if the budget has no room for it, because the write has already
         // happened.
         let answered = if reads { answered.and_then(|reply| reply.held(&budget)) } else { answered };
-        answered.map_err(|refusal| effect.told(refusal))
+        answered.map_err(|refusal| effect.annotate(refusal))
     }
 
     /// Adds the headers that every answer has: the log index that the answer reflects, this node, the term

@@ -82,7 +82,7 @@ impl Slots {
     }
 
     /// Waits until all connections have ended.
-    async fn all_back(&self) {
+    async fn all_released(&self) {
         let all = u32::try_from(self.limits.total_max).unwrap_or(u32::MAX);
         // The semaphore is never closed.
         let _ = self.total.acquire_many(all).await;
@@ -155,7 +155,7 @@ pub async fn serve(socket: TcpListener, gateway: Arc<Gateway>, limits: Connectio
         });
     }
     drop(socket);
-    slots.all_back().await;
+    slots.all_released().await;
 }
 
 /// If the request target is an absolute URL, its host replaces the `Host` header (RFC 9112, section 3.2.2).

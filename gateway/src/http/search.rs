@@ -176,7 +176,8 @@ impl Parameters<'_> {
     pub fn page<V: Searched, T: Serialize>(
         &self,
         call: &Call,
-        (found, total): (Found<V::Key, V>, Option<u64>),
+        found: Found<V::Key, V>,
+        total: Option<u64>,
         show: impl Fn(&Arc<V>) -> T,
     ) -> Result<Reply, Refusal> {
         let items: Vec<T> = found.rows.iter().map(show).collect();

@@ -65,10 +65,10 @@ mod tests {
     fn an_event_is_one_line_of_data() {
         let data = serde_json::value::RawValue::from_string("{\"a\":\"x\\ny\"}".into()).expect("JSON");
         let at = orc_api::Timestamp(0);
-        let told =
+        let sample =
             orc_api::Event { seq: 7, rev: 9, kind: "state.changed".into(), at, subject: "k".into(), data };
         let mut text = String::new();
-        event(&mut text, &told);
+        event(&mut text, &sample);
         assert!(text.starts_with("id: 7\ndata: {\"seq\":7,") && text.ends_with("}\n\n"), "{text}");
         assert_eq!(text.lines().count(), 3);
         assert_eq!(reset(5), "event: reset\ndata: {\"firstSeq\":5}\n\n");

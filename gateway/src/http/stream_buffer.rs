@@ -21,16 +21,16 @@ pub const EVENTS_MAX: usize = orc_runtime::bound(1_000, 32);
 /// The maximum number of bytes in the buffer of one reader.
 pub const BYTES_MAX: usize = 4 << 20;
 /// A reader that accepts no data for this long is disconnected.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of bytes passed to the connection at a time. Because the slices are small, a slow
 /// reader shows progress and is not mistaken for a stalled one.
 const SLICE: usize = 64 << 10;
 /// Pause between checks whether other streams have released shared memory.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Why nothing more can be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Over {
+pub enum StreamEnd {
     /// The reader has disconnected.
     Gone,
     /// The reader has stalled.
@@ -57,13 +57,13 @@ impl Shared {
 
 /// Room in the buffer that is reserved for a piece. It is released when this value is dropped or when the
 /// piece has been sent.
-pub struct Room {
+pub struct Reservation {
     share: Share,
     events: usize,
     shared: Arc<Shared>,
 }
 
-impl Room {
+impl Reservation {
     /// Adjusts the reservation to the actual size of the piece.
     pub fn fit(&mut self, bytes: usize, events: usize) {
         let mut waiting = self.shared.waiting.lock();
@@ -74,7 +74,7 @@ impl Room {
     }
 }
 
-impl Drop for Room {
+impl Drop for Reservation {
     fn drop(&mut self) {
         let mut waiting = self.shared.waiting.lock();
         waiting.bytes -= self.share.bytes();
@@ -86,7 +86,7 @@ impl Drop for Room {
 
 struct Piece {
     text: String,
-    _room: Room,
+    _room: Reservation,
 }
 
 impl AsRef<[u8]> for Piece {
@@ -113,21 +113,21 @@ pub struct StreamReader {
 
 /// Creates a buffer whose memory counts against a shared budget.
 pub fn stream(budget: Arc<Budget>) -> (StreamWriter, StreamReader) {
-    patient_stream(budget, PATIENCE)
+    patient_stream(budget, STALL_TIMEOUT)
 }
 
 fn patient_stream(budget: Arc<Budget>, patience: Duration) -> (StreamWriter, StreamReader) {
     let (pieces, taken) = mpsc::channel(EVENTS_MAX);
     let waiting = Waiting { events: 0, bytes: 0, moved: Instant::now() };
     let shared = Arc::new(Shared { waiting: Mutex::new(waiting), given_back: Notify::new() });
-    let outlet = StreamWriter { pieces, shared: shared.clone(), budget, patience };
-    (outlet, StreamReader { pieces: taken, rest: Bytes::new(), shared })
+    let writer = StreamWriter { pieces, shared: shared.clone(), budget, patience };
+    (writer, StreamReader { pieces: taken, rest: Bytes::new(), shared })
 }
 
 impl StreamWriter {
     /// Reserves room for a piece, or returns `None` if there is not enough room now. An empty buffer accepts
     /// even a piece that is larger than the buffer.
-    pub fn try_reserve(&self, bytes: usize, events: usize) -> Option<Room> {
+    pub fn try_reserve(&self, bytes: usize, events: usize) -> Option<Reservation> {
         let mut waiting = self.shared.waiting.lock();
         let fits = waiting.bytes + bytes <= BYTES_MAX && waiting.events + events <= EVENTS_MAX;
         if !fits && waiting.events > 0 {
@@ -139,36 +139,41 @@ impl StreamWriter {
         }
         waiting.bytes += bytes;
         waiting.events += events;
-        Some(Room { share, events, shared: self.shared.clone() })
+        Some(Reservation { share, events, shared: self.shared.clone() })
     }
 
     /// Reserves room for a short piece, if the buffer is empty.
-    pub fn reserve_if_empty(&self, bytes: usize) -> Option<Room> {
+    pub fn reserve_if_empty(&self, bytes: usize) -> Option<Reservation> {
         let is_empty = self.shared.waiting.lock().events == 0;
         if is_empty { self.try_reserve(bytes, 1) } else { None }
     }
 
     /// Waits until [`StreamWriter::try_reserve`] succeeds. Returns `None` if there is still no room at the
     /// time `until`.
-    pub async fn room(&self, bytes: usize, events: usize, until: Instant) -> Result<Option<Room>, Over> {
+    pub async fn room(
+        &self,
+        bytes: usize,
+        events: usize,
+        until: Instant,
+    ) -> Result<Option<Reservation>, StreamEnd> {
         loop {
             if self.pieces.is_closed() {
-                return Err(Over::Gone);
+                return Err(StreamEnd::Gone);
             }
             if let Some(room) = self.try_reserve(bytes, events) {
                 return Ok(Some(room));
             }
             if self.has_stalled_reader() {
-                return Err(Over::Slow);
+                return Err(StreamEnd::Slow);
             }
-            let look = async {
+            let wake_up = async {
                 tokio::select! {
                     () = self.shared.given_back.notified() => {}
                     () = self.pieces.closed() => {}
-                    () = sleep(LOOK) => {}
+                    () = sleep(POLL_INTERVAL) => {}
                 }
             };
-            if timeout_at(until, look).await.is_err() {
+            if timeout_at(until, wake_up).await.is_err() {
                 return Ok(None);
             }
         }
@@ -181,10 +186,10 @@ impl StreamWriter {
     }
 
     /// Sends a piece in the room reserved for it.
-    pub fn send(&self, room: Room, text: String) -> Result<(), Over> {
+    pub fn send(&self, room: Reservation, text: String) -> Result<(), StreamEnd> {
         let piece = Bytes::from_owner(Piece { text, _room: room });
         // The channel has a place for each event of the buffer, so it is never full.
-        self.pieces.try_send(piece).map_err(|_| Over::Gone)
+        self.pieces.try_send(piece).map_err(|_| StreamEnd::Gone)
     }
 
     /// Completes when the reader has disconnected.
@@ -219,8 +224,8 @@ mod tests {
     use super::*;
 
     /// Sends a piece. Returns `None` if there is no room for it.
-    fn sent(outlet: &StreamWriter, bytes: usize, events: usize) -> Option<Result<(), Over>> {
-        outlet.try_reserve(bytes, events).map(|room| outlet.send(room, "x".repeat(bytes)))
+    fn sent(writer: &StreamWriter, bytes: usize, events: usize) -> Option<Result<(), StreamEnd>> {
+        writer.try_reserve(bytes, events).map(|room| writer.send(room, "x".repeat(bytes)))
     }
 
     async fn taken(inlet: &mut StreamReader) -> usize {
@@ -233,30 +238,30 @@ mod tests {
 
     #[tokio::test]
     async fn a_buffer_holds_a_thousand_events() {
-        let (outlet, mut inlet) = stream(ample());
+        let (writer, mut inlet) = stream(ample());
         for _ in 0..1_000 {
-            assert_eq!(sent(&outlet, 100, 1), Some(Ok(())));
+            assert_eq!(sent(&writer, 100, 1), Some(Ok(())));
         }
-        assert_eq!(sent(&outlet, 100, 1), None, "it waits");
+        assert_eq!(sent(&writer, 100, 1), None, "it waits");
         assert_eq!(taken(&mut inlet).await, 100);
-        assert_eq!(sent(&outlet, 100, 1), Some(Ok(())), "the client read one");
+        assert_eq!(sent(&writer, 100, 1), Some(Ok(())), "the client read one");
         drop(inlet);
-        let gone = outlet.room(1, 1, Instant::now() + PATIENCE).await.err();
-        assert_eq!(gone, Some(Over::Gone));
+        let gone = writer.room(1, 1, Instant::now() + STALL_TIMEOUT).await.err();
+        assert_eq!(gone, Some(StreamEnd::Gone));
     }
 
     #[tokio::test]
     async fn a_buffer_holds_four_mebibytes() {
-        let (outlet, mut inlet) = stream(ample());
+        let (writer, mut inlet) = stream(ample());
         for _ in 0..16 {
-            assert_eq!(sent(&outlet, 256 << 10, 1), Some(Ok(())));
+            assert_eq!(sent(&writer, 256 << 10, 1), Some(Ok(())));
         }
-        assert_eq!(sent(&outlet, 1, 1), None, "it waits");
+        assert_eq!(sent(&writer, 1, 1), None, "it waits");
         for _ in 0..16 * 4 {
             assert_eq!(taken(&mut inlet).await, 64 << 10);
         }
-        assert_eq!(sent(&outlet, 5 << 20, 2_000), Some(Ok(())), "a large piece passes if it is the only one");
-        assert_eq!(sent(&outlet, 1, 1), None);
+        assert_eq!(sent(&writer, 5 << 20, 2_000), Some(Ok(())), "a large piece passes if it is the only one");
+        assert_eq!(sent(&writer, 1, 1), None);
     }
 
     #[tokio::test]
@@ -265,20 +270,20 @@ mod tests {
         let stalled: Vec<_> = (0..1_024).map(|_| stream(budget.clone())).collect();
         let mut held = 0;
         for _ in 0..20 {
-            for (outlet, _inlet) in &stalled {
-                held += sent(outlet, 256 << 10, 10).map_or(0, |_| 256 << 10);
+            for (writer, _inlet) in &stalled {
+                held += sent(writer, 256 << 10, 10).map_or(0, |_| 256 << 10);
             }
         }
         assert!((32 << 20..64 << 20).contains(&held), "{held} bytes");
-        let (outlet, _inlet) = stream(budget);
-        assert_eq!(sent(&outlet, 64 << 10, 10), Some(Ok(())), "a stream without buffered data gets room");
+        let (writer, _inlet) = stream(budget);
+        assert_eq!(sent(&writer, 64 << 10, 10), Some(Ok(())), "a stream without buffered data gets room");
     }
 
     #[tokio::test]
     async fn only_a_stalled_reader_is_disconnected() {
         let patience = Duration::from_millis(1_500);
-        let (outlet, mut inlet) = patient_stream(ample(), patience);
-        assert_eq!(sent(&outlet, 5 << 20, 1), Some(Ok(())));
+        let (writer, mut inlet) = patient_stream(ample(), patience);
+        assert_eq!(sent(&writer, 5 << 20, 1), Some(Ok(())));
         let began = Instant::now();
         let slow = async {
             // Twice the time after which a stalled reader is disconnected.
@@ -287,13 +292,13 @@ mod tests {
                 assert_eq!(taken(&mut inlet).await, SLICE);
             }
         };
-        let far = || Instant::now() + PATIENCE;
+        let far = || Instant::now() + STALL_TIMEOUT;
         tokio::select! {
-            room = outlet.room(1, 1, far()) => panic!("there is no room yet: {:?}", room.err()),
+            room = writer.room(1, 1, far()) => panic!("there is no room yet: {:?}", room.err()),
             () = slow => {}
         }
         let stopped = Instant::now();
-        assert_eq!(outlet.room(1, 1, far()).await.err(), Some(Over::Slow));
+        assert_eq!(writer.room(1, 1, far()).await.err(), Some(StreamEnd::Slow));
         assert!(stopped.elapsed() >= patience / 2, "too early");
     }
 }

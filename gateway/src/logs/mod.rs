@@ -17,7 +17,7 @@ use crate::{
     },
     render,
     runs::waiters::Subject,
-    task_logs::{Found, Gathered, Owner, Places, Wanted, gather},
+    task_logs::{FoundLine, Gathered, LineFilter, LogCursor, Owner, gather},
 };
 use orc_workflow::definition::suggest::did_you_mean;
 
@@ -29,14 +29,14 @@ const SEARCH_MAX: usize = 1_024;
 
 /// `GET /runs/{id}/logs`
 pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let (log, wanted, places) = gateway.log_of_run(&call).await?;
-    gateway.log_page(log, &wanted, places).await
+    let LogRequest { log, wanted, cursor } = gateway.log_of_run(&call).await?;
+    gateway.log_page(log, &wanted, cursor).await
 }
 
 /// `GET /tasks/{id}/logs`
 pub async fn of_task(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let (log, wanted, places) = gateway.log_of_task(&call).await?;
-    gateway.log_page(log, &wanted, places).await
+    let LogRequest { log, wanted, cursor } = gateway.log_of_task(&call).await?;
+    gateway.log_page(log, &wanted, cursor).await
 }
 
 /// The log lines of a run or task, which are distributed over all nodes.
@@ -63,14 +63,18 @@ struct Part {
 }
 
 /// A log, the filter for its lines, and the positions to continue from.
-pub type Asked = (Log, Wanted, Places);
+pub struct LogRequest {
+    log: Log,
+    wanted: LineFilter,
+    cursor: LogCursor,
+}
 
 impl Gateway {
-    pub async fn log_of_run(&self, call: &Call) -> Result<Asked, Refusal> {
+    pub async fn log_of_run(&self, call: &Call) -> Result<LogRequest, Refusal> {
         let id = call.run_id()?;
         let query: LogsQuery = call.query()?;
-        let (mut wanted, places) = wanted(&query)?;
-        self.fresh(call).await?;
+        let (mut wanted, cursor) = parse_query(&query)?;
+        self.await_consistency(call).await?;
         let run = self.run(id).await?;
         let definition = self.cluster.find_definition(run.definition).await?;
         let (run, step) = match &query.step {
@@ -84,23 +88,24 @@ impl Gateway {
             let both = |steps: Vec<StepIx>| steps.into_iter().filter(|step| failed.contains(step)).collect();
             wanted.steps = Some(wanted.steps.map_or_else(|| failed.clone(), both));
         }
-        let home = self.log_owner_run(&run).await?;
-        wanted.child = (home != id).then_some(id);
-        let definitions = definition.map(|definition| (home, definition)).into_iter().collect();
-        let (owners, subject) = (vec![Owner::Run(home)], Subject::Run(id));
-        Ok((Log { owners, subject, definitions, parts: BTreeMap::new() }, wanted, places))
+        let root = self.log_owner_run(&run).await?;
+        wanted.child = (root != id).then_some(id);
+        let definitions = definition.map(|definition| (root, definition)).into_iter().collect();
+        let (owners, subject) = (vec![Owner::Run(root)], Subject::Run(id));
+        let log = Log { owners, subject, definitions, parts: BTreeMap::new() };
+        Ok(LogRequest { log, wanted, cursor })
     }
 
     /// The log of a task. The task of a step is found by its run, as its row is gone after its end.
-    pub async fn log_of_task(&self, call: &Call) -> Result<Asked, Refusal> {
+    pub async fn log_of_task(&self, call: &Call) -> Result<LogRequest, Refusal> {
         let id = call.task_id()?;
         let query: LogsQuery = call.query()?;
         if query.step.is_some() || query.failed.is_some() {
             let refusal = Refusal::bad_request("in the query: `step` and `failed` are about runs");
             return Err(refusal.hint("leave them out: a task is one step at most"));
         }
-        let (mut wanted, places) = wanted(&query)?;
-        self.fresh(call).await?;
+        let (mut wanted, cursor) = parse_query(&query)?;
+        self.await_consistency(call).await?;
         let (mut owner, mut definitions) = (Owner::from(id), BTreeMap::new());
         match id {
             TaskId::Single(_) => drop(self.task(id).await?),
@@ -113,14 +118,14 @@ impl Gateway {
                 }
                 wanted.steps = Some(vec![step]);
                 let definition = self.cluster.find_definition(found.definition).await?;
-                let home = self.log_owner_run(&found).await?;
-                (owner, wanted.child) = (Owner::Run(home), (home != run).then_some(run));
-                definitions.extend(definition.map(|definition| (home, definition)));
+                let root = self.log_owner_run(&found).await?;
+                (owner, wanted.child) = (Owner::Run(root), (root != run).then_some(run));
+                definitions.extend(definition.map(|definition| (root, definition)));
             }
         }
         let (owners, subject) = (vec![owner], Subject::Task(id));
         let log = Log { owners, subject, definitions, parts: BTreeMap::new() };
-        Ok((log, wanted, places))
+        Ok(LogRequest { log, wanted, cursor })
     }
 
     /// Resolves a path to a run and a step in it: `evaluate`, its item `evaluate[7]`, or a step of that item,
@@ -213,35 +218,35 @@ impl Gateway {
         })
     }
 
-    async fn log_page(&self, mut log: Log, wanted: &Wanted, mut places: Places) -> Answered {
+    async fn log_page(&self, mut log: Log, wanted: &LineFilter, mut cursor: LogCursor) -> Answered {
         // Checked before the lines are read: if the log has ended by now, the lines read next are its last.
         let ended = self.log_has_ended(&log).await?;
-        let gathered = gather(&self.cluster, &self.logs, &log.owners, wanted, &mut places).await;
+        let gathered = gather(&self.cluster, &self.logs, &log.owners, wanted, &mut cursor).await;
         self.load_part_names(&mut log, &gathered).await?;
-        Ok(Reply::json(&log.show(&gathered, &places, ended)))
+        Ok(Reply::json(&log.show(&gathered, &cursor, ended)))
     }
 }
 
 impl Log {
-    pub fn show(&self, gathered: &Gathered, places: &Places, ended: bool) -> LogPage {
+    pub fn show(&self, gathered: &Gathered, cursor: &LogCursor, ended: bool) -> LogPage {
         LogPage {
             items: gathered.lines.iter().map(|(node, found)| self.line(*node, found)).collect(),
-            next: places.to_string(),
+            next: cursor.to_string(),
             more: gathered.more,
             ended: ended && !gathered.more,
             missing: gathered.missing.iter().map(ToString::to_string).collect(),
         }
     }
 
-    fn line(&self, node: NodeId, found: &Found) -> LogLine {
+    fn line(&self, node: NodeId, found: &FoundLine) -> LogLine {
         let record = &found.record;
         let task = record.task.or_else(|| found.owner.task(record.step));
-        let home = match found.owner {
+        let root = match found.owner {
             Owner::Run(run) => Some(run),
             Owner::Task(_) => None,
         };
-        let run = task.and_then(TaskId::step).map(|(run, _)| run).or(home);
-        let step = record.step.and_then(|step| self.definitions.get(&home?)?.steps.get(usize::from(step)));
+        let run = task.and_then(TaskId::step).map(|(run, _)| run).or(root);
+        let step = record.step.and_then(|step| self.definitions.get(&root?)?.steps.get(usize::from(step)));
         LogLine {
             at: render::time(orc_domain::Timestamp(record.at)),
             node: node.to_string(),
@@ -283,7 +288,7 @@ fn parse_item_path(word: &str) -> Option<(&str, u32, Option<&str>)> {
 }
 
 /// The filter of a query, without its steps, and the positions to continue from.
-fn wanted(query: &LogsQuery) -> Result<(Wanted, Places), Refusal> {
+fn parse_query(query: &LogsQuery) -> Result<(LineFilter, LogCursor), Refusal> {
     let bad = |detail: &str| Refusal::bad_request(format!("in the query: {detail}"));
     let count = |name: &str, asked: Option<u32>| match asked {
         Some(count) if !(1..=PAGE_MAX).contains(&count) => {
@@ -300,9 +305,9 @@ fn wanted(query: &LogsQuery) -> Result<(Wanted, Places), Refusal> {
     }
     let lines = tail.or(limit).unwrap_or(PAGE);
     let text = query.q.clone().filter(|text| !text.is_empty());
-    let wanted = Wanted { child: None, steps: None, text, limit: lines as usize, tail: tail.is_some() };
-    let places = query.from.as_deref().unwrap_or_default().parse();
-    Ok((wanted, places.map_err(|()| bad("`from` is not the `next` of a page"))?))
+    let wanted = LineFilter { child: None, steps: None, text, limit: lines as usize, tail: tail.is_some() };
+    let cursor = query.from.as_deref().unwrap_or_default().parse();
+    Ok((wanted, cursor.map_err(|()| bad("`from` is not the `next` of a page"))?))
 }
 
 fn step_named(name: &str, steps: &[StepDef]) -> Result<StepIx, Refusal> {
@@ -317,8 +322,8 @@ fn step_named(name: &str, steps: &[StepDef]) -> Result<StepIx, Refusal> {
 
 fn failed_steps(run: &Run) -> Vec<StepIx> {
     let failed = |status: StepStatus| matches!(status, StepStatus::Failed | StepStatus::TimedOut);
-    let places = run.steps.iter().enumerate().filter(|(_, step)| failed(step.status));
-    places.filter_map(|(place, _)| StepIx::try_from(place).ok()).collect()
+    let cursor = run.steps.iter().enumerate().filter(|(_, step)| failed(step.status));
+    cursor.filter_map(|(place, _)| StepIx::try_from(place).ok()).collect()
 }
 
 #[cfg(test)]

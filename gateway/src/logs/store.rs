@@ -22,9 +22,9 @@ use crate::{
 };
 
 /// Attempts that a session remembers.
-const KNOWN_MAX: usize = 1_024;
+const ATTEMPTS_MAX: usize = 1_024;
 /// How long a session waits for space in the write queue.
-const ROOM_WITHIN: Duration = Duration::from_secs(1);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `POST /tasks/{id}/logs?token=…`: JSON lines. The fencing token identifies the attempt.
 pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -37,7 +37,7 @@ pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
         text: entry.text,
     });
     let lines = lines.collect();
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let stale = || Refusal::from(Rejection::StaleAttempt { task, token: Token(token) });
     let attempt = gateway.attempt(task, token).ok_or_else(stale)?;
     gateway.logs.append(gateway.batch(task, attempt, lines)).map_err(|_overloaded| {
@@ -75,7 +75,7 @@ impl Gateway {
     }
 
     /// The run or task under which the lines of a live task are stored, and the step in that run.
-    fn log_place(&self, task: TaskId) -> (Owner, Option<StepIx>) {
+    fn log_owner(&self, task: TaskId) -> (Owner, Option<StepIx>) {
         let Some((mut run, step)) = task.step() else { return (Owner::from(task), None) };
         let mut place = Some(step);
         while let Some(row) = self.cluster.run(&run).filter(|row| row.block > 0)
@@ -95,7 +95,7 @@ impl Gateway {
     /// Lines in their stored form: redacted, shortened, and not dated in the future.
     fn batch(&self, task: TaskId, attempt: u32, lines: Vec<Logged>) -> Batch {
         let now = self.cluster.now().0;
-        let (owner, step) = self.log_place(task);
+        let (owner, step) = self.log_owner(task);
         let child = (owner != Owner::from(task)).then_some(task);
         let record = |line: Logged| {
             let Logged { stream, at, text } = line;
@@ -114,13 +114,13 @@ impl Gateway {
 /// The log lines of one session.
 pub struct LogIntake {
     gateway: Arc<Gateway>,
-    known: BTreeMap<TaskId, Known>,
+    known: BTreeMap<TaskId, LoggingAttempt>,
     /// The last batch found no space within the time limit, so the next one does not wait.
     overloaded: bool,
 }
 
 /// An attempt that has logged before.
-struct Known {
+struct LoggingAttempt {
     token: u64,
     attempt: u32,
     /// Lines dropped since the last ones that were stored.
@@ -140,10 +140,10 @@ impl LogIntake {
             let Some(attempt) = self.gateway.attempt(task, log.token) else {
                 return tracing::debug!(%task, token = log.token, lines = log.lines.len(), "dropping logs of a stale attempt");
             };
-            if self.known.len() >= KNOWN_MAX {
+            if self.known.len() >= ATTEMPTS_MAX {
                 self.known.retain(|task, _| self.gateway.cluster.task(task).is_some());
             }
-            self.known.insert(task, Known { token: log.token, attempt, lost: 0 });
+            self.known.insert(task, LoggingAttempt { token: log.token, attempt, lost: 0 });
         }
         let Some(known) = self.known.get_mut(&task) else { return };
         let count = log.lines.len() as u64;
@@ -155,8 +155,8 @@ impl LogIntake {
             lines.insert(0, Logged { stream: LogStream::System, at, text });
         }
         let batch = self.gateway.batch(task, known.attempt, lines);
-        let within = if self.overloaded { Duration::ZERO } else { ROOM_WITHIN };
-        let taken = self.gateway.logs.append_in_turn(batch, within).await;
+        let within = if self.overloaded { Duration::ZERO } else { QUEUE_TIMEOUT };
+        let taken = self.gateway.logs.append_or_wait(batch, within).await;
         self.overloaded = taken.is_err();
         match taken {
             Ok(()) => known.lost = 0,

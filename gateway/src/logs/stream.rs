@@ -12,35 +12,38 @@ use tokio::time::{Instant, interval_at, sleep, timeout_at};
 use crate::{
     Gateway,
     http::{
-        call::Call, problem::Refusal, reply::Answered, sse, stream_buffer as outlet,
-        stream_buffer::StreamWriter,
+        call::Call,
+        problem::Refusal,
+        reply::Answered,
+        sse,
+        stream_buffer::{self, StreamWriter},
     },
-    logs::{Asked, Log},
-    task_logs::{Answer, Gathered, Places, Request, Wanted, ask, gather, merge_nodes},
+    logs::{Log, LogRequest},
+    task_logs::{Answer, Gathered, LineFilter, LogCursor, Request, ask, gather, merge_nodes},
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
 /// How long a node waits for new lines before it answers without any.
 const WAIT: Duration = Duration::from_secs(5);
 /// Answers that arrive within this time are merged, so that lines of several nodes are sorted by time.
-const TOGETHER: Duration = Duration::from_millis(30);
+const MERGE_WINDOW: Duration = Duration::from_millis(30);
 /// Pause before a node that did not answer is asked again.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Lines in one page.
 const PAGE: usize = 500;
 
 /// `GET /runs/{id}/logs/stream`
 pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
     refuse_pages(&call)?;
-    let asked = gateway.log_of_run(&call).await?;
-    follow(gateway, &call, asked)
+    let request = gateway.log_of_run(&call).await?;
+    follow(gateway, &call, request)
 }
 
 /// `GET /tasks/{id}/logs/stream`
 pub async fn of_task(gateway: Arc<Gateway>, call: Call) -> Answered {
     refuse_pages(&call)?;
-    let asked = gateway.log_of_task(&call).await?;
-    follow(gateway, &call, asked)
+    let request = gateway.log_of_task(&call).await?;
+    follow(gateway, &call, request)
 }
 
 fn refuse_pages(call: &Call) -> Result<(), Refusal> {
@@ -52,23 +55,24 @@ fn refuse_pages(call: &Call) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn follow(gateway: Arc<Gateway>, call: &Call, (log, mut wanted, mut places): Asked) -> Answered {
+fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
+    let LogRequest { log, mut wanted, mut cursor } = request;
     // `Last-Event-ID` takes precedence over the query, as it is newer when a client reconnects.
     if let Some(last) = call.text_header(headers::LAST_EVENT_ID)?.filter(|last| !last.is_empty()) {
         let wrong = |()| Refusal::bad_request("Last-Event-ID must be the id of an event of this stream");
-        places = last.parse().map_err(wrong)?;
+        cursor = last.parse().map_err(wrong)?;
         wanted.tail = false;
     }
     if !wanted.tail {
         wanted.limit = PAGE;
     }
-    let (pieces, mut body) = outlet::stream(gateway.streams.clone());
+    let (pieces, mut body) = stream_buffer::stream(gateway.streams.clone());
     let guard = gateway.metrics.sse_client();
     let follower = Follower {
         gateway,
         log,
         wanted,
-        places,
+        cursor,
         pieces,
         missing: BTreeSet::new(),
         asked: BTreeSet::new(),
@@ -82,14 +86,14 @@ fn follow(gateway: Arc<Gateway>, call: &Call, (log, mut wanted, mut places): Ask
 }
 
 /// The log's end was sent, or the reader disconnected or was disconnected.
-struct Over;
+struct StreamEnd;
 
 struct Follower {
     gateway: Arc<Gateway>,
     log: Log,
-    wanted: Wanted,
+    wanted: LineFilter,
     /// All lines before these positions were sent.
-    places: Places,
+    cursor: LogCursor,
     pieces: StreamWriter,
     /// Nodes that did not answer the last request.
     missing: BTreeSet<NodeId>,
@@ -102,20 +106,20 @@ impl Follower {
     async fn run(mut self) {
         let (draining, gone) = (self.gateway.draining(), self.pieces.gone());
         tokio::select! {
-            Over = self.follow() => {}
+            StreamEnd = self.follow() => {}
             () = draining => {}
             () = gone => {}
         }
     }
 
-    async fn follow(&mut self) -> Over {
+    async fn follow(&mut self) -> StreamEnd {
         if let Err(over) = self.send(sse::RETRY.to_owned()).await {
             return over;
         }
         loop {
             // Subscribed before the check, so an end between the two is not missed.
             let end = self.gateway.waiters.listen(self.log.subject).heard();
-            let Ok(ended) = self.gateway.log_has_ended(&self.log).await else { return Over };
+            let Ok(ended) = self.gateway.log_has_ended(&self.log).await else { return StreamEnd };
             if let Err(over) = self.catch_up(ended).await {
                 return over;
             }
@@ -123,12 +127,12 @@ impl Follower {
             let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
             loop {
                 self.ask_nodes();
-                let told = tokio::select! {
+                let sent = tokio::select! {
                     () = &mut end => break,
-                    Some(first) = self.answers.next() => self.tell(first).await,
+                    Some(first) = self.answers.next() => self.send_merged(first).await,
                     _ = heartbeat.tick() => self.send(": heartbeat\n\n".to_owned()).await,
                 };
-                if let Err(over) = told {
+                if let Err(over) = sent {
                     return over;
                 }
             }
@@ -136,18 +140,18 @@ impl Follower {
     }
 
     /// Sends the lines that are stored now. If the log has ended, sends its end, too.
-    async fn catch_up(&mut self, ended: bool) -> Result<(), Over> {
+    async fn catch_up(&mut self, ended: bool) -> Result<(), StreamEnd> {
         // Pending requests are dropped, as their lines are read here.
         (self.answers, self.asked) = (FuturesUnordered::new(), BTreeSet::new());
         loop {
             let (gateway, owners) = (&self.gateway, &self.log.owners);
             let gathered =
-                gather(&gateway.cluster, &gateway.logs, owners, &self.wanted, &mut self.places).await;
+                gather(&gateway.cluster, &gateway.logs, owners, &self.wanted, &mut self.cursor).await;
             (self.wanted.tail, self.wanted.limit) = (false, PAGE);
             let (more, missing) = (gathered.more, gathered.missing.clone());
             self.show(gathered, missing, ended).await?;
             if !more {
-                return if ended { Err(Over) } else { Ok(()) };
+                return if ended { Err(StreamEnd) } else { Ok(()) };
             }
         }
     }
@@ -158,10 +162,10 @@ impl Follower {
             if !self.asked.insert(node) {
                 continue;
             }
-            let after = self.places.on(node, &self.log.owners);
+            let after = self.cursor.on(node, &self.log.owners);
             let request = Request { after, wanted: self.wanted.clone(), wait: WAIT };
             let (cluster, logs) = (self.gateway.cluster.clone(), self.gateway.logs.clone());
-            let pause = if self.missing.contains(&node) { ASK_AGAIN } else { Duration::ZERO };
+            let pause = if self.missing.contains(&node) { RETRY_DELAY } else { Duration::ZERO };
             let answer = async move {
                 sleep(pause).await;
                 ask(cluster, logs, node, request).await
@@ -171,8 +175,8 @@ impl Follower {
     }
 
     /// Sends the lines of an answer, merged with the answers that arrive shortly after it.
-    async fn tell(&mut self, first: (NodeId, Option<Answer>)) -> Result<(), Over> {
-        let (mut answers, until) = (vec![first], Instant::now() + TOGETHER);
+    async fn send_merged(&mut self, first: (NodeId, Option<Answer>)) -> Result<(), StreamEnd> {
+        let (mut answers, until) = (vec![first], Instant::now() + MERGE_WINDOW);
         while let Ok(Some(answer)) = timeout_at(until, self.answers.next()).await {
             answers.push(answer);
         }
@@ -181,7 +185,7 @@ impl Follower {
             self.asked.remove(node);
             missing.remove(node);
         }
-        let gathered = merge_nodes(answers, &self.wanted, &mut self.places);
+        let gathered = merge_nodes(answers, &self.wanted, &mut self.cursor);
         missing.extend(&gathered.missing);
         self.show(gathered, missing, false).await
     }
@@ -192,7 +196,7 @@ impl Follower {
         mut gathered: Gathered,
         missing: BTreeSet<NodeId>,
         ended: bool,
-    ) -> Result<(), Over> {
+    ) -> Result<(), StreamEnd> {
         let news = !gathered.lines.is_empty() || missing != self.missing || (ended && !gathered.more);
         self.missing.clone_from(&missing);
         if !news {
@@ -200,22 +204,22 @@ impl Follower {
         }
         gathered.missing = missing;
         if self.gateway.load_part_names(&mut self.log, &gathered).await.is_err() {
-            return Err(Over);
+            return Err(StreamEnd);
         }
-        let page = self.log.show(&gathered, &self.places, ended);
+        let page = self.log.show(&gathered, &self.cursor, ended);
         self.send(sse::log_page(&page)).await
     }
 
-    async fn send(&mut self, text: String) -> Result<(), Over> {
+    async fn send(&mut self, text: String) -> Result<(), StreamEnd> {
         loop {
             match self.pieces.room(text.len(), 1, Instant::now() + HEARTBEAT).await {
-                Ok(Some(room)) => return self.pieces.send(room, text).map_err(|_| Over),
+                Ok(Some(room)) => return self.pieces.send(room, text).map_err(|_| StreamEnd),
                 Ok(None) => {}
-                Err(outlet::Over::Slow) => {
+                Err(stream_buffer::StreamEnd::Slow) => {
                     tracing::warn!("the reader of a log stream is too slow: closing the stream");
-                    return Err(Over);
+                    return Err(StreamEnd);
                 }
-                Err(outlet::Over::Gone) => return Err(Over),
+                Err(stream_buffer::StreamEnd::Gone) => return Err(StreamEnd),
             }
         }
     }

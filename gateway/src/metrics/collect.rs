@@ -7,7 +7,7 @@ use prometheus::{IntGauge, IntGaugeVec, TextEncoder};
 use crate::{
     Gateway,
     health::Report,
-    metrics::{Metrics, maker::MetricFactory},
+    metrics::{Metrics, factory::MetricFactory},
     replica::Census,
 };
 
@@ -130,7 +130,7 @@ impl Gauges {
         self.actions_paused.set(number(census.paused_actions.len()));
     }
 
-    fn examine(&self, report: &Report) {
+    fn set_health(&self, report: &Report) {
         let checks = report.checks.iter();
         show(&self.health, checks.map(|check| ([check.name.as_str()], i64::from(check.is_ok))));
     }
@@ -159,7 +159,7 @@ fn show<S: Ord + AsRef<str> + std::fmt::Debug, const LABELS: usize>(
 impl Metrics {
     /// All metrics in the text format of Prometheus.
     pub async fn render(&self, gateway: &Gateway) -> String {
-        self.look(gateway).await;
+        self.update_gauges(gateway).await;
         let mut text = String::new();
         if let Err(error) = TextEncoder::new().encode_utf8(&self.registry.gather(), &mut text) {
             tracing::error!(%error, "the metrics have no text form");
@@ -167,7 +167,7 @@ impl Metrics {
         text
     }
 
-    async fn look(&self, gateway: &Gateway) {
+    async fn update_gauges(&self, gateway: &Gateway) {
         let gauges = &self.gauges;
         let cluster = &gateway.cluster;
         if let Ok(census) = cluster.census().await {
@@ -202,7 +202,7 @@ impl Metrics {
         if let Some(memory) = gateway.memory() {
             gauges.memory_limit.set(number(memory.limit));
         }
-        gauges.examine(&gateway.health());
+        gauges.set_health(&gateway.health());
         let progress = cluster.replica().progress().await;
         gauges.applied.set(number(progress.applied));
         if let Some(committed) = progress.committed {

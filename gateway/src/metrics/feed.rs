@@ -9,7 +9,7 @@ use tokio::sync::broadcast;
 use crate::{
     metrics::{
         Metrics,
-        counted::Counted,
+        counters::EventCounters,
         tracker::{Rows, Tracker},
     },
     replica::Cluster,
@@ -25,15 +25,17 @@ impl Metrics {
         let mut tracker = Tracker::default();
         loop {
             match events.recv().await {
-                Ok(news) if !news.is_empty() => {
-                    news.iter().for_each(|one| hear(one, &mut tracker, &cluster, &self.counted));
+                Ok(batch) if !batch.is_empty() => {
+                    batch
+                        .iter()
+                        .for_each(|one| count_event(one, &mut tracker, &cluster, &self.event_counters));
                 }
                 Ok(_replaced) => {
-                    self.counted.missed(1);
+                    self.event_counters.missed(1);
                     tracker.forget();
                 }
                 Err(broadcast::error::RecvError::Lagged(entries)) => {
-                    self.counted.missed(entries);
+                    self.event_counters.missed(entries);
                     tracker.forget();
                 }
                 Err(broadcast::error::RecvError::Closed) => return,
@@ -42,8 +44,12 @@ impl Metrics {
     }
 }
 
-#[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
-pub(super) fn hear(recorded: &Recorded, tracker: &mut Tracker, rows: &impl Rows, counted: &Counted) {
+pub(super) fn count_event(
+    recorded: &Recorded,
+    tracker: &mut Tracker,
+    rows: &impl Rows,
+    event_counters: &EventCounters,
+) {
     let at = recorded.at;
     match &recorded.event {
         Event::RunCreated(create) => tracker.created(create, rows),
@@ -56,16 +62,16 @@ pub(super) fn hear(recorded: &Recorded, tracker: &mut Tracker, rows: &impl Rows,
             let seen = tracker.take_run(*run, rows);
             if seen.as_ref().is_none_or(|seen| seen.counts) {
                 let took = seen.as_ref().and_then(|seen| Some(at.since(seen.started?)));
-                counted.run_ended(seen.as_ref().and_then(|seen| seen.workflow()), *status, took);
+                event_counters.run_ended(seen.as_ref().and_then(|seen| seen.workflow()), *status, took);
             }
         }
         Event::EvaluationAwaited { run, point: EvalPoint::Step(step) } => {
-            tracker.step_began((*run, *step), at, false, rows);
+            tracker.step_began(*run, *step, at, false, rows);
         }
-        Event::StepStarted { run, step, .. } => tracker.step_began((*run, *step), at, true, rows),
-        Event::StepReturned { run, step, .. } => tracker.step_returned((*run, *step), at, counted),
+        Event::StepStarted { run, step, .. } => tracker.step_began(*run, *step, at, true, rows),
+        Event::StepReturned { run, step, .. } => tracker.step_returned(*run, *step, at, event_counters),
         Event::StepEnded { run, step, outcome } => {
-            tracker.step_ended((*run, *step), outcome, at, counted);
+            tracker.step_ended(*run, *step, outcome, at, event_counters);
         }
         Event::TaskCreated(task) => tracker.task_created(task),
         Event::DependencyCompleted { task, .. } | Event::TaskRequeued { task } => {
@@ -75,76 +81,22 @@ pub(super) fn hear(recorded: &Recorded, tracker: &mut Tracker, rows: &impl Rows,
         }
         Event::TaskAssigned { task, .. } => {
             if let Some(task) = tracker.task(*task, rows) {
-                task.assign(at, counted);
+                task.assign(at, event_counters);
             }
         }
         Event::AttemptFailed { task, retry_at, .. } => {
             if retry_at.is_some() {
-                counted.retried();
+                event_counters.retried();
             }
             if let Some(task) = tracker.task(*task, rows) {
-                task.attempt_failed(at, counted);
+                task.attempt_failed(at, event_counters);
             }
         }
         Event::TaskEnded { task, outcome } => {
-            counted.task_ended(outcome);
-            tracker.task_ended(task, outcome, at, counted);
+            event_counters.task_ended(outcome);
+            tracker.task_ended(task, outcome, at, event_counters);
         }
-        Event::StateChanged(_) => counted.state_written(),
-        Event::DefinitionAdded(_)
-        | Event::RunPaused { .. }
-        | Event::RunResumed { .. }
-        | Event::RunCancelRequested { .. }
-        | Event::RunTimedOut { .. }
-        | Event::RunWaits { .. }
-        | Event::RunContinued { .. }
-        | Event::StepHeld { .. }
-        | Event::EvaluationAwaited { point: EvalPoint::Outputs | EvalPoint::StepOutputs(_), .. }
-        | Event::StepDecided { .. }
-        | Event::TaskCancelRequested { .. }
-        | Event::ComponentRegistered(_)
-        | Event::ComponentConnected { .. }
-        | Event::SessionEnded { .. }
-        | Event::ComponentDisconnected { .. }
-        | Event::ComponentDraining(..)
-        | Event::DrainTimedOut(_)
-        | Event::ComponentDeregistered { .. }
-        | Event::ForEachStarted { .. }
-        | Event::ItemEnded { .. }
-        | Event::ItemsCollected { .. }
-        | Event::FailedAttemptOutput { .. }
-        | Event::StepStopping { .. }
-        | Event::TimeAwaited { .. }
-        | Event::SignalAwaited { .. }
-        | Event::ApprovalAwaited { .. }
-        | Event::MessageAwaited { .. }
-        | Event::ApprovalDecided { .. }
-        | Event::RunSignalled { .. }
-        | Event::SignalTaken { .. }
-        | Event::RunConcluding { .. }
-        | Event::RunReturned { .. }
-        | Event::HandlerEnded { .. }
-        | Event::HandlersDropped { .. }
-        | Event::Emitted { .. }
-        | Event::Configured(_)
-        | Event::TaskDeadLettered { .. }
-        | Event::DeadTaskRequeued { .. }
-        | Event::DeadTasksDropped { .. }
-        | Event::TaskPriorityChanged { .. }
-        | Event::ActionPaused { .. }
-        | Event::ActionResumed { .. }
-        | Event::DeadlockDetected { .. }
-        | Event::DeadlockResolved { .. }
-        | Event::RunsDeleted { .. }
-        | Event::TasksDeleted { .. }
-        | Event::EventAwaited { .. }
-        | Event::Snapshot(_)
-        | Event::Posted(..)
-        | Event::Message(_)
-        | Event::Trouble(_)
-        | Event::RulesRaised(_)
-        | Event::Workflow(_)
-        | Event::Cache(_)
-        | Event::Schedule(_) => {}
+        Event::StateChanged(_) => event_counters.state_written(),
+        _ => {}
     }
 }

@@ -2,14 +2,14 @@
 //! and the number of values per label is limited.
 
 mod collect;
-mod counted;
+mod counters;
+mod factory;
 mod feed;
-mod maker;
+mod label_values;
 mod storage;
 #[cfg(test)]
 mod tests;
 mod tracker;
-mod words;
 
 use std::{
     path::PathBuf,
@@ -27,7 +27,8 @@ use tokio::sync::watch;
 use warp::http::Method;
 
 use crate::metrics::{
-    collect::Gauges, counted::Counted, maker::MetricFactory, storage::Storage, words::Words,
+    collect::Gauges, counters::EventCounters, factory::MetricFactory, label_values::LabelValues,
+    storage::Storage,
 };
 
 pub struct Metrics {
@@ -39,13 +40,13 @@ pub struct Metrics {
     sse_clients: Arc<AtomicI64>,
     replies: HistogramVec,
     leader_changes: IntCounter,
-    counted: Counted,
+    event_counters: EventCounters,
     gauges: Gauges,
     storage: Storage,
-    actions: Words,
-    components: Words,
+    actions: LabelValues,
+    components: LabelValues,
     #[cfg(test)]
-    known: Vec<maker::Known>,
+    known: Vec<factory::MetricInfo>,
 }
 
 /// Counts an open event stream until it is dropped.
@@ -63,7 +64,7 @@ impl Metrics {
         let make = MetricFactory::default();
         make.version();
         make.process();
-        let actions = Words::default();
+        let actions = LabelValues::default();
         let http_requests =
             make.counters("orc_http_requests_total", "Answered requests.", &["route", "method", "status"]);
         let http_duration =
@@ -78,7 +79,7 @@ impl Metrics {
         );
         let leader_changes =
             make.counter("orc_raft_leader_changes_total", "Leaders seen since this node started.");
-        let (counted, gauges) = (Counted::new(&make, actions.clone()), Gauges::new(&make));
+        let (event_counters, gauges) = (EventCounters::new(&make, actions.clone()), Gauges::new(&make));
         let (registry, _known) = make.finish();
         Metrics {
             registry,
@@ -89,11 +90,11 @@ impl Metrics {
             sse_clients: Arc::default(),
             replies,
             leader_changes,
-            counted,
+            event_counters,
             gauges,
             storage: Storage::new(data_dir),
             actions,
-            components: Words::default(),
+            components: LabelValues::default(),
             #[cfg(test)]
             known: _known,
         }

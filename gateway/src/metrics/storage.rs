@@ -32,8 +32,8 @@ impl Storage {
             return bytes;
         }
         let folder = self.folder.clone();
-        let looked = orc_runtime::blocking(move || taken(&folder)).await;
-        let bytes = looked.unwrap_or_else(|_| known.map_or(0, |(_, bytes)| bytes));
+        let measured = orc_runtime::blocking(move || disk_usage(&folder)).await;
+        let bytes = measured.unwrap_or_else(|_| known.map_or(0, |(_, bytes)| bytes));
         *self.known.lock() = Some((Instant::now(), bytes));
         bytes
     }
@@ -41,7 +41,7 @@ impl Storage {
 
 /// The size of all files below a folder. Hard links, which snapshots share with the state, count once. Files
 /// that are deleted meanwhile are ignored.
-fn taken(folder: &Path) -> u64 {
+fn disk_usage(folder: &Path) -> u64 {
     let (mut open, mut seen, mut bytes) = (vec![folder.to_owned()], BTreeSet::new(), 0);
     while let Some(folder) = open.pop() {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {

@@ -11,8 +11,8 @@ use uuid::Uuid;
 
 use crate::metrics::{
     Metrics,
-    feed::hear,
-    maker::Known,
+    factory::MetricInfo,
+    feed::count_event,
     tracker::{Rows, Tracker},
 };
 
@@ -21,13 +21,13 @@ const OWN: TaskId = TaskId::Single(Uuid::from_u128(2));
 const STEP: TaskId = TaskId::Step(RUN, 0);
 
 /// A workflow `train` with one task `fit`, and the stored run and task.
-struct Scene {
+struct Fixture {
     definition: Arc<Definition>,
     run: Option<Arc<Run>>,
     task: Option<Arc<Task>>,
 }
 
-impl Rows for Scene {
+impl Rows for Fixture {
     fn definition(&self, _: &DefinitionId) -> Option<Arc<Definition>> {
         Some(self.definition.clone())
     }
@@ -54,21 +54,21 @@ fn retry() -> Retry {
     }
 }
 
-fn scene() -> Scene {
+fn fixture() -> Fixture {
     let kind = StepKind::Task { action: "fit".into(), config: Json::null(), templated: false };
     let steps = vec![StepDef::new("fit", kind, retry())];
     let definition = Arc::new(Definition::new(DefinitionId([1; 16]), "train", steps));
-    Scene { definition, run: None, task: None }
+    Fixture { definition, run: None, task: None }
 }
 
 /// Processes events at intervals of one second and returns the resulting lines of metrics.
-fn heard(scene: &Scene, events: Vec<Event>) -> BTreeSet<String> {
+fn metrics_after(fixture: &Fixture, events: Vec<Event>) -> BTreeSet<String> {
     let (metrics, mut tracker) = (Metrics::new(PathBuf::new()), Tracker::default());
     for (seq, event) in (1..).zip(events) {
         let recorded = Recorded { seq, rev: seq, at: Timestamp(1_000 * seq), event };
-        hear(&recorded, &mut tracker, scene, &metrics.counted);
+        count_event(&recorded, &mut tracker, fixture, &metrics.event_counters);
     }
-    assert_eq!(tracker.remembered(), 0, "ended work is forgotten");
+    assert_eq!(tracker.tracked_count(), 0, "ended work is forgotten");
     let text = TextEncoder::new().encode_to_string(&metrics.registry.gather()).expect("text");
     text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
 }
@@ -133,7 +133,7 @@ fn a_recovered_step_is_measured_and_counted() {
         ended(),
     ];
     check(
-        &heard(&scene(), events),
+        &metrics_after(&fixture(), events),
         &[
             r#"orc_workflow_runs_total{status="completed",workflow="train"} 1"#,
             "orc_workflow_run_duration_seconds_sum 7",
@@ -151,7 +151,7 @@ fn a_recovered_step_is_measured_and_counted() {
 fn a_task_without_attempts_left_counts_as_not_recovered() {
     let failure = || StepOutcome::Failed(Failure::new("BROKEN", "it broke"));
     let attempts = [assigned(OWN), failed(OWN, true), assigned(OWN), failed(OWN, false)];
-    let lines = heard(&scene(), task(attempts, failure()));
+    let lines = metrics_after(&fixture(), task(attempts, failure()));
     check(
         &lines,
         &[
@@ -163,9 +163,12 @@ fn a_task_without_attempts_left_counts_as_not_recovered() {
     );
     let is_recovery = |line: &String| line.starts_with("orc_error_recoveries_total");
     let neither = [
-        heard(&scene(), task([assigned(OWN)], StepOutcome::Completed(Json::null()))),
-        heard(&scene(), task([], failure())),
-        heard(&scene(), task([assigned(OWN), failed(OWN, true)], StepOutcome::Cancelled("stop".into()))),
+        metrics_after(&fixture(), task([assigned(OWN)], StepOutcome::Completed(Json::null()))),
+        metrics_after(&fixture(), task([], failure())),
+        metrics_after(
+            &fixture(),
+            task([assigned(OWN), failed(OWN, true)], StepOutcome::Cancelled("stop".into())),
+        ),
     ];
     for lines in neither {
         assert!(!lines.iter().any(is_recovery), "{lines:#?}");
@@ -174,16 +177,16 @@ fn a_task_without_attempts_left_counts_as_not_recovered() {
 
 #[test]
 fn runs_that_started_earlier_are_loaded_from_the_state() {
-    let mut scene = scene();
+    let mut fixture = fixture();
     let mut run =
-        Run::created(&CreateRun::new(RUN, DefinitionId([1; 16])), &scene.definition, Timestamp(0), 1);
+        Run::created(&CreateRun::new(RUN, DefinitionId([1; 16])), &fixture.definition, Timestamp(0), 1);
     run.started_at = Some(Timestamp(0));
     run.steps[0].started_at = Some(Timestamp(500));
-    scene.run = Some(Arc::new(run));
-    scene.task =
+    fixture.run = Some(Arc::new(run));
+    fixture.task =
         Some(Arc::new(Task { failures: 1, ..Task::queued(STEP, "fit".into(), retry(), Timestamp(500)) }));
     check(
-        &heard(&scene, vec![assigned(STEP), step_ended(), ended()]),
+        &metrics_after(&fixture, vec![assigned(STEP), step_ended(), ended()]),
         &[
             r#"orc_workflow_runs_total{status="completed",workflow="train"} 1"#,
             "orc_workflow_run_duration_seconds_sum 3",
@@ -193,24 +196,24 @@ fn runs_that_started_earlier_are_loaded_from_the_state() {
         ],
     );
     check(
-        &heard(&Scene { run: None, ..scene }, vec![ended()]),
+        &metrics_after(&Fixture { run: None, ..fixture }, vec![ended()]),
         &[r#"orc_workflow_runs_total{status="completed",workflow="unknown"} 1"#],
     );
 }
 
 #[test]
 fn items_and_handlers_are_parts_of_their_run() {
-    let lines = heard(&scene(), vec![created(Some(Role::Item { step: 0, index: 3 })), ended()]);
+    let lines = metrics_after(&fixture(), vec![created(Some(Role::Item { step: 0, index: 3 })), ended()]);
     assert!(!lines.iter().any(|line| line.starts_with("orc_workflow_runs_total")), "{lines:#?}");
-    let lines = heard(&scene(), vec![created(Some(Role::Step(0))), ended()]);
+    let lines = metrics_after(&fixture(), vec![created(Some(Role::Step(0))), ended()]);
     check(&lines, &[r#"orc_workflow_runs_total{status="completed",workflow="train"} 1"#]);
 }
 
 #[test]
 fn the_documentation_has_every_metric_and_no_other() {
-    let documented: BTreeSet<Known> =
+    let documented: BTreeSet<MetricInfo> =
         include_str!("../../../docs/reference/metrics.md").lines().filter_map(row).collect();
-    let made: BTreeSet<Known> = Metrics::new(PathBuf::new())
+    let made: BTreeSet<MetricInfo> = Metrics::new(PathBuf::new())
         .known
         .into_iter()
         .map(|mut known| {
@@ -218,13 +221,13 @@ fn the_documentation_has_every_metric_and_no_other() {
             known
         })
         .collect();
-    let only = |these: &BTreeSet<Known>, those| these.difference(those).cloned().collect::<Vec<_>>();
+    let only = |these: &BTreeSet<MetricInfo>, those| these.difference(those).cloned().collect::<Vec<_>>();
     assert_eq!(only(&made, &documented), [], "not in docs/reference/metrics.md, or otherwise there");
     assert_eq!(only(&documented, &made), [], "only in docs/reference/metrics.md");
 }
 
 /// Parses a row of the table in the documentation: name, type, labels, meaning.
-fn row(line: &str) -> Option<Known> {
+fn row(line: &str) -> Option<MetricInfo> {
     let cells: Vec<&str> = line.strip_prefix('|')?.split('|').map(str::trim).collect();
     let name = cells.first()?.strip_prefix('`')?.strip_suffix('`')?.to_owned();
     let kind = ["counter", "gauge", "histogram"].into_iter().find(|kind| kind == cells.get(1).unwrap_or(&""));
@@ -232,5 +235,5 @@ fn row(line: &str) -> Option<Known> {
         cells.get(2)?.split(',').map(|label| label.trim().trim_matches('`').to_owned()).collect();
     labels.retain(|label| !label.is_empty());
     labels.sort();
-    Some(Known { name, kind: kind.expect("a type"), labels })
+    Some(MetricInfo { name, kind: kind.expect("a type"), labels })
 }

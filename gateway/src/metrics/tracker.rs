@@ -8,7 +8,7 @@ use orc_domain::{
     StepKind, StepOutcome, Task, TaskId, Timestamp,
 };
 
-use crate::{metrics::counted::Counted, replica::Cluster};
+use crate::{metrics::counters::EventCounters, replica::Cluster};
 
 /// The maximum number of tracked runs, and of tracked tasks without a run. Others are counted but not timed.
 const TRACKED_MAX: usize = 50_000;
@@ -52,7 +52,7 @@ pub(super) struct TrackedRun {
 }
 
 struct TrackedStep {
-    place: StepIx,
+    step_index: StepIx,
     started: Timestamp,
     task: Option<TrackedTask>,
 }
@@ -67,10 +67,11 @@ pub(super) struct TrackedTask {
 
 impl TrackedRun {
     fn of(row: &Run, rows: &impl Rows) -> TrackedRun {
-        let task = |place| rows.task(&TaskId::Step(row.id, place)).map(|task| TrackedTask::of(&task));
+        let task =
+            |step_index| rows.task(&TaskId::Step(row.id, step_index)).map(|task| TrackedTask::of(&task));
         let steps = (0..).zip(&row.steps).filter(|(_, step)| !step.status.is_terminal());
-        let seen = steps.filter_map(|(place, step)| {
-            Some(TrackedStep { place, started: step.started_at?, task: task(place) })
+        let seen = steps.filter_map(|(step_index, step)| {
+            Some(TrackedStep { step_index, started: step.started_at?, task: task(step_index) })
         });
         TrackedRun {
             definition: rows.definition(&row.definition),
@@ -85,12 +86,12 @@ impl TrackedRun {
         self.definition.as_ref().map(|definition| &*definition.name)
     }
 
-    fn definition_of(&self, place: StepIx) -> Option<&StepDef> {
-        self.definition.as_ref()?.block(self.block).get(usize::from(place))
+    fn definition_of(&self, step_index: StepIx) -> Option<&StepDef> {
+        self.definition.as_ref()?.block(self.block).get(usize::from(step_index))
     }
 
-    fn step(&mut self, place: StepIx) -> Option<&mut TrackedStep> {
-        self.steps.iter_mut().find(|step| step.place == place)
+    fn step(&mut self, step_index: StepIx) -> Option<&mut TrackedStep> {
+        self.steps.iter_mut().find(|step| step.step_index == step_index)
     }
 }
 
@@ -123,47 +124,47 @@ impl TrackedTask {
         self.queued = at;
     }
 
-    pub(super) fn assign(&mut self, at: Timestamp, counted: &Counted) {
-        counted.assigned(&self.action, at.since(self.queued));
+    pub(super) fn assign(&mut self, at: Timestamp, event_counters: &EventCounters) {
+        event_counters.assigned(&self.action, at.since(self.queued));
         self.assigned = Some(at);
     }
 
-    pub(super) fn attempt_failed(&mut self, at: Timestamp, counted: &Counted) {
-        self.attempt_ended(at, counted);
+    pub(super) fn attempt_failed(&mut self, at: Timestamp, event_counters: &EventCounters) {
+        self.attempt_ended(at, event_counters);
         self.failed = true;
         self.queued = at;
     }
 
-    fn attempt_ended(&mut self, at: Timestamp, counted: &Counted) {
+    fn attempt_ended(&mut self, at: Timestamp, event_counters: &EventCounters) {
         if let Some(assigned) = self.assigned.take() {
-            counted.attempt_ended(&self.action, at.since(assigned));
+            event_counters.attempt_ended(&self.action, at.since(assigned));
         }
     }
 
     /// Counts a recovery or a final failure. A cancelled task is neither.
-    fn ended(mut self, how: End, at: Timestamp, counted: &Counted) {
-        self.attempt_ended(at, counted);
+    fn ended(mut self, how: End, at: Timestamp, event_counters: &EventCounters) {
+        self.attempt_ended(at, event_counters);
         match how {
-            End::Well if self.failed => counted.recovery(true),
-            End::Badly if self.failed => counted.recovery(false),
-            End::Well | End::Badly | End::Otherwise => {}
+            End::Succeeded if self.failed => event_counters.recovery(true),
+            End::Failed if self.failed => event_counters.recovery(false),
+            End::Succeeded | End::Failed | End::Abandoned => {}
         }
     }
 }
 
 #[derive(Clone, Copy)]
 enum End {
-    Well,
-    Badly,
-    Otherwise,
+    Succeeded,
+    Failed,
+    Abandoned,
 }
 
 impl From<&StepOutcome> for End {
     fn from(outcome: &StepOutcome) -> End {
         match outcome {
-            StepOutcome::Completed(_) => End::Well,
-            StepOutcome::Failed(_) | StepOutcome::TimedOut(_) => End::Badly,
-            StepOutcome::Skipped { .. } | StepOutcome::Cancelled(_) => End::Otherwise,
+            StepOutcome::Completed(_) => End::Succeeded,
+            StepOutcome::Failed(_) | StepOutcome::TimedOut(_) => End::Failed,
+            StepOutcome::Skipped { .. } | StepOutcome::Cancelled(_) => End::Abandoned,
         }
     }
 }
@@ -207,44 +208,53 @@ impl Tracker {
     /// Records that a step has left `pending`. `work` says whether its task, if it has one, is in the queue.
     pub(super) fn step_began(
         &mut self,
-        (run, place): (RunId, StepIx),
+        run: RunId,
+        step_index: StepIx,
         at: Timestamp,
         work: bool,
         rows: &impl Rows,
     ) {
         let Some(run) = self.run(run, rows) else { return };
-        let action = run.definition_of(place).and_then(|def| action_of(&def.kind)).filter(|_| work);
+        let action = run.definition_of(step_index).and_then(|def| action_of(&def.kind)).filter(|_| work);
         let task = action.map(|action| TrackedTask::queued(action, at));
-        match run.step(place) {
+        match run.step(step_index) {
             Some(step) => step.task = step.task.take().or(task),
-            None => run.steps.push(TrackedStep { place, started: at, task }),
+            None => run.steps.push(TrackedStep { step_index, started: at, task }),
         }
     }
 
     /// Records that the task of a step has returned its result.
-    pub(super) fn step_returned(&mut self, (run, place): (RunId, StepIx), at: Timestamp, counted: &Counted) {
-        let step = self.runs.get_mut(&run).and_then(|run| run.step(place));
+    pub(super) fn step_returned(
+        &mut self,
+        run: RunId,
+        step_index: StepIx,
+        at: Timestamp,
+        event_counters: &EventCounters,
+    ) {
+        let step = self.runs.get_mut(&run).and_then(|run| run.step(step_index));
         if let Some(task) = step.and_then(|step| step.task.take()) {
-            task.ended(End::Well, at, counted);
+            task.ended(End::Succeeded, at, event_counters);
         }
     }
 
     pub(super) fn step_ended(
         &mut self,
-        (run, place): (RunId, StepIx),
+        run: RunId,
+        step_index: StepIx,
         outcome: &StepOutcome,
         at: Timestamp,
-        counted: &Counted,
+        event_counters: &EventCounters,
     ) {
         let Some(run) = self.runs.get_mut(&run) else { return };
-        let Some(found) = run.steps.iter().position(|step| step.place == place) else { return };
+        let Some(found) = run.steps.iter().position(|step| step.step_index == step_index) else { return };
         let step = run.steps.swap_remove(found);
         if let Some(task) = step.task {
-            task.ended(outcome.into(), at, counted);
+            task.ended(outcome.into(), at, event_counters);
         }
-        if let (false, Some(def)) = (matches!(outcome, StepOutcome::Skipped { .. }), run.definition_of(place))
+        if let (false, Some(def)) =
+            (matches!(outcome, StepOutcome::Skipped { .. }), run.definition_of(step_index))
         {
-            counted.step_ended(def.kind.name(), at.since(step.started));
+            event_counters.step_ended(def.kind.name(), at.since(step.started));
         }
     }
 
@@ -256,8 +266,8 @@ impl Tracker {
 
     /// An active task, loaded from the state if it is not tracked yet.
     pub(super) fn task(&mut self, id: TaskId, rows: &impl Rows) -> Option<&mut TrackedTask> {
-        if let Some((run, place)) = id.step() {
-            return self.run(run, rows)?.step(place)?.task.as_mut();
+        if let Some((run, step_index)) = id.step() {
+            return self.run(run, rows)?.step(step_index)?.task.as_mut();
         }
         if !self.tasks.contains_key(&id) {
             let row = rows.task(&id).filter(|row| !row.status.is_terminal())?;
@@ -274,15 +284,15 @@ impl Tracker {
         id: &TaskId,
         outcome: &StepOutcome,
         at: Timestamp,
-        counted: &Counted,
+        event_counters: &EventCounters,
     ) {
         if let Some(task) = self.tasks.remove(id) {
-            task.ended(outcome.into(), at, counted);
+            task.ended(outcome.into(), at, event_counters);
         }
     }
 
     #[cfg(test)]
-    pub(super) fn remembered(&self) -> usize {
+    pub(super) fn tracked_count(&self) -> usize {
         self.runs.len() + self.tasks.len()
     }
 }

@@ -23,13 +23,13 @@ const CENSUS_AGE_MAX: Duration = Duration::from_millis(100);
 const HOLDERS_MAX: usize = 5;
 
 /// A count that several callers wait for; none once the node is stopping.
-type Counting = Shared<BoxFuture<'static, Option<Arc<Census>>>>;
+type PendingCensus = Shared<BoxFuture<'static, Option<Arc<Census>>>>;
 
 /// The last count, with the time at which it began.
 #[derive(Default)]
-pub(super) struct Counted(Mutex<Option<(Instant, Counting)>>);
+pub(super) struct CensusCache(Mutex<Option<(Instant, PendingCensus)>>);
 
-impl Counted {
+impl CensusCache {
     /// The last count, or a new one if that is too old. Concurrent callers share a count, and it completes
     /// even if some of them stall.
     async fn get(
@@ -37,15 +37,15 @@ impl Counted {
         count: impl Future<Output = Result<Census, ReadError>> + Send + 'static,
     ) -> Result<Arc<Census>, ReadError> {
         let counting = {
-            let mut counted = self.0.lock();
-            let usable = |(at, counting): &&(Instant, Counting)| {
+            let mut census_cache = self.0.lock();
+            let usable = |(at, counting): &&(Instant, PendingCensus)| {
                 counting.peek().is_none_or(|census| census.is_some() && at.elapsed() < CENSUS_AGE_MAX)
             };
-            match counted.as_ref().filter(usable) {
+            match census_cache.as_ref().filter(usable) {
                 Some((_, counting)) => counting.clone(),
                 None => {
                     let counting = async { count.await.ok().map(Arc::new) }.boxed().shared();
-                    counted.insert((Instant::now(), counting)).1.clone()
+                    census_cache.insert((Instant::now(), counting)).1.clone()
                 }
             }
         };
@@ -128,7 +128,7 @@ impl Cluster {
     /// Counts of runs, tasks and slots, renewed at most ten times a second.
     pub async fn census(&self) -> Result<Arc<Census>, ReadError> {
         let reader = self.reader().clone();
-        self.counted.get(async move { reader.inspect(Census::of).await }).await
+        self.census_cache.get(async move { reader.inspect(Census::of).await }).await
     }
 
     /// The queued tasks that wait for components.
@@ -148,7 +148,7 @@ mod tests {
 
     #[tokio::test]
     async fn concurrent_callers_share_one_count() {
-        let (counted, counts) = (Counted::default(), Arc::new(AtomicU32::new(0)));
+        let (census_cache, counts) = (CensusCache::default(), Arc::new(AtomicU32::new(0)));
         let count = || {
             let counts = counts.clone();
             async move {
@@ -158,12 +158,13 @@ mod tests {
             }
         };
         // This caller starts the count, and is then never polled again.
-        let mut idle = Box::pin(counted.get(count()));
+        let mut idle = Box::pin(census_cache.get(count()));
         assert!((&mut idle).now_or_never().is_none());
-        let told = timeout(Duration::from_secs(10), join_all((0..1_000).map(|_| counted.get(count())))).await;
-        let told = told.expect("the other callers receive the count");
-        let first = told[0].as_ref().expect("a count");
-        let same = told.iter().flatten().filter(|census| Arc::ptr_eq(census, first)).count();
+        let results =
+            timeout(Duration::from_secs(10), join_all((0..1_000).map(|_| census_cache.get(count())))).await;
+        let results = results.expect("the other callers receive the count");
+        let first = results[0].as_ref().expect("a count");
+        let same = results.iter().flatten().filter(|census| Arc::ptr_eq(census, first)).count();
         // Callers after 100 ms get a new count.
         assert!(
             same > 1 && counts.load(Ordering::Relaxed) < 100,

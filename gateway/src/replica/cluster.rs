@@ -4,23 +4,24 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_domain::{
-    ActionBacklog, ActionName, ClusterConfig, Component, ComponentId, DeadTask, Definition, DefinitionId,
-    Following, ForEachItems, ForEachItemsKey, Idempotency, KeyRecord, NodeId, Recorded, Rules, Run, RunId,
-    Schedule, ScheduleId, State, StateKey, StepIx, Task, TaskId, Timestamp, Unavailable, VersionRecord,
-    Workflow, WorkflowName, WorkflowVersion,
+    ActionBacklog, ActionName, CHUNK_ITEMS, ClusterConfig, Component, ComponentId, DeadMessage, DeadTask,
+    Definition, DefinitionId, DeleteEnded, Following, ForEachItems, ForEachItemsKey, Idempotency, KeyRecord,
+    MessageId, NodeId, QueuedMessage, Recorded, Role, Rules, Run, RunId, Schedule, ScheduleId, Snapshot,
+    State, StateKey, StepIx, Task, TaskId, Timestamp, Unavailable, VersionRecord, Work, Workflow,
+    WorkflowName, WorkflowVersion,
 };
 use orc_raft::{
     error::ReadError,
     replica::{Leadership, Replica},
-    store::{EventPage, Events, EventsError, Found, Query, StateReader},
+    store::{EventPage, Events, EventsError, Found, KeyDifference, Keys, Query, StateReader},
     types::LogId,
 };
 use tokio::sync::{broadcast, watch};
 
-use crate::replica::census::Counted;
+use crate::replica::census::CensusCache;
 
 /// How long a caller may wait for a log index to be applied on this node.
-const APPLIED_WITHIN: Duration = Duration::from_secs(5);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Versions of a state key in one answer.
 const VERSIONS_MAX: usize = 10_000;
 
@@ -30,13 +31,13 @@ pub struct Cluster {
     replica: Replica,
     leadership: watch::Receiver<Leadership>,
     applied: watch::Receiver<Option<LogId>>,
-    pub(super) counted: Arc<Counted>,
+    pub(super) census_cache: Arc<CensusCache>,
 }
 
 impl Cluster {
     pub fn new(replica: Replica) -> Cluster {
         let (leadership, applied) = (replica.leadership(), replica.reader().applied());
-        Cluster { replica, leadership, applied, counted: Arc::default() }
+        Cluster { replica, leadership, applied, census_cache: Arc::default() }
     }
 
     pub fn replica(&self) -> &Replica {
@@ -83,7 +84,7 @@ impl Cluster {
         if self.applied() >= rev {
             return Ok(());
         }
-        self.replica.wait_applied(rev, APPLIED_WITHIN).await
+        self.replica.wait_applied(rev, APPLY_TIMEOUT).await
     }
 
     /// Whether an earlier call with this idempotency key was accepted.
@@ -101,9 +102,9 @@ impl Cluster {
         &self,
         node: NodeId,
         request: Vec<u8>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Vec<u8>, Unavailable> {
-        self.replica.ask(node, request, patience).await
+        self.replica.ask(node, request, timeout).await
     }
 
     pub(super) fn reader(&self) -> &StateReader {
@@ -146,12 +147,12 @@ impl Cluster {
         action: Option<ActionName>,
         limit: usize,
     ) -> Result<(Vec<TaskId>, usize), ReadError> {
-        let look = move |state: &State| {
-            let meant = |dead: &DeadTask| action.as_ref().is_none_or(|action| dead.action == *action);
-            let all = || state.dead.iter().filter(|(_, dead)| meant(dead)).map(|(task, _)| *task);
+        let select = move |state: &State| {
+            let is_selected = |dead: &DeadTask| action.as_ref().is_none_or(|action| dead.action == *action);
+            let all = || state.dead.iter().filter(|(_, dead)| is_selected(dead)).map(|(task, _)| *task);
             (all().take(limit).collect(), all().count())
         };
-        self.reader().inspect(look).await
+        self.reader().inspect(select).await
     }
 }
 
@@ -336,4 +337,171 @@ impl Cluster {
     pub fn first_seq(&self) -> u64 {
         self.reader().first_seq()
     }
+}
+
+impl Cluster {
+    /// All named snapshots, oldest first.
+    pub fn snapshots(&self) -> Vec<Arc<Snapshot>> {
+        self.reader().snapshots()
+    }
+
+    /// Up to `limit` keys that have a value, now or in the snapshot with this number.
+    pub async fn keys_at(
+        &self,
+        number: Option<u64>,
+        wanted: Keys,
+        limit: usize,
+    ) -> Result<Vec<Arc<KeyRecord>>, ReadError> {
+        self.reader().keys_at(number, wanted, limit).await
+    }
+
+    /// Up to `limit` keys that differ between a snapshot and a later one, or now.
+    pub async fn key_differences(
+        &self,
+        numbers: (u64, Option<u64>),
+        wanted: Keys,
+        limit: usize,
+    ) -> Result<Vec<KeyDifference>, ReadError> {
+        self.reader().key_differences(numbers, wanted, limit).await
+    }
+
+    /// Passes every key that has a value to `with`, in order, until it returns false. `None` marks the end.
+    pub async fn each_key(
+        &self,
+        number: Option<u64>,
+        wanted: Keys,
+        with: impl FnMut(Option<KeyRecord>) -> bool + Send + 'static,
+    ) -> Result<(), ReadError> {
+        self.reader().each_key(number, wanted, with).await
+    }
+
+    /// A durable message in a queue.
+    pub fn message(&self, id: MessageId) -> Option<Arc<QueuedMessage>> {
+        self.reader().message(id)
+    }
+
+    /// Up to `limit` durable messages in the queue of a component, in order, beginning with the number
+    /// `from`.
+    pub fn messages(&self, component: &ComponentId, from: u64, limit: usize) -> Vec<Arc<QueuedMessage>> {
+        self.reader().messages(component, from, limit)
+    }
+
+    /// A durable message in the dead-letter list.
+    pub fn dead_message(&self, id: MessageId) -> Option<Arc<DeadMessage>> {
+        self.reader().dead_message(id)
+    }
+
+    /// Up to `limit` messages in the dead-letter list older than `before`, newest first.
+    pub fn dead_messages(
+        &self,
+        before: Option<MessageId>,
+        limit: usize,
+        filter: impl Fn(&DeadMessage) -> bool,
+    ) -> Vec<Arc<DeadMessage>> {
+        self.reader().dead_messages(before, limit, filter)
+    }
+}
+
+/// Earlier runs searched for the items of a step that was taken over.
+const ORIGINS_MAX: usize = 100;
+
+enum RowToDelete {
+    Run(RunId),
+    ForEach(ForEachItemsKey),
+}
+
+impl Cluster {
+    /// The child runs of a run with their roles, oldest first. They include the children of steps taken over
+    /// from an earlier run, although those belong to the earlier run.
+    pub async fn children_of(&self, run: &Run) -> Result<BTreeMap<RunId, Role>, ReadError> {
+        let handlers = run.handling.iter().flat_map(|handling| &handling.started);
+        let mut children: BTreeMap<RunId, Role> =
+            handlers.map(|(job, child)| (*child, Role::Handler(*job))).collect();
+        for (step, state) in (0..).zip(&run.steps) {
+            if let Some(Work::Child(child)) = state.work.as_deref() {
+                children.insert(*child, Role::Step(step));
+            }
+        }
+        for key in item_row_keys(run) {
+            let (_, step, number) = key;
+            let Some(chunk) = self.find_fan(key).await? else { continue };
+            let items = (u32::from(number) * CHUNK_ITEMS..).zip(&chunk.items);
+            let started = items.filter_map(|(index, item)| Some((index, item.run?)));
+            children.extend(started.map(|(index, child)| (child, Role::Item { step, index })));
+        }
+        Ok(children)
+    }
+
+    /// The run whose rows have the items of a step, and their number. It is an earlier run if the step was
+    /// taken over.
+    pub async fn run_with_items(
+        &self,
+        run: &Run,
+        step_index: StepIx,
+    ) -> Result<Option<(RunId, u32)>, ReadError> {
+        let mut earlier_one: Option<Arc<Run>> = None;
+        for _ in 0..ORIGINS_MAX {
+            let at = earlier_one.as_deref().unwrap_or(run);
+            let work = at.steps.get(usize::from(step_index)).and_then(|step| step.work.as_deref());
+            let Some(Work::ForEach(fan)) = work else { return Ok(None) };
+            if fan.total == 0 || self.chunk(at.id, step_index, 0).await?.is_some() {
+                return Ok(Some((at.id, fan.total)));
+            }
+            let Some(earlier) = at.earlier else { return Ok(None) };
+            let Some(earlier) = self.find_run(earlier.run).await? else { return Ok(None) };
+            earlier_one = Some(earlier);
+        }
+        Ok(None)
+    }
+
+    /// A row of items.
+    pub async fn chunk(
+        &self,
+        run: RunId,
+        step_index: StepIx,
+        number: u32,
+    ) -> Result<Option<Arc<ForEachItems>>, ReadError> {
+        let Ok(number) = u16::try_from(number) else { return Ok(None) };
+        self.find_fan((run, step_index, number)).await
+    }
+
+    /// The commands that delete ended runs with their parts, to be proposed in order. Parts go before the
+    /// rows that refer to them, so that an interrupted deletion can be repeated.
+    pub async fn deletion(&self, runs: &[RunId]) -> Result<Vec<DeleteEnded>, ReadError> {
+        let (mut to_delete, mut open) = (Vec::new(), runs.to_vec());
+        while let Some(id) = open.pop() {
+            to_delete.push(RowToDelete::Run(id));
+            // The command for a live run is rejected, so its parts must not be deleted before.
+            let Some(run) = self.find_run(id).await?.filter(|run| run.status.is_terminal()) else { continue };
+            to_delete.extend(item_row_keys(&run).map(RowToDelete::ForEach));
+            for child in self.children_of(&run).await?.into_keys() {
+                let own = |child: &Run| child.parent.as_ref().is_some_and(|parent| parent.run == id);
+                if self.find_run(child).await?.is_some_and(|child| own(&child)) {
+                    open.push(child);
+                }
+            }
+        }
+        to_delete.reverse();
+        let mut commands = Vec::new();
+        for rows in to_delete.chunks(DeleteEnded::MAX) {
+            let mut command = DeleteEnded::default();
+            for row in rows {
+                match row {
+                    RowToDelete::Run(run) => command.runs.push(*run),
+                    RowToDelete::ForEach(fan) => command.fans.push(*fan),
+                }
+            }
+            commands.push(command);
+        }
+        Ok(commands)
+    }
+}
+
+/// The keys of the rows with items of a run's steps.
+fn item_row_keys(run: &Run) -> impl Iterator<Item = ForEachItemsKey> {
+    (0..).zip(&run.steps).flat_map(move |(step, state)| {
+        let total = if let Some(Work::ForEach(fan)) = state.work.as_deref() { fan.total } else { 0 };
+        let rows = u16::try_from(total.div_ceil(CHUNK_ITEMS)).unwrap_or(u16::MAX);
+        (0..rows).map(move |number| (run.id, step, number))
+    })
 }

@@ -3,9 +3,7 @@
 mod catalog;
 mod census;
 mod cluster;
-mod parts;
 mod rules;
-mod stored;
 
 pub use crate::replica::catalog::Catalog;
 pub use crate::replica::catalog::CatalogError;

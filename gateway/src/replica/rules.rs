@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::replica::Cluster;
 
 /// Time for a member to answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The format of the question between nodes.
 #[derive(Debug, Serialize, Deserialize)]
@@ -95,7 +95,7 @@ pub async fn raise(cluster: &Cluster, proposer: &ProposerHandle, agreed: Rules) 
 /// The newest rules that a member supports; none if its program does not know the question.
 async fn ask(cluster: &Cluster, node: NodeId) -> Result<Option<Rules>, Unavailable> {
     let question = serde_json::to_vec(&Question::KnownRules {}).expect("a question has only string keys");
-    let bytes = cluster.ask(node, question, ANSWER_WITHIN).await?;
+    let bytes = cluster.ask(node, question, RESPONSE_TIMEOUT).await?;
     let answer = serde_json::from_slice::<Answer>(&bytes).ok();
     // A number that this program does not know belongs to newer rules.
     Ok(answer.map(|answer| Rules::numbered(answer.known_rules).unwrap_or(Rules::LATEST)))

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::http::problem::Refusal;
 
 /// Errors listed in one answer.
-const MISTAKES_MAX: usize = 20;
+const ERRORS_MAX: usize = 20;
 
 /// Checks data against the `form` of a request, if it has one. An invalid schema accepts any data, since the
 /// approver cannot correct it.
@@ -20,21 +20,21 @@ pub fn check(request: &Json, data: Option<&Raw>) -> Result<(), Refusal> {
     let Ok(validator) = options.build(form) else { return Ok(()) };
     let data = data.map_or(Ok(Value::Null), |data| serde_json::from_str(data.get()));
     let data = data.map_err(|error| Refusal::bad_request(error.to_string()))?;
-    let mistakes: Vec<ProblemError> = validator
+    let violations: Vec<ProblemError> = validator
         .iter_errors(&data)
-        .take(MISTAKES_MAX)
-        .map(|mistake| ProblemError {
-            pointer: format!("/data{}", mistake.instance_path()),
+        .take(ERRORS_MAX)
+        .map(|violation| ProblemError {
+            pointer: format!("/data{}", violation.instance_path()),
             line: None,
             column: None,
-            detail: mistake.to_string(),
+            detail: violation.to_string(),
         })
         .collect();
-    if mistakes.is_empty() {
+    if violations.is_empty() {
         return Ok(());
     }
     let refusal = Refusal::new(codes::VALIDATION_FAILED, "the data does not fit the form of the approval");
-    Err(refusal.errors(mistakes).hint("GET /api/v1/approvals shows the form as `request.form`"))
+    Err(refusal.errors(violations).hint("GET /api/v1/approvals shows the form as `request.form`"))
 }
 
 #[cfg(test)]

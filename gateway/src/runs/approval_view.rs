@@ -29,13 +29,13 @@ impl FromStr for ApprovalId {
 }
 
 /// The approval that a step waits for, if any.
-pub fn approval(run: &Run, definition: &Definition, place: StepIx) -> Option<ApprovalView> {
-    let step = run.steps.get(usize::from(place)).filter(|step| step.status == StepStatus::Waiting)?;
+pub fn approval(run: &Run, definition: &Definition, step_index: StepIx) -> Option<ApprovalView> {
+    let step = run.steps.get(usize::from(step_index)).filter(|step| step.status == StepStatus::Waiting)?;
     let Some(Work::Approval(request)) = step.work.as_deref() else { return None };
-    let def = definition.block(run.block).get(usize::from(place))?;
+    let def = definition.block(run.block).get(usize::from(step_index))?;
     let StepKind::Approval { approvers, .. } = &def.kind else { return None };
     Some(ApprovalView {
-        id: ApprovalId(run.id, place).to_string(),
+        id: ApprovalId(run.id, step_index).to_string(),
         run_id: run.id.to_string(),
         workflow: run.workflow.to_string(),
         step: def.id.to_string(),

@@ -32,7 +32,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
         Some(ApprovalId(run, step)) => (run, step.saturating_add(1)),
         None => (RunId(Uuid::nil()), 0),
     };
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let mut found = gateway.cluster.approvals(from, limit + 1).await?;
     let more = found.len() > limit;
     found.truncate(limit);
@@ -76,7 +76,7 @@ impl Gateway {
     /// Checks the data of a positive decision against the form. If the step does not wait for an approval,
     /// the domain rejects the command.
     async fn check_form(&self, call: &Call, id: ApprovalId, data: Option<&Raw>) -> Result<(), Refusal> {
-        self.fresh(call).await?;
+        self.await_consistency(call).await?;
         let run = self.cluster.run(&id.0);
         let step = run.as_ref().and_then(|run| run.steps.get(usize::from(id.1)));
         match step.filter(|step| step.status == StepStatus::Waiting).and_then(|step| step.work.as_deref()) {
@@ -91,7 +91,7 @@ impl Gateway {
         let id: ApprovalId = call.param("id")?.parse().map_err(unknown)?;
         let ApprovalId(run, step) = id;
         let body: Decide = call.json_or_default()?;
-        let by = who(call, body.by.as_deref())?;
+        let by = approver(call, body.by.as_deref())?;
         let comment = body.comment.as_deref();
         if comment.is_some_and(|comment| comment.len() > 4_096) {
             return Err(Refusal::invalid("/comment", "a comment has at most 4096 bytes"));
@@ -126,7 +126,7 @@ impl Gateway {
 }
 
 /// Who decides: `by` in the body, else the `Orc-User` header, else `anonymous`.
-fn who(call: &Call, body: Option<&str>) -> Result<String, Refusal> {
+fn approver(call: &Call, body: Option<&str>) -> Result<String, Refusal> {
     let by = body.or(call.text_header(headers::ORC_USER)?).unwrap_or("anonymous");
     match by.len() {
         1..=256 => Ok(by.to_owned()),

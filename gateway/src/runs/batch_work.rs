@@ -23,11 +23,11 @@ use crate::{Gateway, http::problem::Refusal, render::time};
 /// Unfinished batches on one node.
 const RUNNING_MAX: usize = 8;
 /// Batches on one node, with the finished ones that can still be read.
-const KEPT_MAX: usize = 100;
+const RETAINED_MAX: usize = 100;
 /// Commands proposed concurrently.
-const STEP: usize = 64;
+const IN_FLIGHT_MAX: usize = 64;
 /// Runs that one command deletes.
-const DELETE_STEP: usize = 256;
+const DELETE_CHUNK: usize = 256;
 /// Attempts to propose a command while the cluster is unavailable, and the pause between them.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(500);
@@ -36,7 +36,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub struct Batches(Mutex<VecDeque<Arc<Batch>>>);
 
-pub struct Wanted {
+pub struct BatchRequest {
     pub action: BatchAction,
     /// The filter that selected the runs, for display.
     pub filter: RunFilter,
@@ -48,7 +48,7 @@ pub struct Wanted {
 
 pub struct Batch {
     id: String,
-    wanted: Wanted,
+    wanted: BatchRequest,
     /// More runs match than a batch may have.
     pub more: bool,
     matched: u64,
@@ -95,7 +95,7 @@ impl Batches {
                 .hint("wait until one has ended, or ask another node")
                 .retry_after(Duration::from_secs(5)));
         }
-        if batches.len() >= KEPT_MAX
+        if batches.len() >= RETAINED_MAX
             && let Some(oldest) = batches.iter().position(|batch| batch.has_ended())
         {
             batches.remove(oldest);
@@ -133,15 +133,15 @@ impl Batch {
         self.progress.lock().end.is_some()
     }
 
-    fn count(&self, asked: u64, outcome: Result<(), Trouble>) {
+    fn count(&self, asked: u64, outcome: Result<(), CommandError>) {
         let mut progress = self.progress.lock();
         match outcome {
             Ok(()) => progress.changed += asked,
-            Err(Trouble::Refused(why)) => {
+            Err(CommandError::Refused(why)) => {
                 progress.refused += asked;
                 progress.last_error = Some(why);
             }
-            Err(Trouble::Unavailable(why)) => {
+            Err(CommandError::Unavailable(why)) => {
                 progress.failed += asked;
                 progress.last_error = Some(why);
             }
@@ -164,7 +164,7 @@ impl Batch {
     }
 }
 
-enum Trouble {
+enum CommandError {
     /// The domain rejected the command.
     Refused(String),
     /// No attempt got an answer from the cluster.
@@ -172,7 +172,11 @@ enum Trouble {
 }
 
 impl Gateway {
-    pub fn begin(self: Arc<Self>, wanted: Wanted, runs: Vec<RunId>) -> Result<Arc<Batch>, Refusal> {
+    pub fn start_batch(
+        self: Arc<Self>,
+        wanted: BatchRequest,
+        runs: Vec<RunId>,
+    ) -> Result<Arc<Batch>, Refusal> {
         let batch = Arc::new(Batch {
             id: format!("bat_{}-{}", Uuid::now_v7().simple(), self.cluster.node().0),
             more: wanted.more,
@@ -185,14 +189,14 @@ impl Gateway {
         self.batches.add(batch.clone())?;
         tokio::spawn({
             let batch = batch.clone();
-            async move { self.carry_out(&batch, &runs).await }
+            async move { self.execute_batch(&batch, &runs).await }
         });
         Ok(batch)
     }
 
-    async fn carry_out(&self, batch: &Batch, runs: &[RunId]) {
+    async fn execute_batch(&self, batch: &Batch, runs: &[RunId]) {
         let deletes = batch.wanted.action == BatchAction::Delete;
-        for chunk in runs.chunks(if deletes { DELETE_STEP } else { STEP }) {
+        for chunk in runs.chunks(if deletes { DELETE_CHUNK } else { IN_FLIGHT_MAX }) {
             if batch.stopped.load(Ordering::Relaxed) {
                 break;
             }
@@ -211,25 +215,25 @@ impl Gateway {
         progress.end = Some((status, self.cluster.now()));
     }
 
-    async fn change_one_run(&self, batch: &Batch, run: RunId) -> Result<(), Trouble> {
+    async fn change_one_run(&self, batch: &Batch, run: RunId) -> Result<(), CommandError> {
         match (batch.command(run), &batch.wanted.action) {
-            (Some(command), _) => self.ask(None, command).await,
+            (Some(command), _) => self.propose_with_retries(None, command).await,
             (None, BatchAction::Retry) => self.retry_one(batch, run).await,
             (None, _) => self.delete(&[run]).await,
         }
     }
 
     /// Deletes runs with their child runs.
-    async fn delete(&self, runs: &[RunId]) -> Result<(), Trouble> {
-        let unavailable = |error: ReadError| Trouble::Unavailable(error.to_string());
+    async fn delete(&self, runs: &[RunId]) -> Result<(), CommandError> {
+        let unavailable = |error: ReadError| CommandError::Unavailable(error.to_string());
         for delete in self.cluster.deletion(runs).await.map_err(unavailable)? {
-            self.ask(None, Command::DeleteEnded(delete)).await?;
+            self.propose_with_retries(None, Command::DeleteEnded(delete)).await?;
         }
         Ok(())
     }
 
-    async fn retry_one(&self, batch: &Batch, run: RunId) -> Result<(), Trouble> {
-        let refused = |refusal: Refusal| Trouble::Refused(refusal.detail().to_owned());
+    async fn retry_one(&self, batch: &Batch, run: RunId) -> Result<(), CommandError> {
+        let refused = |refusal: Refusal| CommandError::Refused(refusal.detail().to_owned());
         self.has_room().map_err(refused)?;
         let (create, definition) = self.plan_retry(run, true).await.map_err(refused)?;
         // The same key at each attempt, so that a run is retried once. It derives from the caller's key, so a
@@ -240,19 +244,23 @@ impl Gateway {
         };
         let same = Idempotency { key, request: 0 };
         let create = CreateRun { body: Some(definition), ..create };
-        self.ask(Some(same), Command::CreateRun(Box::new(create))).await
+        self.propose_with_retries(Some(same), Command::CreateRun(Box::new(create))).await
     }
 
-    async fn ask(&self, idempotency: Option<Idempotency>, command: Command) -> Result<(), Trouble> {
+    async fn propose_with_retries(
+        &self,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<(), CommandError> {
         let mut attempt = 0;
         loop {
             attempt += 1;
             match self.propose(idempotency, command.clone()).await {
                 Ok(outcome) => {
-                    return outcome.result.map(|_| ()).map_err(|why| Trouble::Refused(why.to_string()));
+                    return outcome.result.map(|_| ()).map_err(|why| CommandError::Refused(why.to_string()));
                 }
                 Err(refusal) if attempt >= ATTEMPTS || refusal.code() == codes::SHUTTING_DOWN => {
-                    return Err(Trouble::Unavailable(refusal.detail().to_owned()));
+                    return Err(CommandError::Unavailable(refusal.detail().to_owned()));
                 }
                 Err(_) => tokio::time::sleep(PAUSE).await,
             }
@@ -262,5 +270,5 @@ impl Gateway {
 
 fn combined_key(IdempotencyKey(call): &IdempotencyKey, run: RunId) -> IdempotencyKey {
     let digest = Sha256::new().chain_update(call).chain_update(run.0.as_bytes()).finalize();
-    IdempotencyKey(std::array::from_fn(|place| digest[place]))
+    IdempotencyKey(std::array::from_fn(|position| digest[position]))
 }

@@ -16,8 +16,8 @@ use crate::{
         search::Parameters,
     },
     runs::{
-        batch_work::{Batch, Wanted},
-        text_within_bounds,
+        batch_work::{Batch, BatchRequest},
+        checked_reason,
     },
 };
 use orc_workflow::definition::suggest::did_you_mean;
@@ -30,20 +30,20 @@ const PAGE: usize = 500;
 pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: StartBatch = call.json()?;
     let query = query(&gateway, &body)?;
-    let reason = text_within_bounds(body.reason.as_deref())?;
+    let reason = checked_reason(body.reason.as_deref())?;
     let idempotency = call.idempotency()?;
     if let Some(known) = idempotency.and_then(|idempotency| gateway.batches.started_by(&idempotency)) {
         let known = known?;
         return accepted(&known, known.more).map(|reply| reply.replayed(true));
     }
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let (runs, more) = gateway.matching(query).await?;
     let matched = u64::try_from(runs.len()).unwrap_or(u64::MAX);
     if body.dry_run {
         return Ok(Reply::json(&BatchStarted { id: None, matched, more }));
     }
-    let wanted = Wanted { action: body.action, filter: body.filter, reason, idempotency, more };
-    let batch = gateway.clone().begin(wanted, runs)?;
+    let wanted = BatchRequest { action: body.action, filter: body.filter, reason, idempotency, more };
+    let batch = gateway.clone().start_batch(wanted, runs)?;
     accepted(&batch, more)
 }
 

@@ -27,7 +27,7 @@ const ITEMS: [&str; 4] = ["running", "failed", "timed_out", "cancelled"];
 /// `GET /tasks/{id}/explain`
 pub async fn task(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.task_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let task = gateway.task(id).await?;
     Ok(Reply::json(&gateway.explain_task(task, DEPTH_MAX).await?))
 }
@@ -35,19 +35,19 @@ pub async fn task(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /runs/{id}/explain`
 pub async fn run(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
     let (view, definition) =
         (gateway.show_run(&run).await?, gateway.cluster.find_definition(run.definition).await?);
     let steps = definition.as_deref().map_or(&[][..], |definition| definition.block(run.block));
-    let mut told = explain::run(&view, steps);
-    for (place, step) in (0..).zip(&view.steps).filter(|(_, step)| step.items.is_some()) {
-        if let Some(part) = told.because.iter_mut().find(|part| part.id == step.id) {
-            let items = gateway.items_of(&run, place, (0, ITEMS_MAX), &ITEMS.map(str::to_owned)).await?;
+    let mut explanation = explain::run(&view, steps);
+    for (step_index, step) in (0..).zip(&view.steps).filter(|(_, step)| step.items.is_some()) {
+        if let Some(part) = explanation.because.iter_mut().find(|part| part.id == step.id) {
+            let items = gateway.items_of(&run, step_index, 0, ITEMS_MAX, &ITEMS.map(str::to_owned)).await?;
             part.because = items.iter().map(|item| explain::item(&step.id, item)).collect();
         }
     }
-    Ok(Reply::json(&told))
+    Ok(Reply::json(&explanation))
 }
 
 impl Gateway {

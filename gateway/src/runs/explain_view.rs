@@ -29,7 +29,8 @@ pub fn task(view: &TaskView, because: Vec<Explanation>) -> Explanation {
             view.status.as_str(),
             view.waiting_for.as_ref(),
             view.error.as_ref(),
-            (&attempts, view.component.as_deref()),
+            &attempts,
+            view.component.as_deref(),
         ),
         waiting_for: view.waiting_for.clone(),
         error: view.error.clone(),
@@ -55,7 +56,7 @@ pub fn run(view: &RunView, steps: &[StepDef]) -> Explanation {
     let none = Attempts { started: 0, lost: 0, of: &[] };
     let summary = match view.conclusion.as_deref() {
         Some("gated") => format!("it completed: {}, what followed was skipped", gate(view, steps)),
-        _ => summary(view.status.as_str(), view.waiting_for.as_ref(), view.error.as_ref(), (&none, None)),
+        _ => summary(view.status.as_str(), view.waiting_for.as_ref(), view.error.as_ref(), &none, None),
     };
     Explanation {
         id: view.id.clone(),
@@ -114,7 +115,8 @@ fn step(view: &StepView) -> Explanation {
             view.status.as_str(),
             view.waiting_for.as_ref(),
             view.error.as_ref(),
-            (&attempts, view.component.as_deref()),
+            &attempts,
+            view.component.as_deref(),
         ),
         waiting_for: view.waiting_for.clone(),
         error: view.error.clone(),
@@ -150,7 +152,8 @@ fn summary(
     status: &str,
     waiting: Option<&WaitingFor>,
     error: Option<&ErrorBody>,
-    (attempts, component): (&Attempts<'_>, Option<&str>),
+    attempts: &Attempts<'_>,
+    component: Option<&str>,
 ) -> String {
     let why = error.map(|error| format!(": {}: {}", error.code, error.message)).unwrap_or_default();
     if let Some(waiting) = waiting {
@@ -247,11 +250,14 @@ mod tests {
     #[test]
     fn a_summary_counts_the_attempts() {
         let error = ErrorBody::new("FLAKY", "it broke");
-        let told = |status, started, lost| {
-            summary(status, None, Some(&error), (&Attempts { started, lost, of: &[] }, None))
+        let explanation = |status, started, lost| {
+            summary(status, None, Some(&error), &Attempts { started, lost, of: &[] }, None)
         };
-        assert_eq!(told("failed", 3, 1), "it failed after 3 attempts, 1 of them lost: FLAKY: it broke");
-        assert_eq!(told("timed_out", 0, 0), "it timed out: FLAKY: it broke");
-        assert_eq!(told("cancelled", 0, 0), "it was cancelled: FLAKY: it broke");
+        assert_eq!(
+            explanation("failed", 3, 1),
+            "it failed after 3 attempts, 1 of them lost: FLAKY: it broke"
+        );
+        assert_eq!(explanation("timed_out", 0, 0), "it timed out: FLAKY: it broke");
+        assert_eq!(explanation("cancelled", 0, 0), "it was cancelled: FLAKY: it broke");
     }
 }

@@ -21,13 +21,13 @@ pub async fn children(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: PageQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let cursor = paging::cursor::<RunId>(query.cursor.as_deref())?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
     let definition = gateway.cluster.find_definition(run.definition).await?;
     let children = gateway.cluster.children_of(&run).await?;
     let mut items = Vec::new();
     let mut next_cursor = None;
-    for (child, as_what) in children.into_iter().rev() {
+    for (child, child_role) in children.into_iter().rev() {
         if cursor.is_some_and(|cursor| child >= cursor) {
             continue;
         }
@@ -41,7 +41,7 @@ pub async fn children(gateway: Arc<Gateway>, call: Call) -> Answered {
             parent.or(child.earlier.map(|earlier| earlier.run)) == Some(id)
         };
         if let Some(child) = gateway.cluster.find_run(child).await?.filter(of_this) {
-            let role = role(as_what, &run, definition.as_deref());
+            let role = role(child_role, &run, definition.as_deref());
             items.push(ChildView { run: summary(&child, gateway.cluster.now()), role });
         }
     }
@@ -51,7 +51,7 @@ pub async fn children(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /runs/{id}/graph`
 pub async fn graph(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
     let definition = gateway.cluster.find_definition(run.definition).await?;
     let steps = definition.as_deref().map_or(&[][..], |definition| definition.block(run.block));

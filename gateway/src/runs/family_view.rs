@@ -13,26 +13,28 @@ use crate::{
 };
 
 /// The id of a step in its definition; if that has been deleted, `step_` and the index.
-pub fn step_id(run: &Run, definition: Option<&Definition>, place: StepIx) -> String {
-    let def = definition.and_then(|definition| definition.block(run.block).get(usize::from(place)));
-    def.map_or_else(|| format!("step_{place}"), |def| def.id.to_string())
+pub fn step_id(run: &Run, definition: Option<&Definition>, step_index: StepIx) -> String {
+    let def = definition.and_then(|definition| definition.block(run.block).get(usize::from(step_index)));
+    def.map_or_else(|| format!("step_{step_index}"), |def| def.id.to_string())
 }
 
 /// The role of a child run in its parent.
 pub fn role(role: Role, parent: &Run, definition: Option<&Definition>) -> RoleView {
-    let step = |place| Some(step_id(parent, definition, place));
+    let step = |step_index| Some(step_id(parent, definition, step_index));
     match role {
-        Role::Item { step: place, index } => {
-            RoleView { step: step(place), index: Some(index), handler: None }
+        Role::Item { step: step_index, index } => {
+            RoleView { step: step(step_index), index: Some(index), handler: None }
         }
-        Role::Step(place) => RoleView { step: step(place), ..RoleView::default() },
-        Role::Handler(job) => {
-            RoleView { step: undone(job).and_then(step), index: None, handler: Some(job.name().to_owned()) }
-        }
+        Role::Step(step_index) => RoleView { step: step(step_index), ..RoleView::default() },
+        Role::Handler(job) => RoleView {
+            step: compensated_step(job).and_then(step),
+            index: None,
+            handler: Some(job.name().to_owned()),
+        },
     }
 }
 
-fn undone(job: Job) -> Option<StepIx> {
+fn compensated_step(job: Job) -> Option<StepIx> {
     match job {
         Job::Compensate(step) => Some(step),
         Job::OnFailure | Job::OnCancel | Job::Finally => None,
@@ -40,8 +42,8 @@ fn undone(job: Job) -> Option<StepIx> {
 }
 
 /// The parent of a run; `around` is the parent's row, if it still exists.
-pub fn parent(parent: &Parent, around: Option<(&Run, Option<&Definition>)>) -> ParentView {
-    let role = around.map(|(run, definition)| role(parent.role, run, definition)).unwrap_or_default();
+pub fn parent(parent: &Parent, parent_row: Option<(&Run, Option<&Definition>)>) -> ParentView {
+    let role = parent_row.map(|(run, definition)| role(parent.role, run, definition)).unwrap_or_default();
     ParentView { run_id: parent.run.to_string(), role }
 }
 
@@ -60,19 +62,20 @@ pub fn handlers(run: &Run, definition: Option<&Definition>) -> Vec<HandlerView> 
     let started = run.handling.iter().flat_map(|handling| &handling.started);
     let view = |(job, child): &(Job, orc_domain::RunId)| HandlerView {
         kind: job.name().to_owned(),
-        step: undone(*job).map(|step| step_id(run, definition, step)),
+        step: compensated_step(*job).map(|step| step_id(run, definition, step)),
         run_id: child.to_string(),
     };
     started.map(view).collect()
 }
 
 /// Adds the details of a step that has no task, such as its child run or approval.
-pub fn add_work(view: &mut StepView, run: &Run, place: StepIx) {
-    let step = &run.steps[usize::from(place)];
+pub fn add_work(view: &mut StepView, run: &Run, step_index: StepIx) {
+    let step = &run.steps[usize::from(step_index)];
     let waits = step.status == Status::Waiting;
     match step.work.as_deref() {
-        Some(Work::ForEach(fan)) => {
-            let (total, running, ended, failed) = (fan.total, fan.running, fan.ended, fan.failed);
+        Some(Work::ForEach(progress)) => {
+            let (total, running, ended, failed) =
+                (progress.total, progress.running, progress.ended, progress.failed);
             // `Gateway::show_run` counts the cancelled items from their rows.
             view.items = Some(ItemCounts { total, running, ended, failed, cancelled: 0 });
         }
@@ -80,7 +83,7 @@ pub fn add_work(view: &mut StepView, run: &Run, place: StepIx) {
         Some(Work::Signal(name)) if waits => view.signal = Some(name.to_string()),
         Some(Work::Event(wait)) if waits => view.event = Some(wait.kind.to_string()),
         Some(Work::Approval(request)) if waits => {
-            view.approval_id = Some(ApprovalId(run.id, place).to_string());
+            view.approval_id = Some(ApprovalId(run.id, step_index).to_string());
             view.request = Some(raw(request));
         }
         Some(Work::Signal(_) | Work::Approval(_) | Work::Message(_) | Work::Event(_)) | None => {}

@@ -3,7 +3,6 @@
 pub mod approval_form;
 pub mod approval_view;
 pub mod approvals;
-pub mod awaiting_view;
 pub mod batch_work;
 pub mod batches;
 pub mod explain;
@@ -38,9 +37,9 @@ use crate::{
     },
     render,
     runs::{
-        view::{Shown, summary},
+        view::{RunDetails, summary},
         waiters::Subject,
-        waiting_view::Surroundings,
+        waiting_view::WaitContext,
     },
     tasks::create::PAYLOAD_MAX,
 };
@@ -51,7 +50,7 @@ pub const WAIT: (Duration, Duration) = (Duration::from_secs(30), Duration::from_
 /// `GET /runs/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
     Ok(Reply::json(&gateway.show_run(&run).await?))
 }
@@ -63,7 +62,7 @@ pub async fn steps(gateway: Arc<Gateway>, call: Call) -> Answered {
         items: Vec<StepView>,
     }
     let id = call.run_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
     Ok(Reply::json(&Steps { items: gateway.show_run(&run).await?.steps }))
 }
@@ -73,11 +72,11 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     let query: WaitQuery = call.query()?;
     let deadline = Instant::now() + wait_time(query.timeout);
-    gateway.reach(&call).await?;
+    gateway.await_min_index(&call).await?;
     if gateway.cluster.find_run(id).await?.is_none() {
-        gateway.fresh(&call).await?;
+        gateway.await_consistency(&call).await?;
     }
-    Ok(Reply::json(&gateway.run_at_its_end(&call, id, deadline).await?))
+    Ok(Reply::json(&gateway.wait_for_run(&call, id, deadline).await?))
 }
 
 /// The requested time to wait, up to the maximum.
@@ -91,15 +90,15 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (parameters, now) = (Parameters::from(&query), gateway.cluster.now());
     parameters.check::<Run>()?;
     let search = parameters.query::<Run>(now)?;
-    gateway.fresh(&call).await?;
-    let found = gateway.cluster.list_runs(search).await?;
-    let (around, mut idle) = (gateway.surroundings().await?, BTreeSet::new());
-    for run in &found.0.rows {
-        if gateway.awaits_worker(run, &around).await? {
+    gateway.await_consistency(&call).await?;
+    let (found, total) = gateway.cluster.list_runs(search).await?;
+    let (context, mut idle) = (gateway.wait_context().await?, BTreeSet::new());
+    for run in &found.rows {
+        if gateway.awaits_worker(run, &context).await? {
             idle.insert(run.id);
         }
     }
-    parameters.page(&call, found, |run| -> RunSummary {
+    parameters.page(&call, found, total, |run| -> RunSummary {
         RunSummary { awaits_worker: idle.contains(&run.id), ..summary(run, now) }
     })
 }
@@ -107,7 +106,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `DELETE /runs/{id}`: removes an ended run with its child runs.
 pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = call.run_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     // An earlier call with the same idempotency key may have deleted the run.
     if let Err(refusal) = gateway.run(run).await
         && !gateway.was_answered(&call).await?
@@ -127,28 +126,28 @@ pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn cancel(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = call.run_id()?;
     let reason = reason(&call, "cancelled by a user")?;
-    gateway.steer(&call, Command::CancelRun { run, reason }).await
+    gateway.control_run(&call, Command::CancelRun { run, reason }).await
 }
 
 /// `POST /runs/{id}/pause`
 pub async fn pause(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = call.run_id()?;
     let _: Reason = call.json_or_default()?;
-    gateway.steer(&call, Command::PauseRun { run }).await
+    gateway.control_run(&call, Command::PauseRun { run }).await
 }
 
 /// `POST /runs/{id}/resume`
 pub async fn resume(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = call.run_id()?;
     let _: Reason = call.json_or_default()?;
-    gateway.steer(&call, Command::ResumeRun { run }).await
+    gateway.control_run(&call, Command::ResumeRun { run }).await
 }
 
 /// `POST /runs/{id}/terminate`
 pub async fn terminate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = call.run_id()?;
     let reason = reason(&call, "terminated by a user")?;
-    gateway.steer(&call, Command::TerminateRun { run, reason }).await
+    gateway.control_run(&call, Command::TerminateRun { run, reason }).await
 }
 
 /// `POST /runs/{id}/signals/{name}`: the body becomes the output of the step that waits for the signal.
@@ -159,7 +158,7 @@ pub async fn signal(gateway: Arc<Gateway>, call: Call) -> Answered {
         return Err(Refusal::bad_request("a signal's name has at most 128 bytes"));
     }
     let data = within(data.as_ref().map_or("null", |data| data.get()), "a signal's data")?;
-    gateway.steer(&call, Command::SignalRun { run, name: Text::from(name), data }).await
+    gateway.control_run(&call, Command::SignalRun { run, name: Text::from(name), data }).await
 }
 
 /// JSON for a log entry; refused if it is too long.
@@ -175,11 +174,11 @@ pub fn within(json: &str, what: &str) -> Result<Json, Refusal> {
 /// The caller's reason, or the default.
 pub fn reason(call: &Call, otherwise: &str) -> Result<Text, Refusal> {
     let body: Reason = call.json_or_default()?;
-    Ok(text_within_bounds(body.reason.as_deref())?.unwrap_or_else(|| otherwise.into()))
+    Ok(checked_reason(body.reason.as_deref())?.unwrap_or_else(|| otherwise.into()))
 }
 
 /// Limits the length of a reason.
-pub fn text_within_bounds(reason: Option<&str>) -> Result<Option<Text>, Refusal> {
+pub fn checked_reason(reason: Option<&str>) -> Result<Option<Text>, Refusal> {
     match reason {
         Some(text) if text.len() > 4_096 => {
             Err(Refusal::invalid("/reason", "a reason has at most 4096 bytes"))
@@ -190,7 +189,7 @@ pub fn text_within_bounds(reason: Option<&str>) -> Result<Option<Text>, Refusal>
 }
 
 impl Gateway {
-    async fn steer(&self, call: &Call, command: Command) -> Answered {
+    async fn control_run(&self, call: &Call, command: Command) -> Answered {
         let accepted = self.command(call, command).await?;
         let Answer::Run { id, status } = accepted.answer else { return Err(unexpected(&accepted.answer)) };
         let changed = RunChanged { id: id.to_string(), status: render::run_status(status) };
@@ -198,12 +197,7 @@ impl Gateway {
     }
 
     /// Waits until the run has ended. Returns its current state at the deadline, or when this node stops.
-    pub async fn run_at_its_end(
-        &self,
-        call: &Call,
-        id: RunId,
-        deadline: Instant,
-    ) -> Result<RunView, Refusal> {
+    pub async fn wait_for_run(&self, call: &Call, id: RunId, deadline: Instant) -> Result<RunView, Refusal> {
         let mut draining = std::pin::pin!(self.draining());
         loop {
             let woken = self.waiters.listen(Subject::Run(id));
@@ -219,7 +213,7 @@ impl Gateway {
             };
             if timeout_at(deadline, waits).await != Ok(true) {
                 // This node may not have applied the run's end yet.
-                self.fresh(call).await?;
+                self.await_consistency(call).await?;
                 return self.show_run(&*self.run(id).await?).await;
             }
         }
@@ -237,11 +231,11 @@ impl Gateway {
     fn awaits_worker<'a>(
         &'a self,
         run: &'a Run,
-        around: &'a Surroundings,
+        context: &'a WaitContext,
     ) -> BoxFuture<'a, Result<bool, Refusal>> {
         async move {
             let mut waits = false;
-            for (place, step) in (0..).zip(&run.steps) {
+            for (step_index, step) in (0..).zip(&run.steps) {
                 let is_at_work = matches!(step.status, StepStatus::Running | StepStatus::Evaluating);
                 if run.status != RunStatus::Running || !(is_at_work || step.status == StepStatus::Waiting) {
                     continue;
@@ -249,12 +243,12 @@ impl Gateway {
                 waits = match step.work.as_deref() {
                     None => self
                         .cluster
-                        .task(&TaskId::Step(run.id, place))
-                        .is_some_and(|task| around.lacks_worker(&task)),
-                    Some(Work::Child(child)) => self.child_awaits_worker(*child, around).await?,
+                        .task(&TaskId::Step(run.id, step_index))
+                        .is_some_and(|task| context.lacks_worker(&task)),
+                    Some(Work::Child(child)) => self.child_awaits_worker(*child, context).await?,
                     // All running items need the same workers, so one of them is enough.
-                    Some(Work::ForEach(_)) => match self.running_item(run, place).await? {
-                        Some(item) => self.child_awaits_worker(item, around).await?,
+                    Some(Work::ForEach(_)) => match self.running_item(run, step_index).await? {
+                        Some(item) => self.child_awaits_worker(item, context).await?,
                         None => false,
                     },
                     Some(Work::Signal(_) | Work::Approval(_) | Work::Message(_) | Work::Event(_)) => false,
@@ -268,9 +262,9 @@ impl Gateway {
         .boxed()
     }
 
-    async fn child_awaits_worker(&self, child: RunId, around: &Surroundings) -> Result<bool, Refusal> {
+    async fn child_awaits_worker(&self, child: RunId, context: &WaitContext) -> Result<bool, Refusal> {
         match self.cluster.find_run(child).await? {
-            Some(child) => self.awaits_worker(&child, around).await,
+            Some(child) => self.awaits_worker(&child, context).await,
             None => Ok(false),
         }
     }
@@ -278,23 +272,23 @@ impl Gateway {
     /// A run with its steps, and why it waits.
     pub async fn show_run(&self, run: &Run) -> Result<RunView, Refusal> {
         let definition = self.cluster.find_definition(run.definition).await?;
-        let surroundings = match run.status.is_terminal() {
+        let wait_context = match run.status.is_terminal() {
             true => None,
-            false => Some(Surroundings { holders: self.holders(run).await?, ..self.surroundings().await? }),
+            false => Some(WaitContext { holders: self.holders(run).await?, ..self.wait_context().await? }),
         };
         let parent = self.parent_of(run).await?;
-        let mut view = Shown {
+        let mut view = RunDetails {
             run,
             definition: definition.as_deref(),
             task: &|id| self.cluster.task(&id),
-            surroundings: surroundings.as_ref(),
+            wait_context: wait_context.as_ref(),
             now: self.cluster.now(),
             parent: parent.as_ref().map(|(run, definition)| (&**run, definition.as_deref())),
         }
         .view();
-        for (place, step) in (0..).zip(&mut view.steps) {
+        for (step_index, step) in (0..).zip(&mut view.steps) {
             if let Some(items) = step.items.as_mut().filter(|items| items.failed > 0) {
-                items.cancelled = self.cancelled_items(run, place).await?.min(items.failed);
+                items.cancelled = self.cancelled_items(run, step_index).await?.min(items.failed);
                 items.failed -= items.cancelled;
             }
         }
@@ -317,8 +311,8 @@ impl Gateway {
     }
 
     /// The data from which reasons for waiting are derived.
-    pub async fn surroundings(&self) -> Result<Surroundings, Refusal> {
-        Ok(Surroundings {
+    pub async fn wait_context(&self) -> Result<WaitContext, Refusal> {
+        Ok(WaitContext {
             components: self.cluster.components(),
             census: self.cluster.census().await?,
             config: self.cluster.config(),

@@ -9,11 +9,11 @@ use orc_domain::{
 use crate::{
     http::problem::Refusal,
     replica::Cluster,
-    runs::reuse::{Start, carried, done_anew, keeps_items, kept, size_of},
+    runs::reuse::{Start, carried, keeps_items, reusable_items, size_of, uncached_steps},
 };
 
 /// Bytes taken over from an earlier run, since they share one log entry.
-const TAKEN_OVER_MAX: usize = 2 * 1024 * 1024;
+const REUSED_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// Earlier runs searched for the call that a retried `workflow` step continues.
 const EARLIER_MAX: usize = 100;
@@ -39,16 +39,16 @@ impl Progress {
         start: &Start,
     ) -> Result<Progress, Refusal> {
         let mut progress = Progress { carried: carried(run, start), kept: Vec::new() };
-        for (place, step) in (0..).zip(steps) {
-            let is_open = progress.carried.iter().all(|(done, _)| *done != place);
-            if !is_open || !keeps_items(start, place) {
+        for (step_index, step) in (0..).zip(steps) {
+            let is_open = progress.carried.iter().all(|(done, _)| *done != step_index);
+            if !is_open || !keeps_items(start, step_index) {
                 continue;
             }
             if matches!(step.kind, StepKind::Workflow { detach: false, .. }) {
-                progress.kept.push(KeptItems { step: place, items: Vec::new() });
+                progress.kept.push(KeptItems { step: step_index, items: Vec::new() });
             } else if matches!(step.kind, StepKind::ForEach { .. }) {
-                let items = completed_items(cluster, run, place, start).await?;
-                progress.kept.extend((!items.is_empty()).then_some(KeptItems { step: place, items }));
+                let items = completed_items(cluster, run, step_index, start).await?;
+                progress.kept.extend((!items.is_empty()).then_some(KeptItems { step: step_index, items }));
                 progress.fit()?;
             }
         }
@@ -65,16 +65,16 @@ impl Progress {
     /// Shortens captured program output if the total is too large for a log entry.
     fn fit(&mut self) -> Result<(), Refusal> {
         let bytes = self.bytes();
-        if bytes <= TAKEN_OVER_MAX {
+        if bytes <= REUSED_BYTES_MAX {
             return Ok(());
         }
         let of_steps = self.carried.iter_mut().filter_map(|(_, step)| step.output.as_mut());
         let of_items = self.kept.iter_mut().flat_map(|kept| &mut kept.items).map(|(_, _, output)| output);
         let mut outputs: Vec<&mut Json> = of_steps.chain(of_items).collect();
         let others = bytes - outputs.iter().map(|output| output.as_str().len()).sum::<usize>();
-        shorten_printed(&mut outputs, TAKEN_OVER_MAX.saturating_sub(others));
-        if self.bytes() > TAKEN_OVER_MAX {
-            let detail = format!("the results to take over have more than {TAKEN_OVER_MAX} bytes");
+        shorten_printed(&mut outputs, REUSED_BYTES_MAX.saturating_sub(others));
+        if self.bytes() > REUSED_BYTES_MAX {
+            let detail = format!("the results to take over have more than {REUSED_BYTES_MAX} bytes");
             let refusal = Refusal::new(codes::PAYLOAD_TOO_LARGE, detail);
             return Err(refusal.hint("repeat more steps: `failedOnly: false`, or an earlier `fromStep`"));
         }
@@ -90,22 +90,22 @@ fn size_of_item(item: &Item, output: &Json) -> usize {
 async fn completed_items(
     cluster: &Cluster,
     run: &Run,
-    place: StepIx,
+    step_index: StepIx,
     start: &Start,
 ) -> Result<Vec<(u32, Item, Json)>, Refusal> {
-    let Some((home, total)) = cluster.run_with_items(run, place).await? else {
-        let earlier = run.kept.iter().find(|kept| kept.step == place);
+    let Some((owner, total)) = cluster.run_with_items(run, step_index).await? else {
+        let earlier = run.kept.iter().find(|kept| kept.step == step_index);
         return Ok(earlier.map_or_else(Vec::new, |kept| kept.items.clone()));
     };
-    let is_gate = run.steps[usize::from(place)].is_false();
+    let is_gate = run.steps[usize::from(step_index)].is_false();
     let mut items = Vec::new();
     for number in 0..total.div_ceil(CHUNK_ITEMS) {
-        let Some(chunk) = cluster.chunk(home, place, number).await? else { break };
+        let Some(chunk) = cluster.chunk(owner, step_index, number).await? else { break };
         let mut chunk = chunk.items.clone();
         if is_gate {
             reopen_gated_items(cluster, &mut chunk).await?;
         }
-        items.extend(kept(start, place, number * CHUNK_ITEMS, &chunk));
+        items.extend(reusable_items(start, step_index, number * CHUNK_ITEMS, &chunk));
     }
     Ok(items)
 }
@@ -130,11 +130,11 @@ async fn reopen_gated_items(cluster: &Cluster, items: &mut [ForEachItem]) -> Res
 /// If the rows cannot be read, or exceed the size of a log entry.
 pub async fn continued_call(
     cluster: &Cluster,
-    (run, place): (RunId, StepIx),
+    (run, step_index): (RunId, StepIx),
     start: &ChildStart,
 ) -> Result<Option<ContinuedChild>, Refusal> {
     let Some(run) = cluster.find_run(run).await? else { return Ok(None) };
-    let Some(earlier) = earlier_call(cluster, &run, place).await? else { return Ok(None) };
+    let Some(earlier) = earlier_call(cluster, &run, step_index).await? else { return Ok(None) };
     let Some(earlier) = cluster.find_run(earlier).await?.filter(|run| run.status.is_terminal()) else {
         return Ok(None);
     };
@@ -142,7 +142,7 @@ pub async fn continued_call(
     let Some(definition) = start.body.as_ref().filter(|_| is_same) else { return Ok(None) };
     let steps = &definition.steps;
     let mut progress = Progress::of(cluster, &earlier, steps, &Start::retry(&earlier, steps)).await?;
-    let open = done_anew(&earlier, steps, &progress.carried);
+    let open = uncached_steps(&earlier, steps, &progress.carried);
     progress.carried.extend(open);
     Ok(Some(ContinuedChild {
         start: start.clone(),
@@ -153,17 +153,17 @@ pub async fn continued_call(
 }
 
 /// The child run of the step in the latest earlier run that reached it.
-async fn earlier_call(cluster: &Cluster, run: &Run, place: StepIx) -> Result<Option<RunId>, Refusal> {
-    let (mut kept, mut earlier) = (run.kept.iter().any(|kept| kept.step == place), run.earlier);
+async fn earlier_call(cluster: &Cluster, run: &Run, step_index: StepIx) -> Result<Option<RunId>, Refusal> {
+    let (mut kept, mut earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
     for _ in 0..EARLIER_MAX {
         let Some(id) = earlier.filter(|_| kept) else { return Ok(None) };
         let Some(run) = cluster.find_run(id.run).await? else { return Ok(None) };
         if let Some(Work::Child(child)) =
-            run.steps.get(usize::from(place)).and_then(|step| step.work.as_deref())
+            run.steps.get(usize::from(step_index)).and_then(|step| step.work.as_deref())
         {
             return Ok(Some(*child));
         }
-        (kept, earlier) = (run.kept.iter().any(|kept| kept.step == place), run.earlier);
+        (kept, earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
     }
     Ok(None)
 }

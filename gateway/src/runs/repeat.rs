@@ -20,7 +20,7 @@ use crate::{
     },
     runs::{
         progress::Progress,
-        reuse::{Start, done_anew, with_input},
+        reuse::{Start, uncached_steps, with_input},
         start::{created, group, resolve},
     },
 };
@@ -30,7 +30,7 @@ use orc_workflow::definition::{Compiled, TITLE_LABEL};
 pub async fn retry(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     let body: RetryRun = call.json_or_default()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let wanted = gateway.plan_retry(id, body.failed_only.unwrap_or(true)).await;
     gateway.repeat(&call, wanted).await
 }
@@ -39,7 +39,7 @@ pub async fn retry(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn rerun(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     let body: RerunRun = call.json_or_default()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let wanted = gateway.plan_rerun(id, &body).await;
     gateway.repeat(&call, wanted).await
 }
@@ -103,7 +103,7 @@ impl Gateway {
             (create.carried, create.kept) = (progress.carried, progress.kept);
         }
         if self.cluster.rules() >= Rules::V1 {
-            let open = done_anew(&run, &definition.steps, &create.carried);
+            let open = uncached_steps(&run, &definition.steps, &create.carried);
             create.carried.extend(open);
         }
         Ok((create, definition))
@@ -114,7 +114,7 @@ impl Gateway {
         let (run, definition) = self.ended_root_run(id).await?;
         let start = body.from_step.as_deref().map(|text| Start::at(text, &definition.steps)).transpose()?;
         let executed = match (&body.step_input, start.as_ref().and_then(|start| start.step)) {
-            (Some(input), Some(place)) => with_input(&definition, place, input)?,
+            (Some(input), Some(step_index)) => with_input(&definition, step_index, input)?,
             (Some(_), None) => {
                 let detail = "`stepInput` is for the step that `fromStep` names";
                 return Err(Refusal::invalid("/stepInput", detail));
@@ -136,8 +136,8 @@ impl Gateway {
     }
 
     async fn refuse_missing_item(&self, run: &Arc<Run>, start: &Start) -> Result<(), Refusal> {
-        let (Some(place), Some(index)) = (start.step, start.item) else { return Ok(()) };
-        let total = self.cluster.run_with_items(run, place).await?.map_or(0, |(_, total)| total);
+        let (Some(step_index), Some(index)) = (start.step, start.item) else { return Ok(()) };
+        let total = self.cluster.run_with_items(run, step_index).await?.map_or(0, |(_, total)| total);
         if index < total {
             return Ok(());
         }

@@ -36,7 +36,7 @@ impl Start {
             None => (text, None),
         };
         let found = (0..).zip(steps).find(|(_, step)| *step.id == *id);
-        let Some((place, step)) = found else {
+        let Some((step_index, step)) = found else {
             let meant = did_you_mean(id, steps.iter().map(|step| &*step.id));
             return Err(Refusal::invalid("/fromStep", format!("the workflow has no step `{id}`{meant}")));
         };
@@ -44,17 +44,17 @@ impl Start {
             let detail = format!("step `{id}` has no items: it is not a `foreach`");
             return Err(Refusal::invalid("/fromStep", detail));
         }
-        Ok(Start { anew: with_followers(place, steps), step: Some(place), item })
+        Ok(Start { anew: with_followers(step_index, steps), step: Some(step_index), item })
     }
 
     /// A retry repeats compensated steps, the steps after them, and the steps after a failure.
     pub fn retry(run: &Run, steps: &[StepDef]) -> Start {
         let mut open = Vec::new();
-        for ((place, step), done) in (0..).zip(steps).zip(&run.steps) {
+        for ((step_index, step), done) in (0..).zip(steps).zip(&run.steps) {
             let failed =
                 matches!(done.status, StepStatus::Failed | StepStatus::TimedOut | StepStatus::Cancelled);
-            if was_undone(run, place) {
-                open.push(place);
+            if was_compensated(run, step_index) {
+                open.push(step_index);
             } else if failed && !step.continue_on_error {
                 open.extend(&step.followers);
             }
@@ -64,14 +64,14 @@ impl Start {
     }
 }
 
-fn was_undone(run: &Run, place: StepIx) -> bool {
+fn was_compensated(run: &Run, step_index: StepIx) -> bool {
     let started = run.handling.iter().flat_map(|handling| &handling.started);
-    started.map(|(job, _)| *job).any(|job| job == Job::Compensate(place))
+    started.map(|(job, _)| *job).any(|job| job == Job::Compensate(step_index))
 }
 
 /// A step, all steps that follow it, and the children of `parallel` steps among them.
-fn with_followers(place: StepIx, steps: &[StepDef]) -> BTreeSet<StepIx> {
-    reached(vec![place], steps, |step, open| {
+fn with_followers(step_index: StepIx, steps: &[StepDef]) -> BTreeSet<StepIx> {
+    reached(vec![step_index], steps, |step, open| {
         open.extend(&step.followers);
         if let StepKind::Parallel { children } = &step.kind {
             open.extend(children);
@@ -86,9 +86,9 @@ fn reached(
     next: impl Fn(&StepDef, &mut Vec<StepIx>),
 ) -> BTreeSet<StepIx> {
     let mut found = BTreeSet::new();
-    while let Some(place) = open.pop() {
-        if found.insert(place) {
-            next(&steps[usize::from(place)], &mut open);
+    while let Some(step_index) = open.pop() {
+        if found.insert(step_index) {
+            next(&steps[usize::from(step_index)], &mut open);
         }
     }
     found
@@ -108,32 +108,42 @@ pub fn carried(run: &Run, start: &Start) -> Vec<(StepIx, Step)> {
         | StepStatus::TimedOut => false,
     };
     let steps = (0..).zip(&run.steps);
-    let kept = steps.filter(|(place, step)| good(step) && !start.anew.contains(place));
-    kept.map(|(place, step)| (place, step.clone())).collect()
+    let kept = steps.filter(|(step_index, step)| good(step) && !start.anew.contains(step_index));
+    kept.map(|(step_index, step)| (step_index, step.clone())).collect()
 }
 
 /// The steps of a retry that must not use cached outputs: compensated steps and those after them, and steps
 /// that a rerun was to repeat but did not complete.
-pub fn done_anew(run: &Run, steps: &[StepDef], carried: &[(StepIx, Step)]) -> Vec<(StepIx, Step)> {
-    let undone = (0..).zip(steps).map(|(place, _)| place).filter(|place| was_undone(run, *place)).collect();
+pub fn uncached_steps(run: &Run, steps: &[StepDef], carried: &[(StepIx, Step)]) -> Vec<(StepIx, Step)> {
+    let undone = (0..)
+        .zip(steps)
+        .map(|(step_index, _)| step_index)
+        .filter(|step_index| was_compensated(run, *step_index))
+        .collect();
     let after = reached(undone, steps, |step, open| open.extend(&step.followers));
     let is_rerun = run.earlier.is_some_and(|earlier| earlier.how == Repeat::Rerun);
-    let is_anew = |(place, step): &(StepIx, &Step)| {
-        is_rerun || after.contains(place) || matches!(step.cache.as_deref(), Some(StepCache::Anew(_)))
+    let is_anew = |(step_index, step): &(StepIx, &Step)| {
+        is_rerun || after.contains(step_index) || matches!(step.cache.as_deref(), Some(StepCache::Anew(_)))
     };
-    let open = (0..).zip(&run.steps).filter(|(place, _)| carried.iter().all(|(done, _)| done != place));
+    let open =
+        (0..).zip(&run.steps).filter(|(step_index, _)| carried.iter().all(|(done, _)| done != step_index));
     let anew = || Step { cache: Some(Box::new(StepCache::Anew(None))), ..Step::pending() };
-    open.filter(is_anew).map(|(place, _)| (place, anew())).collect()
+    open.filter(is_anew).map(|(step_index, _)| (step_index, anew())).collect()
 }
 
 /// Whether a repeated step keeps its completed items. It does not if the whole step was to be repeated.
-pub fn keeps_items(start: &Start, place: StepIx) -> bool {
-    !start.anew.contains(&place) || (start.step == Some(place) && start.item.is_some())
+pub fn keeps_items(start: &Start, step_index: StepIx) -> bool {
+    !start.anew.contains(&step_index) || (start.step == Some(step_index) && start.item.is_some())
 }
 
 /// The completed items of a row, except the one that is repeated.
-pub fn kept(start: &Start, place: StepIx, from: u32, items: &[ForEachItem]) -> Vec<(u32, Item, Json)> {
-    let again = start.item.filter(|_| start.step == Some(place));
+pub fn reusable_items(
+    start: &Start,
+    step_index: StepIx,
+    from: u32,
+    items: &[ForEachItem],
+) -> Vec<(u32, Item, Json)> {
+    let again = start.item.filter(|_| start.step == Some(step_index));
     let completed = (from..).zip(items).filter_map(|(index, item)| match &item.outcome {
         Some(StepOutcome::Completed(output)) if again != Some(index) => {
             Some((index, item.given.clone(), output.clone()))
@@ -151,9 +161,13 @@ pub fn size_of(step: &Step) -> usize {
 }
 
 /// The same definition with another config for one task, and therefore with an id of its own.
-pub fn with_input(definition: &Definition, place: StepIx, input: &Raw) -> Result<Arc<Definition>, Refusal> {
+pub fn with_input(
+    definition: &Definition,
+    step_index: StepIx,
+    input: &Raw,
+) -> Result<Arc<Definition>, Refusal> {
     let mut edited = definition.clone();
-    let step = &mut edited.steps[usize::from(place)];
+    let step = &mut edited.steps[usize::from(step_index)];
     let StepKind::Task { config, templated, .. } = &mut step.kind else {
         let detail = format!("step `{}` is no task: it has no config to replace", step.id);
         return Err(Refusal::invalid("/stepInput", detail).hint("change its `inputs` instead"));
@@ -164,7 +178,7 @@ pub fn with_input(definition: &Definition, place: StepIx, input: &Raw) -> Result
     *config = Json::from(input.get());
     let mut hash = Sha256::new();
     hash.update(definition.id.0);
-    hash.update(place.to_be_bytes());
+    hash.update(step_index.to_be_bytes());
     hash.update(input.get());
     let digest = hash.finalize();
     edited.id = DefinitionId(std::array::from_fn(|byte| digest[byte]));
@@ -233,14 +247,14 @@ mod tests {
     fn completed_and_chosen_steps_are_taken_over_unless_undone_or_after_the_start() {
         let definition = workflow();
         let mut run = run(&definition);
-        for (place, status) in
+        for (step_index, status) in
             [(0, StepStatus::Completed), (1, StepStatus::Skipped), (2, StepStatus::Completed)]
         {
-            run.steps[place].status = status;
+            run.steps[step_index].status = status;
         }
         (run.steps[3].status, run.steps[4].status) = (StepStatus::Failed, StepStatus::Completed);
         let places = |run: &Run, start: &Start| -> Vec<StepIx> {
-            carried(run, start).into_iter().map(|(place, _)| place).collect()
+            carried(run, start).into_iter().map(|(step_index, _)| step_index).collect()
         };
         let retried = |run: &Run| places(run, &Start::retry(run, &definition.steps));
         assert_eq!(retried(&run), [0, 2, 4], "a gated step is repeated");
@@ -266,7 +280,7 @@ mod tests {
         let done = || Some(StepOutcome::Completed(Json::from("2")));
         let items = [item(done()), item(None), item(done()), item(Some(StepOutcome::Cancelled("x".into())))];
         let indexes = |start: &Start| -> Vec<u32> {
-            kept(start, 3, 64, &items).into_iter().map(|(index, ..)| index).collect()
+            reusable_items(start, 3, 64, &items).into_iter().map(|(index, ..)| index).collect()
         };
         assert_eq!(indexes(&Start::default()), [64, 66]);
         let one = Start::at("s3[66]", &definition.steps).expect("the value exists");

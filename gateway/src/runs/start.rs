@@ -27,20 +27,20 @@ use crate::{
 use orc_workflow::definition::{Compiled, DefinitionErrors};
 
 /// Bytes of a `dedupe` value or a group name.
-const WORD_MAX: usize = 256;
+const KEY_BYTES_MAX: usize = 256;
 
 /// Starts a run of the definition in the body, or of a stored workflow. With `wait`, it answers when the run
 /// has ended.
 pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: StartQuery = call.query()?;
     let body: StartRun = call.json()?;
-    let wanted = gateway.wanted(&call, &body).await;
+    let wanted = gateway.plan_run(&call, &body).await;
     let (accepted, started) = gateway.start_or_replay(&call, wanted).await?;
     let reply = match (query.wait, &accepted.answer) {
         (Some(_), Answer::Run { id, .. }) => {
             let deadline = Instant::now() + wait_time(query.wait);
             gateway.cluster.wait_applied(accepted.rev).await?;
-            Reply::json(&gateway.run_at_its_end(&call, *id, deadline).await?)
+            Reply::json(&gateway.wait_for_run(&call, *id, deadline).await?)
         }
         _ => Reply::json(&started).rev(accepted.rev),
     };
@@ -55,7 +55,7 @@ pub fn created(reply: Reply, started: &RunStarted) -> Reply {
 
 /// The parameters of a new run.
 #[derive(Default)]
-pub struct Wanted {
+pub struct RunRequest {
     /// Before validation and defaults.
     pub inputs: serde_json::Value,
     /// Added to the labels of the workflow.
@@ -73,8 +73,8 @@ pub struct Wanted {
     pub group: Option<Text>,
 }
 
-impl Wanted {
-    fn of(body: &StartRun) -> Result<Wanted, Refusal> {
+impl RunRequest {
+    fn of(body: &StartRun) -> Result<RunRequest, Refusal> {
         let inputs = match &body.inputs {
             Some(raw) => {
                 serde_json::from_str(raw.get()).map_err(|error| Refusal::bad_request(error.to_string()))?
@@ -96,10 +96,11 @@ impl Wanted {
         let labels = body.labels.iter().map(|(name, value)| (text(name), text(value))).collect();
         let level = body.priority.map(|priority| u64::from(priority.level()));
         let priority = level.and_then(Priority::from_level);
-        let dedupe = body.dedupe.as_deref().map(|text| word("dedupe", text)).transpose()?;
-        let group = body.concurrency_key.as_deref().map(|name| word("concurrencyKey", name)).transpose()?;
-        let trigger = body.trigger.as_ref().map(trigger_by_hand).transpose()?;
-        Ok(Wanted { inputs, labels, priority, by, dedupe, group, trigger, ..Wanted::default() })
+        let dedupe = body.dedupe.as_deref().map(|text| checked_key("dedupe", text)).transpose()?;
+        let group =
+            body.concurrency_key.as_deref().map(|name| checked_key("concurrencyKey", name)).transpose()?;
+        let trigger = body.trigger.as_ref().map(manual_trigger).transpose()?;
+        Ok(RunRequest { inputs, labels, priority, by, dedupe, group, trigger, ..RunRequest::default() })
     }
 
     /// Builds the command: validates inputs and fills in defaults, labels, title and group.
@@ -126,7 +127,7 @@ impl Wanted {
 }
 
 /// The `trigger` object given by a caller, marked as manual.
-fn trigger_by_hand(given: &Raw) -> Result<Json, Refusal> {
+fn manual_trigger(given: &Raw) -> Result<Json, Refusal> {
     let Ok(Value::Object(mut trigger)) = serde_json::from_str(given.get()) else {
         return Err(Refusal::invalid("/trigger", "`trigger` must be an object, such as {\"body\": {}}"));
     };
@@ -164,10 +165,10 @@ fn named_group(definition: &Definition, name: Text) -> Result<Group, Refusal> {
     Ok(Group { name, limit, on_conflict })
 }
 
-fn word(name: &str, text: &str) -> Result<Text, Refusal> {
+fn checked_key(name: &str, text: &str) -> Result<Text, Refusal> {
     match text.len() {
-        1..=WORD_MAX => Ok(Text::from(text)),
-        _ => Err(Refusal::invalid(format!("/{name}"), format!("`{name}` has 1 to {WORD_MAX} bytes"))),
+        1..=KEY_BYTES_MAX => Ok(Text::from(text)),
+        _ => Err(Refusal::invalid(format!("/{name}"), format!("`{name}` has 1 to {KEY_BYTES_MAX} bytes"))),
     }
 }
 
@@ -187,8 +188,8 @@ fn refuse_inputs(errors: DefinitionErrors) -> Refusal {
 }
 
 impl Gateway {
-    async fn wanted(&self, call: &Call, body: &StartRun) -> Result<(CreateRun, Arc<Definition>), Refusal> {
-        let mut wanted = Wanted::of(body)?;
+    async fn plan_run(&self, call: &Call, body: &StartRun) -> Result<(CreateRun, Arc<Definition>), Refusal> {
+        let mut wanted = RunRequest::of(body)?;
         let (compiled, definition) = match (&body.definition, &body.workflow) {
             (Some(definition), None) => {
                 let compiled = self.definition(&call.body, definition)?;
@@ -198,7 +199,7 @@ impl Gateway {
             (None, Some(name)) => {
                 let illegal = |error: BadId| Refusal::invalid("/workflow", error.to_string());
                 let name: WorkflowName = name.parse().map_err(illegal)?;
-                self.fresh(call).await?;
+                self.await_consistency(call).await?;
                 let stored = self.stored(&name, body.version).await?;
                 wanted.workflow = Some((name, stored.version));
                 (stored.compiled, stored.definition)
@@ -222,7 +223,7 @@ impl Gateway {
         call: &Call,
         wanted: Result<(CreateRun, Arc<Definition>), Refusal>,
     ) -> Result<(Accepted, RunStarted), Refusal> {
-        let same = call.idempotency()?;
+        let idempotency = call.idempotency()?;
         let wanted = match wanted {
             Ok((create, definition)) => {
                 let may_start = self.refuse_without_secrets(&definition).await;
@@ -232,9 +233,9 @@ impl Gateway {
         };
         let (accepted, create) = match wanted {
             Ok((create, definition)) => {
-                (self.create_run(call, same, create.clone(), &definition).await?, Some(create))
+                (self.create_run(call, idempotency, create.clone(), &definition).await?, Some(create))
             }
-            Err(refusal) => (self.earlier_answer(call, same).await?.ok_or(refusal)?, None),
+            Err(refusal) => (self.earlier_answer(call, idempotency).await?.ok_or(refusal)?, None),
         };
         let started = self.started(&accepted, create.as_ref()).await?;
         Ok((accepted, started))
@@ -244,14 +245,14 @@ impl Gateway {
     pub async fn earlier_answer(
         &self,
         call: &Call,
-        same: Option<Idempotency>,
+        idempotency: Option<Idempotency>,
     ) -> Result<Option<Accepted>, Refusal> {
-        let Some(answered) = same else { return Ok(None) };
+        let Some(answered) = idempotency else { return Ok(None) };
         if !self.cluster.was_answered(answered).await? {
             return Ok(None);
         }
         // The domain replays the stored answer, so the content of this command does not matter.
-        let outcome = self.propose(same, Command::ResumeRun { run: RunId(Uuid::nil()) }).await?;
+        let outcome = self.propose(idempotency, Command::ResumeRun { run: RunId(Uuid::nil()) }).await?;
         Ok(Some(self.accepted(call, outcome).await?))
     }
 

@@ -19,7 +19,7 @@ use crate::{
 /// `GET /runs/{id}/steps/{step}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (run, wanted) = (call.run_id()?, call.param("step")?);
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let run = gateway.run(run).await?;
     let steps = gateway.show_run(&run).await?.steps;
     let found = steps.into_iter().find(|step| step.id == wanted);
@@ -33,16 +33,16 @@ pub async fn items(gateway: Arc<Gateway>, call: Call) -> Answered {
     let limit = paging::limit(query.limit)?;
     let from = paging::cursor::<u32>(query.cursor.as_deref())?.map_or(0, |last| last.saturating_add(1));
     let statuses = words(query.status.as_deref());
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let run = gateway.run(run).await?;
     let definition = gateway.cluster.find_definition(run.definition).await?;
-    let place = definition.as_deref().and_then(|definition| place_of(&run, definition, &wanted));
-    let (place, fans) = place.ok_or_else(|| no_step(&run, &wanted))?;
-    if !fans {
+    let step_index = definition.as_deref().and_then(|definition| find_step(&run, definition, &wanted));
+    let (step_index, is_foreach) = step_index.ok_or_else(|| no_step(&run, &wanted))?;
+    if !is_foreach {
         let refusal = Refusal::not_found(format!("step `{wanted}` has no items: it is not a `foreach`"));
         return Err(refusal.hint(format!("GET /api/v1/runs/{}/steps/{wanted}", run.id)));
     }
-    let found = gateway.items_of(&run, place, (from, limit + 1), &statuses).await?;
+    let found = gateway.items_of(&run, step_index, from, limit + 1, &statuses).await?;
     let size =
         |item: &ItemView| item.value.get().len() + item.output.as_ref().map_or(0, |raw| raw.get().len());
     let count = found.len();
@@ -53,9 +53,9 @@ pub async fn items(gateway: Arc<Gateway>, call: Call) -> Answered {
 }
 
 /// The index of a step, and whether it is a `foreach`.
-fn place_of(run: &Run, definition: &Definition, id: &str) -> Option<(StepIx, bool)> {
+fn find_step(run: &Run, definition: &Definition, id: &str) -> Option<(StepIx, bool)> {
     let found = (0..).zip(definition.block(run.block)).find(|(_, step)| *step.id == *id);
-    found.map(|(place, step)| (place, matches!(step.kind, StepKind::ForEach { .. })))
+    found.map(|(step_index, step)| (step_index, matches!(step.kind, StepKind::ForEach { .. })))
 }
 
 fn no_step(run: &Run, step: &str) -> Refusal {
@@ -68,16 +68,19 @@ impl Gateway {
     pub async fn items_of(
         &self,
         run: &Run,
-        place: StepIx,
-        (from, count): (u32, usize),
+        step_index: StepIx,
+        from: u32,
+        count: usize,
         statuses: &[String],
     ) -> Result<Vec<ItemView>, Refusal> {
         let mut found = Vec::new();
-        let Some((home, total)) = self.cluster.run_with_items(run, place).await? else { return Ok(found) };
-        let ended = run.steps[usize::from(place)].status.is_terminal();
+        let Some((owner, total)) = self.cluster.run_with_items(run, step_index).await? else {
+            return Ok(found);
+        };
+        let ended = run.steps[usize::from(step_index)].status.is_terminal();
         let mut next = from;
         while next < total && found.len() < count {
-            let Some(chunk) = self.cluster.chunk(home, place, next / CHUNK_ITEMS).await? else {
+            let Some(chunk) = self.cluster.chunk(owner, step_index, next / CHUNK_ITEMS).await? else {
                 return Ok(found);
             };
             let rest = chunk.items.iter().skip((next % CHUNK_ITEMS) as usize);
@@ -92,10 +95,12 @@ impl Gateway {
     }
 
     /// The child run of the first item that has not ended.
-    pub async fn running_item(&self, run: &Run, place: StepIx) -> Result<Option<RunId>, Refusal> {
-        let Some((home, total)) = self.cluster.run_with_items(run, place).await? else { return Ok(None) };
+    pub async fn running_item(&self, run: &Run, step_index: StepIx) -> Result<Option<RunId>, Refusal> {
+        let Some((owner, total)) = self.cluster.run_with_items(run, step_index).await? else {
+            return Ok(None);
+        };
         for number in 0..total.div_ceil(CHUNK_ITEMS) {
-            let Some(chunk) = self.cluster.chunk(home, place, number).await? else { break };
+            let Some(chunk) = self.cluster.chunk(owner, step_index, number).await? else { break };
             if let Some(item) = chunk.items.iter().find(|item| item.outcome.is_none()) {
                 return Ok(item.run);
             }
@@ -103,11 +108,11 @@ impl Gateway {
         Ok(None)
     }
 
-    pub async fn cancelled_items(&self, run: &Run, place: StepIx) -> Result<u32, Refusal> {
-        let Some((home, total)) = self.cluster.run_with_items(run, place).await? else { return Ok(0) };
+    pub async fn cancelled_items(&self, run: &Run, step_index: StepIx) -> Result<u32, Refusal> {
+        let Some((owner, total)) = self.cluster.run_with_items(run, step_index).await? else { return Ok(0) };
         let mut cancelled = 0;
         for number in 0..total.div_ceil(CHUNK_ITEMS) {
-            let Some(chunk) = self.cluster.chunk(home, place, number).await? else { break };
+            let Some(chunk) = self.cluster.chunk(owner, step_index, number).await? else { break };
             let of_chunk = chunk.items.iter().filter(|item| item.outcome.as_ref().is_some_and(was_cancelled));
             cancelled += u32::try_from(of_chunk.count()).unwrap_or(u32::MAX);
         }
@@ -115,9 +120,14 @@ impl Gateway {
     }
 
     /// The child run of an item, running or ended.
-    pub async fn item_run(&self, run: &Run, place: StepIx, index: u32) -> Result<Option<RunId>, Refusal> {
-        let Some((home, _)) = self.cluster.run_with_items(run, place).await? else { return Ok(None) };
-        let chunk = self.cluster.chunk(home, place, index / CHUNK_ITEMS).await?;
+    pub async fn item_run(
+        &self,
+        run: &Run,
+        step_index: StepIx,
+        index: u32,
+    ) -> Result<Option<RunId>, Refusal> {
+        let Some((owner, _)) = self.cluster.run_with_items(run, step_index).await? else { return Ok(None) };
+        let chunk = self.cluster.chunk(owner, step_index, index / CHUNK_ITEMS).await?;
         Ok(chunk.and_then(|chunk| chunk.items.get((index % CHUNK_ITEMS) as usize)?.run))
     }
 }

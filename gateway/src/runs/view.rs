@@ -9,26 +9,29 @@ use orc_domain::{
 
 use crate::{
     render::{duration_ms, error, labels, priority, raw, time},
-    runs::{awaiting_view as awaiting, family_view as family, waiting_view::Surroundings},
+    runs::{
+        family_view as family,
+        waiting_view::{self, WaitContext},
+    },
 };
 use orc_workflow::definition::TITLE_LABEL;
 
 /// A run with the data needed to show it.
-pub struct Shown<'a> {
+pub struct RunDetails<'a> {
     pub run: &'a Run,
     /// None if it has been deleted.
     pub definition: Option<&'a Definition>,
     /// Looks up a live task.
     pub task: &'a dyn Fn(TaskId) -> Option<Arc<Task>>,
     /// Needed to say why a live run waits.
-    pub surroundings: Option<&'a Surroundings>,
+    pub wait_context: Option<&'a WaitContext>,
     /// The cluster's time.
     pub now: Timestamp,
     /// The parent's row with its definition, if it still exists.
     pub parent: Option<(&'a Run, Option<&'a Definition>)>,
 }
 
-impl Shown<'_> {
+impl RunDetails<'_> {
     pub fn view(&self) -> RunView {
         let run = self.run;
         let steps = self.steps();
@@ -67,25 +70,28 @@ impl Shown<'_> {
     }
 
     fn waiting_for(&self, steps: &[Option<WaitingFor>], working: bool) -> Option<WaitingFor> {
-        let around = self.surroundings?;
-        let handlers = self.definition.and_then(|definition| awaiting::of_handlers(self.run, definition));
-        handlers.or_else(|| around.of_run(self.run, steps, working))
+        let context = self.wait_context?;
+        let handlers = self.definition.and_then(|definition| waiting_view::of_handlers(self.run, definition));
+        handlers.or_else(|| context.of_run(self.run, steps, working))
     }
 
     /// The steps, in the definition's order.
     pub fn steps(&self) -> Vec<StepView> {
-        (0..self.run.steps.len()).filter_map(|place| self.step(StepIx::try_from(place).ok()?)).collect()
+        (0..self.run.steps.len())
+            .filter_map(|step_index| self.step(StepIx::try_from(step_index).ok()?))
+            .collect()
     }
 
-    fn step(&self, place: StepIx) -> Option<StepView> {
-        let step = self.run.steps.get(usize::from(place))?;
-        let def =
-            self.definition.and_then(|definition| definition.block(self.run.block).get(usize::from(place)));
+    fn step(&self, step_index: StepIx) -> Option<StepView> {
+        let step = self.run.steps.get(usize::from(step_index))?;
+        let def = self
+            .definition
+            .and_then(|definition| definition.block(self.run.block).get(usize::from(step_index)));
         let at_work = step.status == StepStatus::Running;
-        let task = at_work.then(|| (self.task)(TaskId::Step(self.run.id, place))).flatten();
-        let around = self.surroundings.zip(self.definition);
-        let (id, name, kind) = names(def, place);
-        let status = self.step_status(def, place, task.as_deref());
+        let task = at_work.then(|| (self.task)(TaskId::Step(self.run.id, step_index))).flatten();
+        let context = self.wait_context.zip(self.definition);
+        let (id, name, kind) = names(def, step_index);
+        let status = self.step_status(def, step_index, task.as_deref());
         let group_at_work = step.status == StepStatus::Pending && status == orc_api::StepStatus::Running;
         let started_at = if group_at_work { self.children_started(def) } else { step.started_at };
         let mut view = StepView {
@@ -100,8 +106,8 @@ impl Shown<'_> {
             started_at: started_at.map(time),
             ended_at: step.ended_at.map(time),
             duration_ms: duration_ms(started_at, step.ended_at, self.now),
-            waiting_for: around.filter(|_| !group_at_work).and_then(|(around, definition)| {
-                around.of_step((self.run, definition), place, task.as_deref())
+            waiting_for: context.filter(|_| !group_at_work).and_then(|(context, definition)| {
+                context.of_step(self.run, definition, step_index, task.as_deref())
             }),
             decision: step.decision.as_ref().map(|decision| decision.value),
             progress: None,
@@ -117,13 +123,18 @@ impl Shown<'_> {
             approval_id: None,
             request: None,
         };
-        family::add_work(&mut view, self.run, place);
+        family::add_work(&mut view, self.run, step_index);
         Some(view)
     }
 
     /// A step with a task has the status of the task. A `parallel` step runs while its children do.
-    fn step_status(&self, def: Option<&StepDef>, place: StepIx, task: Option<&Task>) -> orc_api::StepStatus {
-        let stored = self.run.steps[usize::from(place)].status;
+    fn step_status(
+        &self,
+        def: Option<&StepDef>,
+        step_index: StepIx,
+        task: Option<&Task>,
+    ) -> orc_api::StepStatus {
+        let stored = self.run.steps[usize::from(step_index)].status;
         if stored == StepStatus::Pending && self.children_started(def).is_some() {
             return orc_api::StepStatus::Running;
         }
@@ -147,10 +158,10 @@ impl Shown<'_> {
     }
 }
 
-fn names(def: Option<&StepDef>, place: StepIx) -> (String, String, String) {
+fn names(def: Option<&StepDef>, step_index: StepIx) -> (String, String, String) {
     match def {
         Some(def) => (def.id.to_string(), def.name.to_string(), def.kind.name().to_owned()),
-        None => (format!("step_{place}"), format!("Step {place}"), "task".to_owned()),
+        None => (format!("step_{step_index}"), format!("Step {step_index}"), "task".to_owned()),
     }
 }
 
@@ -203,7 +214,9 @@ pub mod tests {
 
     fn steps(kinds: Vec<StepKind>) -> Vec<StepDef> {
         let retry = orc_domain::ClusterConfig::default().step_retry;
-        let step = |(place, kind): (usize, StepKind)| StepDef::new(format!("s{place}"), kind, retry.clone());
+        let step = |(step_index, kind): (usize, StepKind)| {
+            StepDef::new(format!("s{step_index}"), kind, retry.clone())
+        };
         kinds.into_iter().enumerate().map(step).collect()
     }
 
@@ -224,7 +237,7 @@ pub mod tests {
     fn shown(run: &Run, definition: &Definition, parent: Option<(&Run, Option<&Definition>)>) -> RunView {
         let nothing = |_: TaskId| -> Option<Arc<Task>> { None };
         let (definition, now) = (Some(definition), Timestamp(5));
-        Shown { run, definition, task: &nothing, surroundings: None, now, parent }.view()
+        RunDetails { run, definition, task: &nothing, wait_context: None, now, parent }.view()
     }
 
     #[test]

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use orc_api::WaitingFor;
 use orc_domain::{
-    ClusterConfig, Component, Definition, Run, RunId, RunStatus, StepIx, StepStatus, Task, TaskStatus,
+    ClusterConfig, Component, Definition, ForEachProgress, Group, Run, RunId, RunStatus, StepIx, StepKind,
+    StepStatus, Task, TaskStatus, Work,
 };
 
-use crate::{render::time, replica::Census, runs::awaiting_view as awaiting};
+use crate::{render::time, replica::Census, runs::family_view::step_id};
 
 /// The cluster's state from which reasons are derived.
-pub struct Surroundings {
+pub struct WaitContext {
     /// All registered components.
     pub components: Vec<Arc<Component>>,
     /// Counts of runs and tasks.
@@ -21,7 +22,7 @@ pub struct Surroundings {
     pub holders: Vec<RunId>,
 }
 
-pub fn reason(reason: &str, detail: impl Into<String>) -> WaitingFor {
+fn reason(reason: &str, detail: impl Into<String>) -> WaitingFor {
     WaitingFor { reason: reason.to_owned(), detail: Some(detail.into()), on: Vec::new(), until: None }
 }
 
@@ -30,7 +31,7 @@ fn held_by<T: ToString>(limit: &str, holders: &[T]) -> Vec<String> {
     [limit.to_owned()].into_iter().chain(holders.iter().map(ToString::to_string)).collect()
 }
 
-impl Surroundings {
+impl WaitContext {
     /// Why a task is not running.
     pub fn of_task(&self, task: &Task) -> Option<WaitingFor> {
         match task.status {
@@ -109,17 +110,18 @@ impl Surroundings {
     /// Why a step is not running; `task` is its live task, if any.
     pub fn of_step(
         &self,
-        (run, definition): (&Run, &Definition),
-        place: StepIx,
+        run: &Run,
+        definition: &Definition,
+        step_index: StepIx,
         task: Option<&Task>,
     ) -> Option<WaitingFor> {
-        let step = run.steps.get(usize::from(place))?;
+        let step = run.steps.get(usize::from(step_index))?;
         match step.status {
             StepStatus::Pending if run.status.is_terminal() => None,
-            StepStatus::Pending => self.of_pending(run, definition, place),
+            StepStatus::Pending => self.of_pending(run, definition, step_index),
             StepStatus::Evaluating => Some(reason("evaluation", "the leader evaluates its expressions")),
             StepStatus::Waiting | StepStatus::Running if step.work.is_some() => {
-                awaiting::of_work(run, definition, place)
+                of_work(run, definition, step_index)
             }
             StepStatus::Waiting => {
                 let until = step.wakes_at.map(time);
@@ -134,9 +136,9 @@ impl Surroundings {
         }
     }
 
-    fn of_pending(&self, run: &Run, definition: &Definition, place: StepIx) -> Option<WaitingFor> {
+    fn of_pending(&self, run: &Run, definition: &Definition, step_index: StepIx) -> Option<WaitingFor> {
         let steps = definition.block(run.block);
-        let needs = &steps.get(usize::from(place))?.needs;
+        let needs = &steps.get(usize::from(step_index))?.needs;
         let open = needs.iter().filter(|need| !run.steps[usize::from(**need)].status.is_terminal());
         let on: Vec<String> = open.map(|need| steps[usize::from(*need)].id.to_string()).collect();
         if !on.is_empty() {
@@ -160,7 +162,7 @@ impl Surroundings {
     fn of_whole(&self, run: &Run) -> Option<WaitingFor> {
         match run.status {
             RunStatus::Queued | RunStatus::Woken => {
-                let grouped = run.group.as_ref().and_then(|group| awaiting::of_group(group, &self.holders));
+                let grouped = run.group.as_ref().and_then(|group| of_group(group, &self.holders));
                 if grouped.is_some() {
                     return grouped;
                 }
@@ -186,5 +188,130 @@ impl Surroundings {
             | RunStatus::Cancelled
             | RunStatus::TimedOut => None,
         }
+    }
+}
+
+/// Why a started step without a task has not ended.
+fn of_work(run: &Run, definition: &Definition, step_index: StepIx) -> Option<WaitingFor> {
+    let step = run.steps.get(usize::from(step_index))?;
+    let found = match step.work.as_deref()? {
+        Work::Signal(name) => WaitingFor {
+            on: vec![name.to_string()],
+            ..reason("signal", format!("it awaits the signal `{name}`"))
+        },
+        Work::Event(wait) => WaitingFor {
+            on: vec![wait.kind.to_string()],
+            ..reason("event", format!("it awaits an event `{}`", wait.kind))
+        },
+        Work::Approval(_) => of_approval(run, definition, step_index),
+        Work::Message(_) => reason("message", "it awaits the reply to its message"),
+        Work::Child(child) => WaitingFor {
+            on: vec![child.to_string()],
+            ..reason("children", "the run that it started has not ended")
+        },
+        Work::ForEach(progress) => reason("children", foreach_progress(progress)),
+    };
+    Some(WaitingFor { until: step.wakes_at.map(time), ..found })
+}
+
+fn of_approval(run: &Run, definition: &Definition, step_index: StepIx) -> WaitingFor {
+    let kind = definition.block(run.block).get(usize::from(step_index)).map(|def| &def.kind);
+    let on: Vec<String> = match kind {
+        Some(StepKind::Approval { approvers, .. }) => approvers.iter().map(ToString::to_string).collect(),
+        Some(_) | None => Vec::new(),
+    };
+    let approver = if on.is_empty() { "somebody".to_owned() } else { format!("one of {}", on.join(", ")) };
+    WaitingFor { on, ..reason("approval", format!("{approver} has to approve or reject it")) }
+}
+
+fn foreach_progress(progress: &ForEachProgress) -> String {
+    let failed = if progress.failed > 0 {
+        format!(", {} of them unsuccessfully", progress.failed)
+    } else {
+        String::new()
+    };
+    format!(
+        "{} of {} items are at work, {} have ended{failed}",
+        progress.running, progress.total, progress.ended
+    )
+}
+
+/// The concurrency group that keeps a queued run from starting, if the group is full.
+fn of_group(group: &Group, holders: &[RunId]) -> Option<WaitingFor> {
+    if holders.len() < group.limit as usize {
+        return None;
+    }
+    let (runs, name) = (holders.len(), &group.name);
+    let detail = format!("{runs} of {} runs of the concurrency group `{name}` are active", group.limit);
+    Some(WaitingFor {
+        on: holders.iter().map(ToString::to_string).collect(),
+        ..reason("concurrency", detail)
+    })
+}
+
+/// The handler that runs after a run's last step.
+pub fn of_handlers(run: &Run, definition: &Definition) -> Option<WaitingFor> {
+    let handling = run.handling.as_ref().filter(|_| run.status != RunStatus::Paused)?;
+    let current = handling.current?;
+    let at_work = handling.started.iter().filter(|(job, _)| *job == current);
+    let word = match current {
+        orc_domain::Job::Compensate(step) => format!("it undoes `{}`", step_id(run, Some(definition), step)),
+        job => format!("its `{}` is at work", job.name()),
+    };
+    Some(WaitingFor { on: at_work.map(|(_, child)| child.to_string()).collect(), ..reason("handlers", word) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runs::view::tests::{definition, run};
+    use orc_domain::{OnConflict, OnTimeout};
+    use uuid::Uuid;
+
+    fn check(kind: StepKind, work: Work, status: StepStatus, expected: (&str, &[&str], &str)) {
+        let definition = definition(vec![kind]);
+        let mut run = run(&definition);
+        (run.steps[0].work, run.steps[0].status) = (Some(Box::new(work)), status);
+        let waiting = of_work(&run, &definition, 0).expect("it waits");
+        let (reason, on, words) = expected;
+        assert_eq!((waiting.reason.as_str(), waiting.on.join(" ")), (reason, on.join(" ")));
+        assert!(waiting.detail.as_ref().is_some_and(|detail| detail.contains(words)), "{waiting:?}");
+    }
+
+    #[test]
+    fn a_waiting_step_has_a_reason() {
+        let waiting = StepStatus::Waiting;
+        let signal = StepKind::Signal { name: "go".into() };
+        check(signal, Work::Signal("go".into()), waiting, ("signal", &["go"], "signal `go`"));
+        let approval = |approvers: &[&str]| StepKind::Approval {
+            request: "{}".into(),
+            templated: false,
+            approvers: approvers.iter().map(|one| (*one).into()).collect(),
+            on_timeout: OnTimeout::Reject,
+        };
+        let work = || Work::Approval("{}".into());
+        check(approval(&[]), work(), waiting, ("approval", &[], "somebody"));
+        check(approval(&["ann", "bob"]), work(), waiting, ("approval", &["ann", "bob"], "one of ann, bob"));
+        let progress = ForEachProgress { total: 10, next: 5, running: 3, ended: 2, failed: 1, bytes: 0 };
+        let each = StepKind::ForEach {
+            items: "[]".into(),
+            block: 1,
+            item: "item".into(),
+            index: "index".into(),
+            key: None,
+            parallel_max: 3,
+            fail_fast: false,
+        };
+        let words = "3 of 10 items are at work, 2 have ended, 1 of them unsuccessfully";
+        check(each, Work::ForEach(progress), StepStatus::Running, ("children", &[], words));
+    }
+
+    #[test]
+    fn a_queued_run_says_who_holds_its_group_only_while_that_is_full() {
+        let group = Group { name: "prod".into(), limit: 2, on_conflict: OnConflict::Queue };
+        let runs = [RunId(Uuid::from_u128(1)), RunId(Uuid::from_u128(2))];
+        assert_eq!(of_group(&group, &runs[..1]), None);
+        let waiting = of_group(&group, &runs).expect("the group is full");
+        assert_eq!(waiting.on, runs.map(|run| run.to_string()));
     }
 }

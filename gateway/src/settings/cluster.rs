@@ -1,10 +1,11 @@
 //! Converts the cluster configuration from and to JSON, with the setting names of the public API. Used by
 //! `GET/PUT /cluster/config` and by configuration files.
 
-use orc_domain::ClusterConfig;
+use std::time::Duration;
+
+use orc_domain::{ClusterConfig, Switches};
 use serde_json::{Map, Value, json};
 
-use crate::settings::cluster_settings::{GROUPS, Kind, SETTINGS, Setting};
 use orc_workflow::definition::{duration::duration_of_value, suggest::did_you_mean};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,12 +36,12 @@ pub fn cluster_config_to_json(config: &ClusterConfig) -> Value {
     let mut root = Map::new();
     for setting in SETTINGS {
         let value = match &setting.kind {
-            Kind::Count(place) => json!(*place(&mut config)),
-            Kind::Time(place) => json!(u64::try_from(place(&mut config).as_millis()).unwrap_or(u64::MAX)),
-            Kind::Flag(place) => json!(*place(&mut config.switches)),
+            Kind::Count(field) => json!(*field(&mut config)),
+            Kind::Time(field) => json!(u64::try_from(field(&mut config).as_millis()).unwrap_or(u64::MAX)),
+            Kind::Flag(field) => json!(*field(&mut config.switches)),
             Kind::Switch { read, .. } => json!(read(&config)),
             Kind::Fixed { position, .. } => json!(position),
-            Kind::Noted(_) | Kind::Word(..) => continue,
+            Kind::Ignored(_) | Kind::IgnoredChoice(..) => continue,
         };
         if setting.group.is_empty() {
             root.insert(setting.name.to_owned(), value);
@@ -58,9 +59,11 @@ pub fn cluster_config_to_json(config: &ClusterConfig) -> Value {
 pub fn switched_off(config: &ClusterConfig) -> Vec<String> {
     let mut config = config.clone();
     let is_off = |setting: &&Setting| match &setting.kind {
-        Kind::Flag(place) => !*place(&mut config.switches),
+        Kind::Flag(field) => !*field(&mut config.switches),
         Kind::Switch { read, .. } => !read(&config),
-        Kind::Count(_) | Kind::Time(_) | Kind::Fixed { .. } | Kind::Noted(_) | Kind::Word(..) => false,
+        Kind::Count(_) | Kind::Time(_) | Kind::Fixed { .. } | Kind::Ignored(_) | Kind::IgnoredChoice(..) => {
+            false
+        }
     };
     SETTINGS.iter().filter(is_off).map(Setting::path).collect()
 }
@@ -145,24 +148,24 @@ fn find(group: &str, name: &str, errors: &mut Vec<SettingError>) -> Option<&'sta
 
 fn apply(setting: &Setting, value: &Value, merged: &mut MergedConfig) -> Result<(), String> {
     match &setting.kind {
-        Kind::Count(place) => {
+        Kind::Count(field) => {
             let count = value.as_u64().or_else(|| value.as_str()?.parse().ok());
             let count = count.and_then(|count| u32::try_from(count).ok());
-            *place(&mut merged.config) =
+            *field(&mut merged.config) =
                 count.ok_or_else(|| format!("must be a whole number, not {value}"))?;
         }
-        Kind::Time(place) => *place(&mut merged.config) = duration_of_value(value)?,
+        Kind::Time(field) => *field(&mut merged.config) = duration_of_value(value)?,
         Kind::Switch { .. } => {
             boolean(value)?;
         }
-        Kind::Flag(place) => *place(&mut merged.config.switches) = boolean(value)?,
+        Kind::Flag(field) => *field(&mut merged.config.switches) = boolean(value)?,
         Kind::Fixed { position, why } => match value.as_bool() {
             Some(given) if given == *position => {}
             Some(_) => return Err((*why).to_owned()),
             None => return Err(format!("must be true or false, not {value}")),
         },
-        Kind::Noted(note) => merged.notes.push(format!("{} has no effect: {note}", setting.path())),
-        Kind::Word(words, note) => match value.as_str().filter(|word| words.contains(word)) {
+        Kind::Ignored(note) => merged.notes.push(format!("{} has no effect: {note}", setting.path())),
+        Kind::IgnoredChoice(words, note) => match value.as_str().filter(|word| words.contains(word)) {
             Some(_) => merged.notes.push(format!("{} has no effect: {note}", setting.path())),
             None => return Err(format!("must be one of {}, not {value}", words.join(", "))),
         },
@@ -176,11 +179,136 @@ fn boolean(value: &Value) -> Result<bool, String> {
     value.as_bool().or_else(word).ok_or_else(|| format!("must be true or false, not {value}"))
 }
 
+pub struct Setting {
+    /// Empty for the top level.
+    pub group: &'static str,
+    pub name: &'static str,
+    pub kind: Kind,
+}
+
+/// The type of a setting, with access to the field that stores it.
+pub enum Kind {
+    Count(fn(&mut ClusterConfig) -> &mut u32),
+    Time(fn(&mut ClusterConfig) -> &mut Duration),
+    Flag(fn(&mut Switches) -> &mut bool),
+    /// A boolean that is derived from other settings.
+    Switch {
+        read: fn(&ClusterConfig) -> bool,
+        write: fn(&mut ClusterConfig, bool),
+    },
+    /// A switch that accepts only `position`.
+    Fixed {
+        position: bool,
+        why: &'static str,
+    },
+    /// Accepted but without effect; the text says why.
+    Ignored(&'static str),
+    /// One of the listed words, without effect; the text says why.
+    IgnoredChoice(&'static [&'static str], &'static str),
+}
+
+const fn setting(group: &'static str, name: &'static str, kind: Kind) -> Setting {
+    Setting { group, name, kind }
+}
+
+const PERSISTENCE: &str = "every acknowledged write is on the disks of a majority; a node that keeps nothing is `orc server --preset testing` without --data-dir";
+
+pub static SETTINGS: &[Setting] = &[
+    setting("", "maxConcurrentWorkflows", Kind::Count(|config| &mut config.runs_active_max)),
+    setting("", "maxConcurrentTasks", Kind::Count(|config| &mut config.tasks_running_max)),
+    setting("", "maxLiveRuns", Kind::Count(|config| &mut config.runs_live_max)),
+    setting("", "maxLiveTasks", Kind::Count(|config| &mut config.tasks_live_max)),
+    setting("", "healthCheckInterval", Kind::Time(|config| &mut config.health_interval)),
+    setting("", "enableMonitoring", Kind::Flag(|switches| &mut switches.monitoring)),
+    setting("", "enableErrorRecovery", Kind::Flag(|switches| &mut switches.recovery)),
+    setting("", "retryAttempts", Kind::Count(|config| &mut config.task_retry.limit)),
+    setting("", "retryDelay", Kind::Time(|config| &mut config.task_retry.delay)),
+    setting("", "componentTimeout", Kind::Time(|config| &mut config.component_timeout)),
+    setting("workflow", "stepTimeout", Kind::Time(|config| &mut config.step_timeout)),
+    setting("workflow", "workflowTimeout", Kind::Time(|config| &mut config.run_timeout)),
+    setting("workflow", "enableParallelExecution", Kind::Flag(|switches| &mut switches.parallel_steps)),
+    setting("workflow", "enableRetry", Kind::Flag(|switches| &mut switches.step_retries)),
+    setting("workflow", "maxRetryAttempts", Kind::Count(|config| &mut config.step_retry.limit)),
+    setting("workflow", "retryDelay", Kind::Time(|config| &mut config.step_retry.delay)),
+    setting("workflow", "retention", Kind::Time(|config| &mut config.runs_kept_for)),
+    setting("workflow", "maxEndedRuns", Kind::Count(|config| &mut config.runs_kept_max)),
+    setting("components", "messageTimeout", Kind::Time(|config| &mut config.message_timeout)),
+    setting("components", "heartbeatInterval", Kind::Time(|config| &mut config.heartbeat_interval)),
+    setting("components", "enableHeartbeat", Kind::Flag(|switches| &mut switches.heartbeats)),
+    setting("components", "enableMessageQueue", Kind::Flag(|switches| &mut switches.message_queues)),
+    setting("components", "maxQueueSize", Kind::Count(|config| &mut config.messages_waiting_max)),
+    setting("components", "maxDeliveries", Kind::Count(|config| &mut config.deliveries_max)),
+    setting("components", "redeliveryDelay", Kind::Time(|config| &mut config.redelivery_delay)),
+    setting("components", "maxDeadLetters", Kind::Count(|config| &mut config.messages_dead_max)),
+    setting("components", "disconnectGrace", Kind::Time(|config| &mut config.disconnect_grace)),
+    setting("tasks", "taskTimeout", Kind::Time(|config| &mut config.task_timeout)),
+    setting("tasks", "cancelGrace", Kind::Time(|config| &mut config.cancel_grace)),
+    setting("tasks", "priorityHeadStart", Kind::Time(|config| &mut config.head_start)),
+    setting("tasks", "retention", Kind::Time(|config| &mut config.tasks_kept_for)),
+    setting("tasks", "maxEndedTasks", Kind::Count(|config| &mut config.tasks_kept_max)),
+    setting("tasks", "schedulingInterval", Kind::Ignored("tasks are assigned at once, there is no interval")),
+    setting(
+        "tasks",
+        "enablePriorityScheduling",
+        Kind::Switch { read: has_priorities, write: set_priorities },
+    ),
+    setting("tasks", "enableDependencyResolution", Kind::Flag(|switches| &mut switches.dependencies)),
+    setting("tasks", "deadlockDetectionInterval", Kind::Time(|config| &mut config.deadlock_interval)),
+    setting("tasks", "maxDeadLetters", Kind::Count(|config| &mut config.tasks_dead_max)),
+    setting("state", "enablePersistence", Kind::Fixed { position: true, why: PERSISTENCE }),
+    setting("state", "enableVersioning", Kind::Switch { read: keeps_versions, write: set_versioning }),
+    setting("state", "enableBackup", Kind::Flag(|switches| &mut switches.backups)),
+    setting("state", "persistenceInterval", Kind::Ignored("every acknowledged write is on disk already")),
+    setting("state", "maxVersions", Kind::Count(|config| &mut config.versions_max)),
+    setting("state", "maxDeletedKeys", Kind::Count(|config| &mut config.keys_deleted_max)),
+    setting("state", "backupInterval", Kind::Time(|config| &mut config.backup_interval)),
+    setting("state", "backupsKept", Kind::Count(|config| &mut config.backups_kept)),
+    setting("state", "maxSnapshots", Kind::Count(|config| &mut config.snapshots_max)),
+    setting("state", "snapshotInterval", Kind::Time(|config| &mut config.snapshot_interval)),
+    setting("state", "snapshotsKept", Kind::Count(|config| &mut config.snapshots_kept)),
+    setting(
+        "state",
+        "storageType",
+        Kind::IgnoredChoice(&["rocksdb", "database"], "the storage is always RocksDB on each node"),
+    ),
+];
+
+impl Setting {
+    /// The dotted name, such as `workflow.stepTimeout`.
+    pub fn path(&self) -> String {
+        if self.group.is_empty() { self.name.to_owned() } else { format!("{}.{}", self.group, self.name) }
+    }
+}
+
+pub const GROUPS: [&str; 4] = ["workflow", "components", "tasks", "state"];
+
+fn has_priorities(config: &ClusterConfig) -> bool {
+    !config.head_start.is_zero()
+}
+
+fn set_priorities(config: &mut ClusterConfig, on: bool) {
+    match (on, config.head_start.is_zero()) {
+        (false, _) => config.head_start = Duration::ZERO,
+        (true, true) => config.head_start = ClusterConfig::default().head_start,
+        (true, false) => {}
+    }
+}
+
+fn keeps_versions(config: &ClusterConfig) -> bool {
+    config.versions_max > 1
+}
+
+fn set_versioning(config: &mut ClusterConfig, on: bool) {
+    match (on, config.versions_max) {
+        (false, _) => config.versions_max = 1,
+        (true, 0 | 1) => config.versions_max = ClusterConfig::default().versions_max,
+        (true, _) => {}
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orc_domain::Switches;
-    use std::time::Duration;
 
     fn merge(changes: Value) -> Result<MergedConfig, Vec<String>> {
         let merged = merge_cluster_config(&ClusterConfig::default(), &changes);

@@ -3,18 +3,17 @@
 
 mod browsers;
 mod cluster;
-mod cluster_settings;
 mod redaction;
 mod secrets;
 
 pub use crate::settings::browsers::Browsers;
 pub use crate::settings::browsers::canonical_origin;
 pub use crate::settings::browsers::host_name;
+pub use crate::settings::cluster::SETTINGS as CLUSTER_SETTINGS;
 pub use crate::settings::cluster::SettingError;
 pub use crate::settings::cluster::cluster_config_to_json;
 pub use crate::settings::cluster::merge_cluster_config;
 pub use crate::settings::cluster::switched_off;
-pub use crate::settings::cluster_settings::SETTINGS as CLUSTER_SETTINGS;
 pub use crate::settings::secrets::Secrets;
 
 /// All errors of a configuration, one line each.

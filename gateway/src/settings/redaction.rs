@@ -38,22 +38,22 @@ pub(super) struct Finder {
 impl Finder {
     /// Ignores values that are too short. Returns `None` if no value is left.
     pub(super) fn new<'v>(values: impl Iterator<Item = &'v str>) -> Option<Finder> {
-        let (mut sought, mut numbers) = (Vec::new(), Vec::new());
+        let (mut patterns, mut numbers) = (Vec::new(), Vec::new());
         for value in values.filter(|value| value.len() >= SECRET_BYTES_MIN) {
-            sought.push(value.to_owned());
-            sought.extend(in_base64(value));
+            patterns.push(value.to_owned());
+            patterns.extend(in_base64(value));
             if value.len() >= DIGITS_MIN && value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
                 numbers.push(value.to_owned());
             }
         }
-        let unquoted = sought.iter().map(|value| DecodedText::of(value).bytes);
+        let unquoted = patterns.iter().map(|value| DecodedText::of(value).bytes);
         let unquoted: Vec<Vec<u8>> = unquoted.filter(|value| value.len() >= SECRET_BYTES_MIN).collect();
         let has_space = unquoted.iter().any(|value| value.contains(&b' '));
         let automaton = |values: &[_]| AhoCorasick::builder().match_kind(MatchKind::Standard).build(values);
-        let plain = automaton(&sought.iter().map(String::as_bytes).collect::<Vec<_>>());
+        let plain = automaton(&patterns.iter().map(String::as_bytes).collect::<Vec<_>>());
         let unquoted = automaton(&unquoted.iter().map(Vec::as_slice).collect::<Vec<_>>());
         let message = "the limits of secrets keep the automaton small enough";
-        let is_empty = sought.is_empty();
+        let is_empty = patterns.is_empty();
         (!is_empty).then(|| Finder {
             plain: plain.expect(message),
             unquoted: unquoted.expect(message),
@@ -151,10 +151,9 @@ fn in_base64(value: &str) -> Vec<String> {
     for columns in BASE64_COLUMNS.into_iter().filter(|columns| whole.len() > *columns) {
         forms.extend(whole.as_bytes().chunks(columns).map(|line| String::from_utf8_lossy(line).into_owned()));
     }
-    let of_addresses = forms.iter().filter(|form| form.contains(['+', '/']));
-    let of_addresses: Vec<String> =
-        of_addresses.map(|form| form.replace('+', "-").replace('/', "_")).collect();
-    forms.extend(of_addresses);
+    let url_safe = forms.iter().filter(|form| form.contains(['+', '/']));
+    let url_safe: Vec<String> = url_safe.map(|form| form.replace('+', "-").replace('/', "_")).collect();
+    forms.extend(url_safe);
     forms.retain(|form| form.len() >= BASE64_MIN);
     forms
 }
@@ -193,13 +192,13 @@ impl DecodedText {
                 continue;
             }
             let mut letter = [0; 4];
-            let (length, meant) = match quoted(rest, &mut letter) {
-                Some((length, meant)) => (length, meant),
+            let (length, decoded) = match decode_escape(rest, &mut letter) {
+                Some((length, decoded)) => (length, decoded),
                 None => (1, &rest[..1]),
             };
-            changed |= length > 1 || meant != &rest[..1];
-            bytes.extend(meant);
-            starts.extend(meant.iter().map(|_| self.starts[at]));
+            changed |= length > 1 || decoded != &rest[..1];
+            bytes.extend(decoded);
+            starts.extend(decoded.iter().map(|_| self.starts[at]));
             at += length;
         }
         starts.extend(self.starts.last());
@@ -222,7 +221,7 @@ impl DecodedText {
 
 /// Decodes the escape sequence at the start of `text`: its length, and its meaning, which may be stored in
 /// `letter`.
-fn quoted<'l>(text: &[u8], letter: &'l mut [u8; 4]) -> Option<(usize, &'l [u8])> {
+fn decode_escape<'l>(text: &[u8], letter: &'l mut [u8; 4]) -> Option<(usize, &'l [u8])> {
     let number = |digits: &[u8], radix| {
         let digits = std::str::from_utf8(digits).ok().filter(|digits| !digits.starts_with('+'))?;
         u32::from_str_radix(digits, radix).ok()
@@ -251,7 +250,7 @@ fn quoted<'l>(text: &[u8], letter: &'l mut [u8; 4]) -> Option<(usize, &'l [u8])>
             (code, _) => (6, code),
         },
         [b'\\', byte, ..] => {
-            let meant = match byte {
+            let decoded = match byte {
                 b'"' | b'\'' | b'/' | b'\\' => *byte,
                 b'n' => b'\n',
                 b'r' => b'\r',
@@ -260,7 +259,7 @@ fn quoted<'l>(text: &[u8], letter: &'l mut [u8; 4]) -> Option<(usize, &'l [u8])>
                 b'f' => 12,
                 _ => return None,
             };
-            (2, u32::from(meant))
+            (2, u32::from(decoded))
         }
         [b'&', rest @ ..] => {
             let end = rest.iter().take(8).position(|byte| *byte == b';')?;
@@ -302,12 +301,12 @@ fn read_string(token: &str) -> String {
     let (mut bytes, mut at) = (Vec::new(), 0);
     while at < inside.len() {
         let (mut letter, rest) = ([0; 4], &inside[at..]);
-        let (length, meant) = match rest {
-            [b'\\', b'u', ..] => quoted(rest, &mut letter).unwrap_or((6, "\u{fffd}".as_bytes())),
-            [b'\\', ..] => quoted(rest, &mut letter).unwrap_or((1, &rest[..1])),
+        let (length, decoded) = match rest {
+            [b'\\', b'u', ..] => decode_escape(rest, &mut letter).unwrap_or((6, "\u{fffd}".as_bytes())),
+            [b'\\', ..] => decode_escape(rest, &mut letter).unwrap_or((1, &rest[..1])),
             _ => (1, &rest[..1]),
         };
-        bytes.extend(meant);
+        bytes.extend(decoded);
         at += length;
     }
     String::from_utf8_lossy(&bytes).into_owned()

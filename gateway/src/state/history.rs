@@ -42,7 +42,7 @@ const PIECES_MAX: usize = 4;
 /// The longest time to live of a value.
 const TTL_MAX: Duration = Duration::from_secs(10 * 366 * 86_400);
 /// A reader of an export that accepts no data for this long is disconnected.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `POST /state/txn`
 pub async fn transact(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -57,11 +57,11 @@ pub async fn transact(gateway: Arc<Gateway>, call: Call) -> Answered {
 }
 
 fn transaction(body: &StateTransaction) -> Result<Transaction, Refusal> {
-    let compare = body.compare.iter().enumerate().map(|(place, condition)| {
-        let at = format!("/compare/{place}");
+    let compare = body.compare.iter().enumerate().map(|(position, condition)| {
+        let at = format!("/compare/{position}");
         Ok((key(&at, &condition.key)?, expect(&at, condition)?))
     });
-    let writes = body.ops.iter().enumerate().map(|(place, op)| write(&format!("/ops/{place}"), op));
+    let writes = body.ops.iter().enumerate().map(|(position, op)| write(&format!("/ops/{position}"), op));
     let compare = compare.collect::<Result<_, Refusal>>()?;
     Ok(Transaction { compare, writes: writes.collect::<Result<_, Refusal>>()? })
 }
@@ -106,9 +106,9 @@ pub fn checked_ttl(pointer: &str, ttl: Millis) -> Result<Duration, Refusal> {
 pub async fn restore(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (key, number) = (call.state_key()?, number(&call)?);
     let expect = call.condition()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     // If the call repeats an accepted one, the old version may be deleted by now; its answer is replayed.
-    let value = match gateway.kept_version(&key, number).await {
+    let value = match gateway.stored_version(&key, number).await {
         Err(_) if gateway.was_answered(&call).await? => Some(Json::null()),
         kept => kept?.value.clone(),
     };
@@ -123,7 +123,7 @@ pub async fn restore(gateway: Arc<Gateway>, call: Call) -> Answered {
     let made = versions.first().copied().unwrap_or_default();
     gateway.cluster.wait_applied(accepted.rev).await?;
     // The new version may have been displaced by newer ones already.
-    let written = gateway.kept_version(&key, made).await.ok();
+    let written = gateway.stored_version(&key, made).await.ok();
     let value = render::raw(written.as_ref().and_then(|written| written.value.as_ref()).unwrap_or(&value));
     let shown =
         StateEntry { key: key.to_string(), value, version: made, rev: accepted.rev, expires_at: None };
@@ -135,8 +135,9 @@ pub async fn restore(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
     let key = call.state_key()?;
     let VersionsDiffQuery { from, to } = call.query()?;
-    gateway.fresh(&call).await?;
-    let (before, after) = (gateway.kept_version(&key, from).await?, gateway.kept_version(&key, to).await?);
+    gateway.await_consistency(&call).await?;
+    let (before, after) =
+        (gateway.stored_version(&key, from).await?, gateway.stored_version(&key, to).await?);
     let (before, after) = (lines(&before), lines(&after));
     let titles = (format!("{key}@{from}"), format!("{key}@{to}"));
     let text = TextDiff::from_lines(&before, &after);
@@ -159,7 +160,7 @@ fn number(call: &Call) -> Result<u64, Refusal> {
 /// `GET /state/export`: every key that has a value, as JSON lines, all at the same log index.
 pub async fn export(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: ExportQuery = call.query()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let snapshot = query.snapshot.as_deref().map(|name| gateway.find_snapshot(name)).transpose()?;
     let wanted = Keys { prefix: query.prefix.unwrap_or_default(), after: None };
     let (pieces, mut body) = mpsc::channel::<Result<Bytes, std::io::Error>>(PIECES_MAX);
@@ -171,7 +172,8 @@ pub async fn export(gateway: Arc<Gateway>, call: Call) -> Answered {
         let written = gateway.cluster.each_key(number, wanted, move |row| {
             // A stalled reader is disconnected, as it would keep a view of the database open.
             let send = |piece: &mut BytesMut| {
-                let sent = runtime.block_on(lines.send_timeout(Ok(piece.split().freeze()), PATIENCE)).is_ok();
+                let sent =
+                    runtime.block_on(lines.send_timeout(Ok(piece.split().freeze()), STALL_TIMEOUT)).is_ok();
                 gives_up.store(!sent, Ordering::Release);
                 sent
             };
@@ -213,7 +215,7 @@ fn line(piece: &mut BytesMut, row: &KeyRecord) {
 }
 
 impl Gateway {
-    async fn kept_version(&self, key: &StateKey, number: u64) -> Result<Arc<VersionRecord>, Refusal> {
+    async fn stored_version(&self, key: &StateKey, number: u64) -> Result<Arc<VersionRecord>, Refusal> {
         let found = self.cluster.version(key.clone(), number).await?;
         found.ok_or_else(|| {
             Refusal::not_found(format!("{key} has no version {number}, or it is no longer kept"))

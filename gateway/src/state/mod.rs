@@ -27,7 +27,7 @@ use crate::{
 /// `GET /state/keys/{key}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let key = call.state_key()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let shown = gateway.cluster.key(&key).and_then(|record| entry(&record));
     let shown = shown.ok_or_else(|| no_value(&key))?;
     let tag = headers::entity_tag(shown.version);
@@ -49,7 +49,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: KeysQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let after = paging::cursor::<StateKey>(query.cursor.as_deref())?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let prefix = query.prefix.unwrap_or_default();
     let has_value = |record: &KeyRecord| record.value.is_some();
     let mut rows = gateway.cluster.keys(&prefix, after.as_ref(), limit + 1, has_value);
@@ -65,13 +65,13 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /state/keys/{key}/versions`: the stored ones, newest first.
 pub async fn versions(gateway: Arc<Gateway>, call: Call) -> Answered {
     let key = call.state_key()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     if gateway.cluster.key(&key).is_none() {
         return Err(no_value(&key));
     }
-    let kept = gateway.cluster.versions(key).await?;
+    let existing = gateway.cluster.versions(key).await?;
     // Versions that do not fit into the page can be read by their number.
-    let shown = kept.iter().map(|record| show_version(record));
+    let shown = existing.iter().map(|record| show_version(record));
     let items =
         paging::within_bytes(shown, |version| version.value.as_ref().map_or(0, |value| value.get().len()));
     Ok(Reply::json(&StateVersions { items }))
@@ -82,7 +82,7 @@ pub async fn version(gateway: Arc<Gateway>, call: Call) -> Answered {
     let key = call.state_key()?;
     let text = call.param("version")?;
     let number = text.parse().map_err(|_| Refusal::bad_request(format!("`{text}` is not a version")))?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let found = gateway.cluster.version(key.clone(), number).await?;
     let record = found.ok_or_else(|| {
         Refusal::not_found(format!("{key} has no version {number}, or it is no longer kept"))

@@ -82,7 +82,7 @@ fn wanted(body: CreateSnapshot) -> Result<NewSnapshot, Refusal> {
 
 /// `GET /state/snapshots`: newest first.
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let all: Vec<Arc<Snapshot>> = gateway.cluster.snapshots().into_iter().rev().collect();
     let mut page = paging::page(&all, None::<String>, |snapshot| crate::state::snapshot_view::view(snapshot));
     page.total = u64::try_from(page.items.len()).ok();
@@ -170,7 +170,7 @@ impl Gateway {
     /// The snapshot that the path names by id or name.
     async fn snapshot_of_call(&self, call: &Call) -> Result<Arc<Snapshot>, Refusal> {
         let name = call.param("id")?;
-        self.fresh(call).await?;
+        self.await_consistency(call).await?;
         self.find_snapshot(&name)
     }
 

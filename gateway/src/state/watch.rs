@@ -8,12 +8,12 @@ use orc_raft::store::EventsError;
 
 use crate::{
     Gateway,
-    events::{feed::Wanted, pattern, resume},
+    events::{feed::EventFilter, pattern, resume},
     http::{call::Call, problem::Refusal, reply::Answered},
 };
 
 /// Attempts to find the first event while old events are being deleted.
-const LOOKS_MAX: usize = 8;
+const READ_ATTEMPTS_MAX: usize = 8;
 
 /// Watches keys by exact name or glob.
 pub async fn watch(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -22,9 +22,9 @@ pub async fn watch(gateway: Arc<Gateway>, call: Call) -> Answered {
         return Err(Refusal::bad_request("`since` and `rev` both say where to begin: give one of them"));
     }
     let above_rev = query.rev.unwrap_or(0);
-    let wanted = Wanted { key: Some(pattern(&query.pattern)?), above_rev, ..Wanted::default() };
+    let wanted = EventFilter { key: Some(pattern(&query.pattern)?), above_rev, ..EventFilter::default() };
     let since = resume(&call, query.since)?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let after = match (since, query.rev) {
         (Some(seq), _) => seq,
         (None, Some(rev)) => last_seq_of(&gateway, rev).await?,
@@ -35,7 +35,7 @@ pub async fn watch(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 /// The number of the last event up to this rev; refused if later events have been deleted.
 async fn last_seq_of(gateway: &Gateway, rev: u64) -> Result<u64, Refusal> {
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..READ_ATTEMPTS_MAX {
         match search(gateway, rev).await {
             Ok(Some(seq)) => return Ok(seq),
             Ok(None) => {

@@ -15,58 +15,58 @@ use orc_domain::NodeId;
 use crate::{
     replica::Cluster,
     task_logs::{
-        Answer, Found, LogStore, Owner, Request, Wanted,
+        Answer, FoundLine, LineFilter, LogStore, Owner, Request,
         merge::{Source, merge},
     },
 };
 
 /// Time for a node to respond, in addition to the time that it is asked to wait for lines.
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A cursor over several logs: for each log on each node the byte offset after the last line that was read.
 /// Logs that are not in the map start at 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Places(BTreeMap<(NodeId, Owner), u64>);
+pub struct LogCursor(BTreeMap<(NodeId, Owner), u64>);
 
-impl Places {
+impl LogCursor {
     /// The offsets of some logs on one node.
     pub fn on(&self, node: NodeId, owners: &[Owner]) -> Vec<(Owner, u64)> {
         owners.iter().map(|owner| (*owner, self.0.get(&(node, *owner)).copied().unwrap_or(0))).collect()
     }
 
-    fn set(&mut self, node: NodeId, owner: Owner, place: u64) {
+    fn set(&mut self, node: NodeId, owner: Owner, offset: u64) {
         // Offsets of 0 are omitted, so that the text form names only nodes with lines.
-        if place > 0 {
-            self.0.insert((node, owner), place);
+        if offset > 0 {
+            self.0.insert((node, owner), offset);
         } else {
             self.0.remove(&(node, owner));
         }
     }
 }
 
-impl fmt::Display for Places {
+impl fmt::Display for LogCursor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (number, ((node, owner), place)) in self.0.iter().enumerate() {
+        for (number, ((node, owner), offset)) in self.0.iter().enumerate() {
             let separator = if number > 0 { "~" } else { "" };
-            write!(formatter, "{separator}{}.{place}.{owner}", node.0)?;
+            write!(formatter, "{separator}{}.{offset}.{owner}", node.0)?;
         }
         Ok(())
     }
 }
 
-impl FromStr for Places {
+impl FromStr for LogCursor {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let mut places = Places::default();
+        let mut cursor = LogCursor::default();
         for entry in text.split('~').filter(|entry| !entry.is_empty()) {
             let mut parts = entry.splitn(3, '.');
             let mut part = || parts.next().ok_or(());
             let node = NodeId(part()?.parse().map_err(|_| ())?);
-            let place = part()?.parse().map_err(|_| ())?;
-            places.set(node, part()?.parse().map_err(|_| ())?, place);
+            let offset = part()?.parse().map_err(|_| ())?;
+            cursor.set(node, part()?.parse().map_err(|_| ())?, offset);
         }
-        Ok(places)
+        Ok(cursor)
     }
 }
 
@@ -78,15 +78,15 @@ pub async fn ask(cluster: Cluster, store: Arc<LogStore>, node: NodeId, request: 
     if node == cluster.node() {
         return (node, Some(store.read(request).await));
     }
-    let patience = request.wait + ANSWER_WITHIN;
-    let answer = cluster.ask(node, request.to_bytes(), patience).await;
+    let timeout = request.wait + RESPONSE_TIMEOUT;
+    let answer = cluster.ask(node, request.to_bytes(), timeout).await;
     (node, answer.ok().and_then(|bytes| Answer::of_bytes(&bytes)))
 }
 
 #[derive(Debug, Default)]
 pub struct Gathered {
     /// Ordered by time, each with the node that stores it.
-    pub lines: Vec<(NodeId, Found)>,
+    pub lines: Vec<(NodeId, FoundLine)>,
     pub more: bool,
     /// Nodes that did not respond or could not read their logs.
     pub missing: BTreeSet<NodeId>,
@@ -97,20 +97,20 @@ pub async fn gather(
     cluster: &Cluster,
     store: &Arc<LogStore>,
     owners: &[Owner],
-    wanted: &Wanted,
-    places: &mut Places,
+    wanted: &LineFilter,
+    cursor: &mut LogCursor,
 ) -> Gathered {
     let asked = cluster.members().into_iter().map(|node| {
-        let (after, wait) = (places.on(node, owners), Duration::ZERO);
+        let (after, wait) = (cursor.on(node, owners), Duration::ZERO);
         let request = Request { after, wanted: wanted.clone(), wait };
         ask(cluster.clone(), store.clone(), node, request)
     });
-    merge_nodes(join_all(asked).await, wanted, places)
+    merge_nodes(join_all(asked).await, wanted, cursor)
 }
 
 /// Merges the responses to requests that started at `places`, and advances `places` past the lines that are
 /// returned.
-pub fn merge_nodes(answers: Vec<Answered>, wanted: &Wanted, places: &mut Places) -> Gathered {
+pub fn merge_nodes(answers: Vec<Answered>, wanted: &LineFilter, cursor: &mut LogCursor) -> Gathered {
     let mut gathered = Gathered::default();
     let (mut sources, mut ends) = (Vec::new(), Vec::new());
     for (node, answer) in answers {
@@ -125,12 +125,12 @@ pub fn merge_nodes(answers: Vec<Answered>, wanted: &Wanted, places: &mut Places)
     (gathered.lines, gathered.more) = merge(sources, limit, |(_, found)| found.record.at);
     let mut taken: BTreeMap<NodeId, usize> = BTreeMap::new();
     for (node, found) in &gathered.lines {
-        places.set(*node, found.owner, found.to);
+        cursor.set(*node, found.owner, found.to);
         *taken.entry(*node).or_default() += 1;
     }
     for (node, count, upto, more) in ends {
         if !more && taken.get(&node).copied().unwrap_or(0) == count {
-            upto.into_iter().for_each(|(owner, place)| places.set(node, owner, place));
+            upto.into_iter().for_each(|(owner, offset)| cursor.set(node, owner, offset));
         }
     }
     if wanted.tail {
@@ -161,45 +161,45 @@ mod tests {
                 stream: LogStream::Stdout,
                 text: at.to_string(),
             };
-            Found { owner: OWNER, to: 10 * (number as u64 + 1), record }
+            FoundLine { owner: OWNER, to: 10 * (number as u64 + 1), record }
         };
-        let lines: Vec<Found> = times.iter().enumerate().map(line).collect();
+        let lines: Vec<FoundLine> = times.iter().enumerate().map(line).collect();
         let upto = vec![(OWNER, 100)];
         (NodeId(node), Some(Answer::Lines { lines, upto, more }))
     }
 
-    fn check(answers: Vec<Answered>, wanted: (usize, bool), times: &[u64], (places, more): (&str, bool)) {
-        let wanted = Wanted { child: None, steps: None, text: None, limit: wanted.0, tail: wanted.1 };
-        let mut reached = Places::default();
+    fn check(answers: Vec<Answered>, limit: usize, tail: bool, times: &[u64], cursor: &str, more: bool) {
+        let wanted = LineFilter { child: None, steps: None, text: None, limit, tail };
+        let mut reached = LogCursor::default();
         let gathered = merge_nodes(answers, &wanted, &mut reached);
         let found: Vec<u64> = gathered.lines.iter().map(|(_, found)| found.record.at).collect();
         assert_eq!((found.as_slice(), gathered.more), (times, more));
-        let places = places.replace('O', &OWNER.to_string());
-        assert_eq!(reached.to_string(), places);
-        assert_eq!(places.parse(), Ok(reached), "the text form can be parsed");
+        let cursor = cursor.replace('O', &OWNER.to_string());
+        assert_eq!(reached.to_string(), cursor);
+        assert_eq!(cursor.parse(), Ok(reached), "the text form can be parsed");
     }
 
     #[test]
     fn cursors_advance_past_the_returned_lines_only() {
         let two = || vec![answer(1, &[1, 4], false), answer(2, &[2, 3, 5], false)];
-        check(two(), (9, false), &[1, 2, 3, 4, 5], ("1.100.O~2.100.O", false));
-        check(two(), (2, false), &[1, 2], ("1.10.O~2.10.O", true));
-        check(two(), (2, true), &[4, 5], ("1.100.O~2.100.O", false));
+        check(two(), 9, false, &[1, 2, 3, 4, 5], "1.100.O~2.100.O", false);
+        check(two(), 2, false, &[1, 2], "1.10.O~2.10.O", true);
+        check(two(), 2, true, &[4, 5], "1.100.O~2.100.O", false);
         let cut = vec![answer(1, &[1, 4], true), answer(2, &[2, 9], false)];
-        check(cut, (9, false), &[1, 2, 4], ("1.20.O~2.10.O", true));
-        check(vec![answer(1, &[], false)], (9, false), &[], ("1.100.O", false));
+        check(cut, 9, false, &[1, 2, 4], "1.20.O~2.10.O", true);
+        check(vec![answer(1, &[], false)], 9, false, &[], "1.100.O", false);
     }
 
     #[test]
     fn nodes_that_do_not_respond_are_named() {
-        let wanted = Wanted { child: None, steps: None, text: None, limit: 9, tail: false };
-        let mut places = "2.50.".to_owned() + &OWNER.to_string();
-        let mut reached: Places = places.parse().expect("places");
+        let wanted = LineFilter { child: None, steps: None, text: None, limit: 9, tail: false };
+        let mut cursor = "2.50.".to_owned() + &OWNER.to_string();
+        let mut reached: LogCursor = cursor.parse().expect("places");
         let answers = vec![answer(1, &[1], false), (NodeId(2), None), (NodeId(3), Some(Answer::Failed))];
         let gathered = merge_nodes(answers, &wanted, &mut reached);
         assert_eq!(gathered.missing, [NodeId(2), NodeId(3)].into());
-        places.insert_str(0, &format!("1.100.{OWNER}~"));
-        assert_eq!(reached.to_string(), places, "the node is asked from the same place again");
-        assert_eq!("2.x.run_1".parse::<Places>(), Err(()));
+        cursor.insert_str(0, &format!("1.100.{OWNER}~"));
+        assert_eq!(reached.to_string(), cursor, "the node is asked from the same place again");
+        assert_eq!("2.x.run_1".parse::<LogCursor>(), Err(()));
     }
 }

@@ -3,11 +3,11 @@
 
 mod gather;
 mod index;
-mod keep;
 mod merge;
 mod peer;
 mod read;
 mod store;
+mod writer;
 
 use std::{fmt, path::PathBuf, str::FromStr, time::Duration};
 
@@ -17,14 +17,14 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub use crate::task_logs::gather::Gathered;
-pub use crate::task_logs::gather::Places;
+pub use crate::task_logs::gather::LogCursor;
 pub use crate::task_logs::gather::ask;
 pub use crate::task_logs::gather::gather;
 pub use crate::task_logs::gather::merge_nodes;
 pub use crate::task_logs::peer::Answer;
 pub use crate::task_logs::peer::Request;
-pub use crate::task_logs::read::Found;
-pub use crate::task_logs::read::Wanted;
+pub use crate::task_logs::read::FoundLine;
+pub use crate::task_logs::read::LineFilter;
 pub use crate::task_logs::store::LogStore;
 
 /// Limits for the logs stored on a node.

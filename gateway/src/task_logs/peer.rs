@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::task_logs::{Found, Owner, Wanted};
+use crate::task_logs::{FoundLine, LineFilter, Owner};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
     /// The logs to read, with the byte offset after which to start.
     pub after: Vec<(Owner, u64)>,
-    pub wanted: Wanted,
+    pub wanted: LineFilter,
     /// How long to wait for new lines if there are none.
     pub wait: Duration,
 }
@@ -20,7 +20,7 @@ pub struct Request {
 pub enum Answer {
     Lines {
         /// Ordered by time.
-        lines: Vec<Found>,
+        lines: Vec<FoundLine>,
         /// The offset up to which each log was searched.
         upto: Vec<(Owner, u64)>,
         /// Whether there are more lines after these offsets.

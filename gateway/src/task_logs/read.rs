@@ -19,7 +19,7 @@ const BYTES_MAX: usize = 512 * 1024;
 
 /// A filter for log lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Wanted {
+pub struct LineFilter {
     /// Only lines of this child run. `steps` then refers to the steps of the child.
     pub child: Option<RunId>,
     /// Only lines of these steps.
@@ -32,7 +32,7 @@ pub struct Wanted {
     pub tail: bool,
 }
 
-impl Wanted {
+impl LineFilter {
     fn accepts(&self, record: &Record) -> bool {
         let of_child = |child: RunId| {
             let (run, step) = record.task.and_then(TaskId::step)?;
@@ -52,7 +52,7 @@ impl Wanted {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct FoundLine {
     pub owner: Owner,
     /// The byte offset after the line.
     pub to: u64,
@@ -62,7 +62,7 @@ pub struct Found {
 /// The lines found in one log.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
-    pub(super) found: VecDeque<Found>,
+    pub(super) found: VecDeque<FoundLine>,
     /// The offset up to which the log was searched.
     pub(super) upto: u64,
     /// There are more lines after `upto`.
@@ -75,7 +75,7 @@ pub(super) fn read(
     owner: Owner,
     files: &[LogFile],
     after: u64,
-    wanted: &Wanted,
+    wanted: &LineFilter,
 ) -> io::Result<Lines> {
     // An offset behind the end belongs to a log that was deleted. Everything in the current log is new.
     let after = if files.last().is_none_or(|last| last.end() < after) { 0 } else { after };
@@ -100,7 +100,7 @@ pub(super) fn read(
             if let Some(record) = record {
                 bytes += line.len();
                 sizes.push_back(line.len());
-                lines.found.push_back(Found { owner, to, record });
+                lines.found.push_back(FoundLine { owner, to, record });
             }
             lines.upto = to;
             line.clear();
@@ -135,7 +135,7 @@ fn open(
 }
 
 /// A line that says how many older lines were deleted. `None` if there were none.
-fn gap(folder: &Path, owner: Owner, oldest: &LogFile) -> io::Result<Option<Found>> {
+fn gap(folder: &Path, owner: Owner, oldest: &LogFile) -> io::Result<Option<FoundLine>> {
     let mut first = String::new();
     if let Some(mut reader) = open(folder, owner, oldest, oldest.start)? {
         reader.read_line(&mut first)?;
@@ -143,5 +143,5 @@ fn gap(folder: &Path, owner: Owner, oldest: &LogFile) -> io::Result<Option<Found
     let at = serde_json::from_str(&first).map_or(0, |record: Record| record.at);
     let text = dropped_log_lines(oldest.lines_before, "only so much of a log is kept");
     let record = Record { at, step: None, task: None, attempt: 0, stream: LogStream::System, text };
-    Ok((oldest.lines_before > 0).then_some(Found { owner, to: oldest.start, record }))
+    Ok((oldest.lines_before > 0).then_some(FoundLine { owner, to: oldest.start, record }))
 }

@@ -21,9 +21,9 @@ use tokio::{
 use crate::task_logs::{
     Answer, Batch, LogLimits, Request,
     index::Index,
-    keep::{Keeper, Order},
     merge::{Source, merge},
     read,
+    writer::{LogWriter, WriteCommand},
 };
 
 /// Limits of the queue of lines that are not written yet: the number of batches, and the size of their text
@@ -33,7 +33,7 @@ const QUEUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Memory that a line needs in addition to its text, in bytes.
 const LINE_COST: usize = 64;
 /// How long a reader waits until earlier lines are written.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lines arrive faster than they can be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -43,7 +43,7 @@ pub struct Overloaded;
 pub struct LogStore {
     folder: PathBuf,
     index: Arc<Mutex<Index>>,
-    orders: SyncSender<Order>,
+    commands: SyncSender<WriteCommand>,
     queued: Arc<AtomicUsize>,
     grown: watch::Receiver<()>,
 }
@@ -56,9 +56,9 @@ impl LogStore {
     pub fn open(folder: PathBuf, limits: LogLimits) -> io::Result<Arc<LogStore>> {
         let index = Arc::new(Mutex::new(Index::open(&folder)?));
         let queued = Arc::new(AtomicUsize::new(0));
-        let (orders, given) = sync_channel(QUEUE_MAX);
-        let (grown, told) = watch::channel(());
-        let keeper = Keeper {
+        let (commands, given) = sync_channel(QUEUE_MAX);
+        let (grown, growth) = watch::channel(());
+        let writer = LogWriter {
             folder: folder.clone(),
             limits,
             index: index.clone(),
@@ -66,8 +66,8 @@ impl LogStore {
             grown,
             failing: false,
         };
-        std::thread::Builder::new().name("logs".to_owned()).spawn(move || keeper.run(&given))?;
-        Ok(Arc::new(LogStore { folder, index, orders, queued, grown: told }))
+        std::thread::Builder::new().name("logs".to_owned()).spawn(move || writer.run(&given))?;
+        Ok(Arc::new(LogStore { folder, index, commands, queued, grown: growth }))
     }
 
     /// Queues lines to be written soon.
@@ -82,7 +82,7 @@ impl LogStore {
     ///
     /// # Errors
     /// `Overloaded`: there was no space `within` this time, and no line was accepted.
-    pub async fn append_in_turn(&self, mut batch: Batch, within: Duration) -> Result<(), Overloaded> {
+    pub async fn append_or_wait(&self, mut batch: Batch, within: Duration) -> Result<(), Overloaded> {
         let deadline = Instant::now() + within;
         let mut grown = self.grown.clone();
         loop {
@@ -104,22 +104,22 @@ impl LogStore {
             self.queued.fetch_sub(bytes, Ordering::AcqRel);
             return Err(batch);
         }
-        self.orders.try_send(Order::Append(batch, bytes)).map_err(|refused| {
+        self.commands.try_send(WriteCommand::Append(batch, bytes)).map_err(|refused| {
             self.queued.fetch_sub(bytes, Ordering::AcqRel);
-            let (TrySendError::Full(order) | TrySendError::Disconnected(order)) = refused;
-            match order {
-                Order::Append(batch, _) => batch,
-                Order::Tell(_) => unreachable!("the refused order is the append that was sent"),
+            let (TrySendError::Full(command) | TrySendError::Disconnected(command)) = refused;
+            match command {
+                WriteCommand::Append(batch, _) => batch,
+                WriteCommand::Flush(_) => unreachable!("the refused order is the append that was sent"),
             }
         })
     }
 
     /// Waits until earlier lines are written, at most `WRITTEN_WITHIN`.
     pub async fn flush(&self) {
-        let (tell, told) = oneshot::channel();
-        if self.orders.try_send(Order::Tell(tell)).is_ok() {
+        let (reply, flushed) = oneshot::channel();
+        if self.commands.try_send(WriteCommand::Flush(reply)).is_ok() {
             // A disk that hangs must not block readers.
-            let _ = timeout(WRITTEN_WITHIN, told).await;
+            let _ = timeout(FLUSH_TIMEOUT, flushed).await;
         }
     }
 

@@ -1,5 +1,4 @@
-//! Guarantees of the log store: size limits that report deleted lines, lines that survive a restart, and
-//! readers that wait.
+//! Tests of the log store: size limits, notices about deleted lines, restarts, and waiting readers.
 
 use orc_api::LogStream;
 use orc_domain::{RunId, StepIx};
@@ -7,7 +6,7 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 use super::*;
-use crate::task_logs::{Found, Owner, Record, Wanted};
+use crate::task_logs::{FoundLine, LineFilter, Owner, Record};
 
 const RUN: Owner = Owner::Run(RunId(Uuid::from_u128(1)));
 const OTHER: Owner = Owner::Run(RunId(Uuid::from_u128(2)));
@@ -26,14 +25,14 @@ fn record(at: u64, step: StepIx, text: &str) -> Record {
 
 fn append(store: &LogStore, owner: Owner, texts: &[&str]) {
     let records = texts.iter().map(|text| record(5, 0, text)).collect();
-    store.append(Batch { owner, records }).expect("room");
+    store.append(Batch { owner, records }).expect("the queue has space");
 }
 
-fn wanted(limit: usize) -> Wanted {
-    Wanted { child: None, steps: None, text: None, limit, tail: false }
+fn wanted(limit: usize) -> LineFilter {
+    LineFilter { child: None, steps: None, text: None, limit, tail: false }
 }
 
-async fn found(store: &Arc<LogStore>, after: u64, wanted: Wanted) -> (Vec<Found>, u64, bool) {
+async fn found(store: &Arc<LogStore>, after: u64, wanted: LineFilter) -> (Vec<FoundLine>, u64, bool) {
     let request = Request { after: vec![(RUN, after)], wanted, wait: Duration::ZERO };
     match store.read(request).await {
         Answer::Lines { lines, upto, more } => (lines, upto[0].1, more),
@@ -41,7 +40,7 @@ async fn found(store: &Arc<LogStore>, after: u64, wanted: Wanted) -> (Vec<Found>
     }
 }
 
-async fn texts(store: &Arc<LogStore>, after: u64, wanted: Wanted) -> Vec<String> {
+async fn texts(store: &Arc<LogStore>, after: u64, wanted: LineFilter) -> Vec<String> {
     found(store, after, wanted).await.0.into_iter().map(|found| found.record.text).collect()
 }
 
@@ -57,7 +56,7 @@ async fn accepted_lines_can_be_read_immediately_and_in_pages() {
     let (rest, upto, more) = found(&store, first[1].to, wanted(2)).await;
     assert_eq!((rest[0].record.text.as_str(), rest[0].to, more), ("c", upto, false));
     assert_eq!(texts(&store, upto, wanted(2)).await, [""; 0]);
-    assert_eq!(texts(&store, 0, Wanted { tail: true, ..wanted(2) }).await, ["b", "c"]);
+    assert_eq!(texts(&store, 0, LineFilter { tail: true, ..wanted(2) }).await, ["b", "c"]);
 }
 
 #[tokio::test]
@@ -67,7 +66,7 @@ async fn a_read_includes_all_lines_accepted_before_it() {
     for number in 0..50 {
         append(&store, RUN, &vec!["many of them"; 1000]);
         append(&store, RUN, &[&format!("the last of {number}")]);
-        let last = texts(&store, 0, Wanted { tail: true, ..wanted(1) }).await;
+        let last = texts(&store, 0, LineFilter { tail: true, ..wanted(1) }).await;
         assert_eq!(last, [format!("the last of {number}")]);
     }
 }
@@ -77,10 +76,16 @@ async fn lines_are_chosen_by_step_and_text() {
     let folder = tempfile::tempdir().expect("a folder");
     let store = store(&folder, LogLimits::default());
     let records = vec![record(1, 0, "load"), record(2, 1, "train"), record(3, 1, "loss 0.5")];
-    store.append(Batch { owner: RUN, records }).expect("room");
-    assert_eq!(texts(&store, 0, Wanted { steps: Some(vec![1]), ..wanted(9) }).await, ["train", "loss 0.5"]);
-    assert_eq!(texts(&store, 0, Wanted { text: Some("lo".into()), ..wanted(9) }).await, ["load", "loss 0.5"]);
-    let (_, upto, more) = found(&store, 0, Wanted { text: Some("nowhere".into()), ..wanted(1) }).await;
+    store.append(Batch { owner: RUN, records }).expect("the queue has space");
+    assert_eq!(
+        texts(&store, 0, LineFilter { steps: Some(vec![1]), ..wanted(9) }).await,
+        ["train", "loss 0.5"]
+    );
+    assert_eq!(
+        texts(&store, 0, LineFilter { text: Some("lo".into()), ..wanted(9) }).await,
+        ["load", "loss 0.5"]
+    );
+    let (_, upto, more) = found(&store, 0, LineFilter { text: Some("nowhere".into()), ..wanted(1) }).await;
     assert_eq!((texts(&store, upto, wanted(9)).await, more), (vec![], false), "the whole log was searched");
 }
 
@@ -105,11 +110,11 @@ async fn a_long_log_loses_its_oldest_lines_and_says_how_many() {
         texts(&store, 100, wanted(1)).await[0].contains("were dropped"),
         "a slow reader sees a line about the gap"
     );
-    assert_eq!(texts(&store, 0, Wanted { tail: true, ..wanted(1) }).await, ["line 999"]);
+    assert_eq!(texts(&store, 0, LineFilter { tail: true, ..wanted(1) }).await, ["line 999"]);
 }
 
 #[tokio::test]
-async fn all_logs_together_are_bounded_and_so_is_their_age() {
+async fn logs_are_limited_in_total_size_and_age() {
     let folder = tempfile::tempdir().expect("a folder");
     let opened = store(&folder, limits(1 << 20, 8 * 4096));
     append(&opened, RUN, &["the first"]);
@@ -158,7 +163,7 @@ async fn a_restart_keeps_complete_lines_and_skips_partial_ones() {
     assert_eq!(texts(&after, 0, wanted(9)).await, ["a", "b"]);
     append(&after, RUN, &["c"]);
     assert_eq!(texts(&after, 0, wanted(9)).await, ["a", "b", "c"]);
-    assert_eq!(texts(&after, upto, wanted(9)).await, ["c"], "places stay valid after a restart");
+    assert_eq!(texts(&after, upto, wanted(9)).await, ["c"], "offsets stay valid after a restart");
     for number in 0..200 {
         append(&after, RUN, &[&format!("more {number}")]);
     }
@@ -168,7 +173,7 @@ async fn a_restart_keeps_complete_lines_and_skips_partial_ones() {
         "lines from before and after the restart are counted: {}",
         kept[0]
     );
-    assert_eq!(texts(&after, u64::MAX, wanted(1)).await, kept[..1], "an unknown place means the beginning");
+    assert_eq!(texts(&after, u64::MAX, wanted(1)).await, kept[..1], "an unknown offset reads from the start");
 }
 
 #[tokio::test]
@@ -205,10 +210,10 @@ async fn a_writer_that_waits_for_the_queue_loses_no_line() {
     let folder = tempfile::tempdir().expect("a folder");
     let store = store(&folder, LogLimits::default());
     let text = "x".repeat(1000);
-    // More batches than the queue holds, sent faster than they are written.
+    // Send more batches than the queue holds, faster than they can be written.
     for at in 0..8000 {
         let batch = Batch { owner: RUN, records: vec![record(at, 0, &text)] };
-        store.append_in_turn(batch, Duration::from_secs(20)).await.expect("room in time");
+        store.append_or_wait(batch, Duration::from_secs(20)).await.expect("the queue drains in time");
     }
     let (mut times, mut after) = (Vec::new(), 0);
     while times.len() < 8000 {

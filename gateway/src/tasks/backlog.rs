@@ -19,7 +19,7 @@ use crate::{
 
 /// `GET /tasks/backlog`
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let (backlog, now) = (gateway.cluster.backlog().await?, gateway.cluster.now());
     let rows: Vec<_> = backlog.into_iter().collect();
     let show = |(action, counts): &(ActionName, orc_domain::ActionBacklog)| ActionBacklog {
@@ -54,13 +54,13 @@ pub async fn change(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `POST /actions/{action}/pause`
 pub async fn pause(gateway: Arc<Gateway>, call: Call) -> Answered {
     let action = action(&call)?;
-    gateway.turn(&call, Command::PauseAction { action: action.clone() }, (action, true)).await
+    gateway.set_action_paused(&call, action, true).await
 }
 
 /// `POST /actions/{action}/resume`
 pub async fn resume(gateway: Arc<Gateway>, call: Call) -> Answered {
     let action = action(&call)?;
-    gateway.turn(&call, Command::ResumeAction { action: action.clone() }, (action, false)).await
+    gateway.set_action_paused(&call, action, false).await
 }
 
 fn action(call: &Call) -> Result<ActionName, Refusal> {
@@ -73,7 +73,11 @@ fn action(call: &Call) -> Result<ActionName, Refusal> {
 }
 
 impl Gateway {
-    async fn turn(&self, call: &Call, command: Command, (action, paused): (ActionName, bool)) -> Answered {
+    async fn set_action_paused(&self, call: &Call, action: ActionName, paused: bool) -> Answered {
+        let command = match paused {
+            true => Command::PauseAction { action: action.clone() },
+            false => Command::ResumeAction { action: action.clone() },
+        };
         let accepted = self.command(call, command).await?;
         let changed = ActionChanged { action: action.to_string(), paused };
         Ok(Reply::json(&changed).rev(accepted.rev).replayed(accepted.replayed))

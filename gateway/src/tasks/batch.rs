@@ -32,12 +32,12 @@ fn pointer(place: Option<usize>, field: &str) -> String {
 }
 
 /// Assigns ids to the tasks of a request, and sorts them so that each comes after its dependencies.
-pub fn plan(asked: &[ScheduleTask], batch: bool) -> Result<Vec<Planned>, Refusal> {
-    let names = references(asked)?;
-    let ids: Vec<TaskId> = asked.iter().map(|_| TaskId::Single(Uuid::now_v7())).collect();
+pub fn plan(requested: &[ScheduleTask], batch: bool) -> Result<Vec<Planned>, Refusal> {
+    let names = references(requested)?;
+    let ids: Vec<TaskId> = requested.iter().map(|_| TaskId::Single(Uuid::now_v7())).collect();
     let mut planned = Vec::new();
     let mut inside: Vec<Vec<usize>> = Vec::new();
-    for (place, task) in asked.iter().enumerate() {
+    for (place, task) in requested.iter().enumerate() {
         let mut members = Vec::new();
         let mut dependencies = Vec::new();
         for (number, name) in task.dependencies.iter().enumerate() {
@@ -59,7 +59,7 @@ pub fn plan(asked: &[ScheduleTask], batch: bool) -> Result<Vec<Planned>, Refusal
         inside.push(members);
         planned.push(Planned { place, id: ids[place], dependencies });
     }
-    let order = sort(&inside).map_err(|cycle| refuse_cycle(&cycle, asked))?;
+    let order = sort(&inside).map_err(|cycle| refuse_cycle(&cycle, requested))?;
     let mut rank = vec![0; order.len()];
     for (position, place) in order.into_iter().enumerate() {
         rank[place] = position;
@@ -68,9 +68,9 @@ pub fn plan(asked: &[ScheduleTask], batch: bool) -> Result<Vec<Planned>, Refusal
     Ok(planned)
 }
 
-fn references(asked: &[ScheduleTask]) -> Result<HashMap<&str, usize>, Refusal> {
+fn references(requested: &[ScheduleTask]) -> Result<HashMap<&str, usize>, Refusal> {
     let mut names = HashMap::new();
-    for (place, task) in asked.iter().enumerate() {
+    for (place, task) in requested.iter().enumerate() {
         let Some(name) = task.reference.as_deref() else { continue };
         if let Some(first) = names.insert(name, place) {
             let detail = format!("task {first} of the batch has the `ref` `{name}` already");
@@ -93,24 +93,24 @@ fn sort(inside: &[Vec<usize>]) -> Result<Vec<usize>, Vec<usize>> {
     for start in 0..inside.len() {
         // A stack of tasks, each with the number of dependencies visited. Recursion could overflow on a long
         // chain.
-        let mut way = vec![(start, 0)];
-        while let Some((place, looked_at)) = way.pop() {
+        let mut stack = vec![(start, 0)];
+        while let Some((place, visited)) = stack.pop() {
             if marks[place] == Mark::Done {
                 continue;
             }
             marks[place] = Mark::Open;
-            let Some(next) = inside[place].get(looked_at) else {
+            let Some(next) = inside[place].get(visited) else {
                 marks[place] = Mark::Done;
                 order.push(place);
                 continue;
             };
-            way.push((place, looked_at + 1));
+            stack.push((place, visited + 1));
             match marks[*next] {
-                Mark::New => way.push((*next, 0)),
+                Mark::New => stack.push((*next, 0)),
                 Mark::Done => {}
                 Mark::Open => {
-                    let from = way.iter().position(|(on_way, _)| on_way == next).unwrap_or(0);
-                    let mut cycle: Vec<usize> = way[from..].iter().map(|(on_way, _)| *on_way).collect();
+                    let from = stack.iter().position(|(on_stack, _)| on_stack == next).unwrap_or(0);
+                    let mut cycle: Vec<usize> = stack[from..].iter().map(|(on_stack, _)| *on_stack).collect();
                     cycle.push(*next);
                     return Err(cycle);
                 }
@@ -120,8 +120,8 @@ fn sort(inside: &[Vec<usize>]) -> Result<Vec<usize>, Vec<usize>> {
     Ok(order)
 }
 
-fn refuse_cycle(cycle: &[usize], asked: &[ScheduleTask]) -> Refusal {
-    let name = |place: &usize| asked[*place].reference.clone().unwrap_or_else(|| place.to_string());
+fn refuse_cycle(cycle: &[usize], requested: &[ScheduleTask]) -> Refusal {
+    let name = |place: &usize| requested[*place].reference.clone().unwrap_or_else(|| place.to_string());
     let path: Vec<String> = cycle.iter().map(name).collect();
     let place = cycle.first().copied();
     Refusal::invalid(

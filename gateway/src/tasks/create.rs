@@ -32,16 +32,16 @@ const ECHO: &str = "echo";
 
 /// Creates all tasks or none.
 pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let (asked, batch) = match call.json()? {
+    let (requested, batch) = match call.json()? {
         ScheduleTasks::One(task) => (vec![*task], false),
         ScheduleTasks::Batch(tasks) => (tasks, true),
     };
-    if asked.is_empty() || asked.len() > BATCH_MAX {
+    if requested.is_empty() || requested.len() > BATCH_MAX {
         return Err(Refusal::invalid("", format!("a batch has 1 to {BATCH_MAX} tasks")));
     }
-    let planned = plan(&asked, batch)?;
+    let planned = plan(&requested, batch)?;
     let (config, now) = (gateway.cluster.config(), gateway.cluster.now());
-    let new = planned.iter().map(|planned| new_task(planned, &asked[planned.place], &config, (now, batch)));
+    let new = planned.iter().map(|planned| new_task(planned, &requested[planned.place], &config, now, batch));
     let tasks = new.collect::<Result<Vec<NewTask>, Refusal>>()?;
     let accepted = gateway.create_tasks(&call, tasks, &planned, batch).await?;
     let Answer::Tasks(answered) = &accepted.answer else { return Err(unexpected(&accepted.answer)) };
@@ -72,16 +72,17 @@ fn in_order(answered: &[(TaskId, TaskStatus)], planned: &[Planned]) -> Vec<TaskS
 
 fn new_task(
     planned: &Planned,
-    asked: &ScheduleTask,
+    requested: &ScheduleTask,
     config: &ClusterConfig,
-    (now, batch): (Timestamp, bool),
+    now: Timestamp,
+    batch: bool,
 ) -> Result<NewTask, Refusal> {
     let at = |field: &str| planned.pointer(batch, field);
     let text = |field: &str, text: &str, most: usize| match text.len() {
         length if length >= 1 && length <= most => Ok(Text::from(text)),
         _ => Err(Refusal::invalid(at(field), format!("`{field}` has 1 to {most} bytes"))),
     };
-    let payload = asked.payload.as_ref().map_or("null", |payload| payload.get());
+    let payload = requested.payload.as_ref().map_or("null", |payload| payload.get());
     if payload.len() > PAYLOAD_MAX {
         let refusal =
             Refusal::new(codes::PAYLOAD_TOO_LARGE, format!("a payload has at most {PAYLOAD_MAX} bytes"));
@@ -93,15 +94,18 @@ fn new_task(
         }
         time => Ok(time),
     };
-    let level = asked.priority.map(|priority| u64::from(priority.level()));
+    let level = requested.priority.map(|priority| u64::from(priority.level()));
     let labels =
-        asked.labels.iter().map(|(name, value)| (Text::from(name.as_str()), Text::from(value.as_str())));
-    let retry =
-        asked.retry.as_ref().map(|retry| retry_of(retry, &config.task_retry, &at("retry"))).transpose()?;
+        requested.labels.iter().map(|(name, value)| (Text::from(name.as_str()), Text::from(value.as_str())));
+    let retry = requested
+        .retry
+        .as_ref()
+        .map(|retry| retry_of(retry, &config.task_retry, &at("retry")))
+        .transpose()?;
     Ok(NewTask {
         id: planned.id,
-        name: text("name", &asked.name, 256)?,
-        action: text("action", asked.action.as_deref().unwrap_or(ECHO), 256)?,
+        name: text("name", &requested.name, 256)?,
+        action: text("action", requested.action.as_deref().unwrap_or(ECHO), 256)?,
         payload: Json::from(payload),
         priority: level.and_then(Priority::from_level).unwrap_or_default(),
         labels: labels.collect(),
@@ -110,43 +114,43 @@ fn new_task(
             .iter()
             .map(|task| Dependency { task: *task, ended: None })
             .collect(),
-        timeout: time("timeout", asked.timeout)?,
-        queue_timeout: time("queueTimeout", asked.queue_timeout)?,
+        timeout: time("timeout", requested.timeout)?,
+        queue_timeout: time("queueTimeout", requested.queue_timeout)?,
         retry,
-        run_at: asked.run_at.map(|when| match when {
+        run_at: requested.run_at.map(|when| match when {
             When::At(at) => Timestamp(at.0),
             When::In(millis) => now + millis.into(),
         }),
-        total_timeout: time("totalTimeout", asked.total_timeout)?,
-        heartbeat_timeout: time("heartbeatTimeout", asked.heartbeat_timeout)?,
+        total_timeout: time("totalTimeout", requested.total_timeout)?,
+        heartbeat_timeout: time("heartbeatTimeout", requested.heartbeat_timeout)?,
         requeued_from: None,
     })
 }
 
-fn retry_of(asked: &WireRetry, default: &Retry, pointer: &str) -> Result<Retry, Refusal> {
+fn retry_of(requested: &WireRetry, default: &Retry, pointer: &str) -> Result<Retry, Refusal> {
     let wrong = |field: &str, detail: &str| Err(Refusal::invalid(format!("{pointer}/{field}"), detail));
-    let backoff_percent = match asked.backoff {
+    let backoff_percent = match requested.backoff {
         None => default.backoff_percent,
         // Within these limits, the conversion is lossless.
         Some(factor) if (1.0..=100.0).contains(&factor) => (factor * 100.0).round() as u32,
         Some(_) => return wrong("backoff", "`backoff` must be 1 to 100"),
     };
-    if asked.limit.is_some_and(|limit| !(1..=1_000).contains(&limit)) {
+    if requested.limit.is_some_and(|limit| !(1..=1_000).contains(&limit)) {
         return wrong("limit", "`limit` must be 1 to 1000 attempts");
     }
-    let codes = |asked: &[String], default: &[Text]| match asked {
+    let codes = |requested: &[String], default: &[Text]| match requested {
         [] => default.to_vec(),
         codes => codes.iter().map(|code| Text::from(code.as_str())).collect(),
     };
     Ok(Retry {
-        limit: asked.limit.unwrap_or(default.limit),
-        delay: asked.delay.map_or(default.delay, Duration::from),
+        limit: requested.limit.unwrap_or(default.limit),
+        delay: requested.delay.map_or(default.delay, Duration::from),
         backoff_percent,
-        delay_max: asked.max_delay.map_or(default.delay_max, Duration::from),
-        jitter: asked.jitter.unwrap_or(default.jitter),
-        non_retryable: codes(&asked.non_retryable, &default.non_retryable),
-        lost_max: asked.max_lost.unwrap_or(default.lost_max),
-        on: codes(&asked.on, &default.on),
+        delay_max: requested.max_delay.map_or(default.delay_max, Duration::from),
+        jitter: requested.jitter.unwrap_or(default.jitter),
+        non_retryable: codes(&requested.non_retryable, &default.non_retryable),
+        lost_max: requested.max_lost.unwrap_or(default.lost_max),
+        on: codes(&requested.on, &default.on),
     })
 }
 

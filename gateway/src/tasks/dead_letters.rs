@@ -25,16 +25,16 @@ use crate::{
 const REQUEUE_MAX: usize = 500;
 const REQUEUE_BYTES_MAX: usize = 1024 * 1024;
 /// Attempts to select tasks while other calls remove the selected ones from the list.
-const CHOICES_MAX: usize = 5;
+const SELECTIONS_MAX: usize = 5;
 
 /// `GET /tasks/dead`: newest first.
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: DeadQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let cursor = paging::cursor::<TaskId>(query.cursor.as_deref())?;
-    gateway.fresh(&call).await?;
-    let meant = |action: &str| query.action.as_ref().is_none_or(|wanted| wanted == action);
-    let mut dead = gateway.cluster.list_dead(|dead| meant(&dead.action), cursor, limit + 1);
+    gateway.await_consistency(&call).await?;
+    let is_selected = |action: &str| query.action.as_ref().is_none_or(|wanted| wanted == action);
+    let mut dead = gateway.cluster.list_dead(|dead| is_selected(&dead.action), cursor, limit + 1);
     let next = (dead.len() > limit).then(|| dead[limit - 1].task);
     dead.truncate(limit);
     let mut views: Vec<TaskView> = Vec::new();
@@ -88,9 +88,9 @@ fn selection(body: SelectDead) -> Result<DeadSelection, Refusal> {
             if ids.is_empty() || ids.len() > REQUEUE_MAX {
                 return Err(Refusal::invalid("/ids", format!("`ids` names 1 to {REQUEUE_MAX} tasks")));
             }
-            let id = |(place, id): (usize, &String)| {
+            let id = |(position, id): (usize, &String)| {
                 id.parse().map_err(|error: orc_domain::BadId| {
-                    Refusal::invalid(format!("/ids/{place}"), error.to_string())
+                    Refusal::invalid(format!("/ids/{position}"), error.to_string())
                 })
             };
             Ok(DeadSelection::Tasks(ids.iter().enumerate().map(id).collect::<Result<_, Refusal>>()?))
@@ -134,15 +134,15 @@ impl Gateway {
     /// first one.
     async fn requeue(&self, call: &Call, which: &DeadSelection) -> Result<Accepted, Refusal> {
         let idempotency = call.idempotency()?;
-        self.fresh(call).await?;
+        self.await_consistency(call).await?;
         let mut choices = 0;
         loop {
-            let tasks = self.with_ended_dependencies(self.chosen(which).await?).await?;
+            let tasks = self.with_ended_dependencies(self.replacement_tasks(which).await?).await?;
             let outcome = self.propose(idempotency, Command::CreateTasks { tasks }).await?;
             choices += 1;
             let named = matches!(which, DeadSelection::Tasks(_));
             if named
-                || choices >= CHOICES_MAX
+                || choices >= SELECTIONS_MAX
                 || !matches!(outcome.result, Err(Rejection::TaskNotDead { .. }))
             {
                 return self.accepted(call, outcome).await;
@@ -152,7 +152,7 @@ impl Gateway {
     }
 
     /// New tasks for the oldest dead ones, as many as fit into one command.
-    async fn chosen(&self, which: &DeadSelection) -> Result<Vec<NewTask>, Refusal> {
+    async fn replacement_tasks(&self, which: &DeadSelection) -> Result<Vec<NewTask>, Refusal> {
         let (dead, all) = match which {
             DeadSelection::Tasks(tasks) => (tasks.clone(), true),
             DeadSelection::Action(action) => {

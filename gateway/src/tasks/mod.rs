@@ -29,7 +29,7 @@ use crate::{
 /// `GET /tasks/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.task_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let task = gateway.task(id).await?;
     Ok(Reply::json(&gateway.show_task(&task).await?))
 }
@@ -39,9 +39,9 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.task_id()?;
     let query: WaitQuery = call.query()?;
     let deadline = Instant::now() + wait_time(query.timeout);
-    gateway.reach(&call).await?;
+    gateway.await_min_index(&call).await?;
     if gateway.cluster.find_task(id).await?.is_none() {
-        gateway.fresh(&call).await?;
+        gateway.await_consistency(&call).await?;
     }
     let mut draining = std::pin::pin!(gateway.draining());
     loop {
@@ -58,7 +58,7 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
         }
         if timeout_at(deadline, waits).await != Ok(true) {
             // This node may not have applied the task's end yet.
-            gateway.fresh(&call).await?;
+            gateway.await_consistency(&call).await?;
             let task = gateway.task(id).await?;
             return Ok(Reply::json(&gateway.show_task(&task).await?));
         }
@@ -80,10 +80,10 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
         search.before = Some(search.before.map_or(last, |before| before.min(last)));
         search.filter = Arc::new(move |task| task.id.step().is_some_and(|(of, _)| of == run) && filter(task));
     }
-    gateway.fresh(&call).await?;
-    let found = gateway.cluster.list_tasks(search).await?;
-    let surroundings = gateway.surroundings().await?;
-    parameters.page(&call, found, |task| -> TaskView { view(task, Some(&surroundings), false) })
+    gateway.await_consistency(&call).await?;
+    let (found, total) = gateway.cluster.list_tasks(search).await?;
+    let wait_context = gateway.wait_context().await?;
+    parameters.page(&call, found, total, |task| -> TaskView { view(task, Some(&wait_context), false) })
 }
 
 /// `POST /tasks/{id}/cancel`
@@ -113,8 +113,8 @@ impl Gateway {
     }
 
     pub(super) async fn show_task(&self, task: &Task) -> Result<TaskView, Refusal> {
-        let surroundings = if task.status.is_terminal() { None } else { Some(self.surroundings().await?) };
-        let mut view = view(task, surroundings.as_ref(), true);
+        let wait_context = if task.status.is_terminal() { None } else { Some(self.wait_context().await?) };
+        let mut view = view(task, wait_context.as_ref(), true);
         view.step_id = self.step_name(task.id);
         view.dead_at = self.cluster.dead(&task.id).map(|dead| render::time(dead.at));
         Ok(view)

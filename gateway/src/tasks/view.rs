@@ -5,11 +5,11 @@ use orc_domain::{Attempt, Task, Token};
 
 use crate::{
     render::{error, labels, one_line, priority, raw, task_status, time},
-    runs::waiting_view::Surroundings,
+    runs::waiting_view::WaitContext,
 };
 
 /// A task. Lists show it without payload, output and history (`whole` is false).
-pub fn view(task: &Task, surroundings: Option<&Surroundings>, whole: bool) -> TaskView {
+pub fn view(task: &Task, wait_context: Option<&WaitContext>, whole: bool) -> TaskView {
     let step = task.id.step();
     TaskView {
         id: task.id.to_string(),
@@ -24,7 +24,7 @@ pub fn view(task: &Task, surroundings: Option<&Surroundings>, whole: bool) -> Ta
         lost: task.lost,
         component: task.assignment.as_ref().map(|assignment| assignment.component.to_string()),
         token: task.assignment.as_ref().map(|assignment| assignment.token.0),
-        waiting_for: surroundings.and_then(|around| around.of_task(task)),
+        waiting_for: wait_context.and_then(|context| context.of_task(task)),
         created_at: time(task.created_at),
         started_at: task.started_at.map(time),
         ended_at: task.ended_at.map(time),

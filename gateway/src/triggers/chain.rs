@@ -10,7 +10,7 @@ use crate::{Gateway, triggers::Stop};
 /// Runs in a chain in which each was started by an event of the previous one.
 pub(super) const CHAIN_MAX: usize = 16;
 /// Ancestors of a run that are searched.
-const FAMILY_MAX: usize = 64;
+const ANCESTORS_MAX: usize = 64;
 /// Events before a change of a state key that are searched for the step that wrote it.
 const WRITES_MAX: u64 = 256;
 
@@ -32,7 +32,7 @@ impl Gateway {
     /// The chain of a run, which applies to all events that the run causes.
     async fn chain_of(&self, run: RunId) -> Result<Vec<String>, Stop> {
         let (mut next, mut names, mut before) = (Some(run), Vec::new(), Vec::new());
-        for _ in 0..FAMILY_MAX {
+        for _ in 0..ANCESTORS_MAX {
             let Some(run) = next else { break };
             let Some(run) = self.cluster.find_run(run).await? else { break };
             if let Some(workflow) = &run.origin.workflow
@@ -42,7 +42,7 @@ impl Gateway {
             }
             next = starter(&run);
             if next.is_none() {
-                before = led_to(&run);
+                before = stored_chain(&run);
             }
         }
         names.reverse();
@@ -90,7 +90,7 @@ fn starter(run: &Run) -> Option<RunId> {
 }
 
 /// The chain stored in the `trigger` of a run that an event started.
-fn led_to(run: &Run) -> Vec<String> {
+fn stored_chain(run: &Run) -> Vec<String> {
     let trigger = run.origin.trigger.as_ref();
     let trigger: Option<Value> = trigger.and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());
     let chain = trigger.as_ref().and_then(|trigger| trigger.get("chain")?.as_array());

@@ -3,9 +3,9 @@
 //! See docs/internals/decisions/014.
 
 mod chain;
-mod known;
+mod index;
 mod order;
-mod places;
+mod progress;
 mod starts;
 mod waits;
 
@@ -31,15 +31,15 @@ use crate::{
     Gateway,
     events::names::EventNames,
     triggers::{
-        known::{Found, Known, Leads},
-        places::Places,
+        index::{Candidate, Reaction, TriggerIndex},
+        progress::Progress,
     },
 };
 
 /// Events, and their bytes, read at once when catching up.
 const PAGE: (usize, usize) = (1_024, 4 << 20);
 /// Consequences evaluated concurrently, and also proposals pending at once.
-const UNDER_WAY_MAX: usize = 64;
+const IN_FLIGHT_MAX: usize = 64;
 /// Pause between attempts to propose a command without an answer.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -51,14 +51,14 @@ enum Stop {
     /// This node is no longer the leader.
     LostLeadership,
     /// The node is stopping.
-    Ends,
+    ShuttingDown,
     Read(ReadError),
 }
 
 impl From<ReadError> for Stop {
     fn from(error: ReadError) -> Self {
         match error {
-            ReadError::Stopped => Stop::Ends,
+            ReadError::Stopped => Stop::ShuttingDown,
             error => Stop::Read(error),
         }
     }
@@ -69,14 +69,14 @@ pub async fn follow(gateway: Arc<Gateway>) {
     let mut leadership = gateway.cluster.replica().leadership();
     while leadership.wait_for(|leadership| leadership.is_leader).await.is_ok() {
         // Subscribed before the state is read, so that no event is missed.
-        let news = gateway.cluster.events();
+        let live_events = gateway.cluster.events();
         let followed = match Follower::begin(&gateway).await {
-            Ok(mut follower) => follower.run(news).await,
+            Ok(mut follower) => follower.run(live_events).await,
             Err(stop) => Err(stop),
         };
         match followed {
             Ok(()) | Err(Stop::LostLeadership) => {}
-            Err(Stop::Ends) => return,
+            Err(Stop::ShuttingDown) => return,
             Err(Stop::Read(error)) => {
                 warn!(%error, "events cannot be read now: the runs that they trigger start later");
                 sleep(PAUSE_READ).await;
@@ -88,8 +88,8 @@ pub async fn follow(gateway: Arc<Gateway>) {
 /// Follows the events during one term of leadership.
 struct Follower<'g> {
     gateway: &'g Gateway,
-    known: Known,
-    places: Places,
+    index: TriggerIndex,
+    progress: Progress,
 }
 
 impl<'g> Follower<'g> {
@@ -98,55 +98,55 @@ impl<'g> Follower<'g> {
     async fn begin(gateway: &'g Gateway) -> Result<Self, Stop> {
         let following = gateway.cluster.following().await?;
         let (followed, last) = (following.followed, following.last);
-        let known = Known::at(gateway, followed.rev, &following.awaited).await?;
+        let index = TriggerIndex::at(gateway, followed.rev, &following.awaited).await?;
         let since = following.awaited.iter().map(|awaited| awaited.wait.since).min();
-        let places = if known.has_triggers() || Known::any_now(gateway).await? {
-            Places::whole(followed, followed)
+        let progress = if index.has_triggers() || TriggerIndex::any_now(gateway).await? {
+            Progress::at_entry_end(followed, followed)
         } else if let Some(first) = since.filter(|since| *since > followed.seq) {
-            Places::within(followed, place_of(gateway, first).await?)
+            Progress::inside_entry(followed, position_of(gateway, first).await?)
         } else if since.is_some() {
-            Places::whole(followed, followed)
+            Progress::at_entry_end(followed, followed)
         } else {
-            Places::whole(followed, last)
+            Progress::at_entry_end(followed, last)
         };
-        Ok(Follower { gateway, known, places })
+        Ok(Follower { gateway, index, progress })
     }
 
-    async fn run(&mut self, mut news: tokio::sync::broadcast::Receiver<Events>) -> Result<(), Stop> {
+    async fn run(&mut self, mut live_events: tokio::sync::broadcast::Receiver<Events>) -> Result<(), Stop> {
         let mut leadership = self.gateway.cluster.replica().leadership();
         self.catch_up().await?;
         loop {
-            let due = self.places.due(self.known.is_empty());
+            let due = self.progress.due(self.index.is_empty());
             tokio::select! {
                 changed = leadership.changed() => {
-                    changed.map_err(|_| Stop::Ends)?;
+                    changed.map_err(|_| Stop::ShuttingDown)?;
                     if !leadership.borrow_and_update().is_leader {
                         return Err(Stop::LostLeadership);
                     }
                 }
-                heard = news.recv() => match heard {
-                    Ok(events) => self.hear(&events).await?,
+                received = live_events.recv() => match received {
+                    Ok(events) => self.on_events(&events).await?,
                     Err(RecvError::Lagged(_)) => self.catch_up().await?,
-                    Err(RecvError::Closed) => return Err(Stop::Ends),
+                    Err(RecvError::Closed) => return Err(Stop::ShuttingDown),
                 },
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.tell().await?,
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.record_progress().await?,
             }
         }
     }
 
     /// Handles the events of one log entry.
-    async fn hear(&mut self, events: &[Arc<Recorded>]) -> Result<(), Stop> {
+    async fn on_events(&mut self, events: &[Arc<Recorded>]) -> Result<(), Stop> {
         let (Some(first), Some(last)) = (events.first(), events.last()) else {
             return self.catch_up().await;
         };
-        let next = self.places.at().seq + 1;
+        let next = self.progress.at().seq + 1;
         if first.seq > next {
             return self.catch_up().await;
         }
         if last.seq >= next {
-            let known = usize::try_from(next - first.seq).unwrap_or(events.len());
-            self.take(&events[known..]).await?;
-            self.places.is_whole();
+            let handled = usize::try_from(next - first.seq).unwrap_or(events.len());
+            self.process(&events[handled..]).await?;
+            self.progress.mark_entry_end();
         }
         Ok(())
     }
@@ -154,26 +154,26 @@ impl<'g> Follower<'g> {
     /// Reads the events that were missed.
     async fn catch_up(&mut self) -> Result<(), Stop> {
         while self.gateway.cluster.leadership().is_leader {
-            match self.gateway.cluster.events_within(self.places.at().seq, PAGE, |_| true).await {
+            match self.gateway.cluster.events_within(self.progress.at().seq, PAGE, |_| true).await {
                 Ok(page) => {
-                    self.take(&page.events).await?;
+                    self.process(&page.events).await?;
                     if !page.more {
-                        self.places.is_whole();
+                        self.progress.mark_entry_end();
                         return Ok(());
                     }
                 }
-                Err(EventsError::Compacted { first_seq }) => self.leap(first_seq).await?,
+                Err(EventsError::Compacted { first_seq }) => self.jump_to(first_seq).await?,
                 Err(EventsError::Read(error)) => return Err(error.into()),
             }
-            if self.places.due(self.known.is_empty()).is_some_and(|due| due <= Instant::now()) {
-                self.tell().await?;
+            if self.progress.due(self.index.is_empty()).is_some_and(|due| due <= Instant::now()) {
+                self.record_progress().await?;
             }
         }
         Err(Stop::LostLeadership)
     }
 
     /// Continues at the oldest stored event, as earlier ones were deleted.
-    async fn leap(&mut self, first_seq: u64) -> Result<(), Stop> {
+    async fn jump_to(&mut self, first_seq: u64) -> Result<(), Stop> {
         let following = self.gateway.cluster.following().await?;
         let seq = first_seq.saturating_sub(1);
         let rev = match self.gateway.cluster.events_since(seq, 1, |_| true).await {
@@ -182,69 +182,73 @@ impl<'g> Follower<'g> {
             Err(EventsError::Compacted { .. }) => return Ok(()),
             Err(EventsError::Read(error)) => return Err(error.into()),
         };
-        let lost = seq.saturating_sub(self.places.at().seq);
-        self.known = Known::at(self.gateway, rev, &following.awaited).await?;
-        if !self.known.is_empty() {
+        let lost = seq.saturating_sub(self.progress.at().seq);
+        self.index = TriggerIndex::at(self.gateway, rev, &following.awaited).await?;
+        if !self.index.is_empty() {
             warn!(
                 lost,
                 first_seq, "events were deleted before their triggers were checked: they start no runs"
             );
         }
-        self.places.leap(Followed { seq, rev });
+        self.progress.jump_to(Followed { seq, rev });
         Ok(())
     }
 
-    async fn take(&mut self, events: &[Arc<Recorded>]) -> Result<(), Stop> {
+    async fn process(&mut self, events: &[Arc<Recorded>]) -> Result<(), Stop> {
         let mut found = Vec::new();
         for event in events {
-            let turned = self.known.note(self.gateway, event).await?;
-            self.known.find(self.gateway, event, &mut found).await?;
-            self.places.pass(event);
-            if turned {
-                self.places.record_soon();
+            let toggled = self.index.update(self.gateway, event).await?;
+            self.index.find(self.gateway, event, &mut found).await?;
+            self.progress.advance(event);
+            if toggled {
+                self.progress.record_soon();
             }
         }
         if !found.is_empty() {
-            self.carry_out(found).await?;
-            self.places.record_soon();
+            self.propose_reactions(found).await?;
+            self.progress.record_soon();
         }
         Ok(())
     }
 
     /// Carries out the consequences of events, in the order of the events.
-    async fn carry_out(&mut self, found: Vec<Found>) -> Result<(), Stop> {
+    async fn propose_reactions(&mut self, found: Vec<Candidate>) -> Result<(), Stop> {
         let events: Vec<Arc<Recorded>> = found.iter().map(|found| found.event.clone()).collect();
         let mut names = EventNames::default();
         self.gateway.load_event_names(&events, &mut names).await;
         let (gateway, names) = (self.gateway, &names);
-        let led_to = stream::iter(found).map(|Found { event, leads }| async move {
-            match leads {
-                Leads::Event { kept, place } => gateway.start_by_event(&event, &kept, place, names).await,
-                Leads::End { kept, place, run } => gateway.start_by_end(&event, &kept, place, &run).await,
-                Leads::Wait { run, step } => Ok(gateway.offer_event(&event, (run, step), names)),
+        let planned = stream::iter(found).map(|Candidate { event, reaction }| async move {
+            match reaction {
+                Reaction::Event { target, position } => {
+                    gateway.start_by_event(&event, &target, position, names).await
+                }
+                Reaction::End { target, position, run } => {
+                    gateway.start_by_end(&event, &target, position, &run).await
+                }
+                Reaction::Wait { run, step } => Ok(gateway.offer_event(&event, run, step, names)),
             }
         });
         // Filters and disk reads run concurrently. Proposals do, too, but they are queued in the order of the
         // events.
-        let mut led_to = std::pin::pin!(led_to.buffered(UNDER_WAY_MAX));
+        let mut planned = std::pin::pin!(planned.buffered(IN_FLIGHT_MAX));
         let mut enqueued = FuturesOrdered::new();
-        while let Some(next) = led_to.next().await {
-            if enqueued.len() >= UNDER_WAY_MAX
+        while let Some(next) = planned.next().await {
+            if enqueued.len() >= IN_FLIGHT_MAX
                 && let Some(outcome) = enqueued.next().await
             {
-                self.places.skip(outcome?);
+                self.progress.skip(outcome?);
             }
             enqueued.push_back(gateway.propose_in_order(next?).await?);
         }
         while let Some(outcome) = enqueued.next().await {
-            self.places.skip(outcome?);
+            self.progress.skip(outcome?);
         }
         Ok(())
     }
 
     /// Records in the state up to which event the consequences are done, and which events started no runs.
-    async fn tell(&mut self) -> Result<(), Stop> {
-        let Some((upto, skipped)) = self.places.take_unrecorded() else { return Ok(()) };
+    async fn record_progress(&mut self) -> Result<(), Stop> {
+        let Some((upto, skipped)) = self.progress.take_unrecorded() else { return Ok(()) };
         for report in &skipped {
             let (workflow, trigger, seq, count) =
                 (&report.workflow, &report.trigger, report.seq, report.count);
@@ -261,7 +265,7 @@ impl<'g> Follower<'g> {
 }
 
 /// The position of an event. If it has been deleted, the log index is 0.
-async fn place_of(gateway: &Gateway, seq: u64) -> Result<Followed, Stop> {
+async fn position_of(gateway: &Gateway, seq: u64) -> Result<Followed, Stop> {
     match gateway.cluster.events_since(seq.saturating_sub(1), 1, |_| true).await {
         Ok(page) => Ok(Followed { seq, rev: page.events.first().map_or(0, |event| event.rev) }),
         Err(EventsError::Compacted { .. }) => Ok(Followed { seq, rev: 0 }),
@@ -280,7 +284,7 @@ impl Gateway {
         while self.cluster.leadership().is_leader {
             match self.propose(idempotency, command.clone()).await {
                 Ok(outcome) => return Ok(outcome),
-                Err(refusal) if refusal.code() == codes::SHUTTING_DOWN => return Err(Stop::Ends),
+                Err(refusal) if refusal.code() == codes::SHUTTING_DOWN => return Err(Stop::ShuttingDown),
                 Err(refusal) => {
                     debug!(detail = refusal.detail(), "proposing a command for an event again");
                     sleep(pause).await;

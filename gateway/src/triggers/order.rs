@@ -25,11 +25,11 @@ pub(super) struct Planned {
     pub(super) command: Command,
     /// The definition of the run, sent only if the state does not have it.
     pub(super) body: Option<Arc<Definition>>,
-    pub(super) told: Told,
+    pub(super) on_outcome: OutcomeHandler,
 }
 
 /// Turns the outcome into a report, if a run was not started.
-pub(super) type Told = Box<dyn FnOnce(Outcome) -> Option<SkippedStarts> + Send>;
+pub(super) type OutcomeHandler = Box<dyn FnOnce(Outcome) -> Option<SkippedStarts> + Send>;
 
 /// The future outcome of a queued proposal.
 pub(super) type Enqueued<'g> = BoxFuture<'g, Result<Option<SkippedStarts>, Stop>>;
@@ -38,7 +38,7 @@ impl Gateway {
     /// Proposes a consequence. When this returns, the command is queued; the returned future yields its
     /// outcome.
     pub(super) async fn propose_in_order(&self, next: Next) -> Result<Enqueued<'_>, Stop> {
-        let Planned { key, command, body, told } = match next {
+        let Planned { key, command, body, on_outcome } = match next {
             Next::Nothing(skipped) => return Ok(ready(Ok(skipped)).boxed()),
             Next::Propose(planned) => *planned,
         };
@@ -48,7 +48,7 @@ impl Gateway {
             let first = futures::poll!(&mut proposed);
             match first {
                 Poll::Ready(Err(refusal)) if refusal.code() == codes::SHUTTING_DOWN => {
-                    return Err(Stop::Ends);
+                    return Err(Stop::ShuttingDown);
                 }
                 Poll::Ready(Err(_)) => sleep(PAUSE_MIN).await,
                 Poll::Ready(Ok(_)) | Poll::Pending => {
@@ -62,10 +62,10 @@ impl Gateway {
                             Err(_) => self.propose_until_decided(key, command.clone()).await?,
                         };
                         match outcome.result {
-                            Err(Rejection::DefinitionUnknown { .. }) => {
-                                Ok(told(self.propose_until_decided(key, with_body(command, body)).await?))
-                            }
-                            _ => Ok(told(outcome)),
+                            Err(Rejection::DefinitionUnknown { .. }) => Ok(on_outcome(
+                                self.propose_until_decided(key, with_body(command, body)).await?,
+                            )),
+                            _ => Ok(on_outcome(outcome)),
                         }
                     };
                     return Ok(decided.boxed());

@@ -16,17 +16,17 @@ use crate::{
     events::{names::EventNames, view::envelope},
     http::problem::Refusal,
     render,
-    runs::start::Wanted,
+    runs::start::RunRequest,
     triggers::{
         Stop,
         chain::CHAIN_MAX,
-        known::Kept,
+        index::TriggeredWorkflow,
         order::{Next, Planned},
     },
 };
 
 struct Start<'a> {
-    kept: &'a Kept,
+    target: &'a TriggeredWorkflow,
     /// The id of the trigger.
     id: &'a str,
     by: StartedBy,
@@ -41,24 +41,24 @@ impl Gateway {
     pub(super) async fn start_by_event(
         &self,
         event: &Recorded,
-        kept: &Kept,
-        place: usize,
+        target: &TriggeredWorkflow,
+        position: usize,
         names: &EventNames,
     ) -> Result<Next, Stop> {
-        let trigger = &kept.compiled.triggers.events[place];
+        let trigger = &target.compiled.triggers.events[position];
         let chain = self.chain(event).await?;
-        let start = Start { kept, id: &trigger.id, by: StartedBy::Event(text(&trigger.id)), event, chain };
+        let start = Start { target, id: &trigger.id, by: StartedBy::Event(text(&trigger.id)), event, chain };
         if start.is_loop() && !matches!(event.event, Event::Emitted { .. }) {
             return Ok(Next::Nothing(None));
         }
-        let seen = Map::from_iter([
+        let trigger_data = Map::from_iter([
             ("type".to_owned(), json!("event")),
             ("id".to_owned(), json!(trigger.id)),
             ("event".to_owned(), as_json(event, names)),
             ("chain".to_owned(), json!(start.chain)),
         ]);
-        match trigger.filter.as_deref().map(|source| filter(source, &seen)) {
-            None | Some(Ok(true)) => self.plan_start(start, seen).await,
+        match trigger.filter.as_deref().map(|source| filter(source, &trigger_data)) {
+            None | Some(Ok(true)) => self.plan_start(start, trigger_data).await,
             Some(Ok(false)) => Ok(Next::Nothing(None)),
             Some(Err(error)) => Ok(start.skipped(SkippedStartCause::FilterFailed, &error.to_string())),
         }
@@ -68,20 +68,20 @@ impl Gateway {
     pub(super) async fn start_by_end(
         &self,
         event: &Recorded,
-        kept: &Kept,
-        place: usize,
+        target: &TriggeredWorkflow,
+        position: usize,
         run: &Run,
     ) -> Result<Next, Stop> {
-        let trigger = &kept.compiled.triggers.ends[place];
+        let trigger = &target.compiled.triggers.ends[position];
         let chain = self.chain(event).await?;
-        let start = Start { kept, id: &trigger.id, by: StartedBy::Ended(text(&trigger.id)), event, chain };
+        let start = Start { target, id: &trigger.id, by: StartedBy::Ended(text(&trigger.id)), event, chain };
         if start.is_loop() {
-            let detail = format!("a run of {} triggered the run that ended", kept.name);
+            let detail = format!("a run of {} triggered the run that ended", target.name);
             return Ok(start.skipped(SkippedStartCause::Circle, &detail));
         }
         let version = run.origin.workflow.as_ref().map(|workflow| workflow.version);
         let outputs = run.outputs.as_ref().and_then(|outputs| serde_json::from_str(outputs.as_str()).ok());
-        let seen = Map::from_iter([
+        let trigger_data = Map::from_iter([
             ("type".to_owned(), json!("workflow")),
             ("id".to_owned(), json!(trigger.id)),
             ("workflow".to_owned(), json!(trigger.workflow.as_str())),
@@ -93,15 +93,15 @@ impl Gateway {
             ("error".to_owned(), json!(run.error.as_ref().map(render::error))),
             ("chain".to_owned(), json!(start.chain)),
         ]);
-        self.plan_start(start, seen).await
+        self.plan_start(start, trigger_data).await
     }
 
-    async fn plan_start(&self, start: Start<'_>, seen: Map<String, Value>) -> Result<Next, Stop> {
+    async fn plan_start(&self, start: Start<'_>, trigger_data: Map<String, Value>) -> Result<Next, Stop> {
         if start.chain.len() >= CHAIN_MAX {
             let detail = format!("it would follow a chain of {CHAIN_MAX} runs that triggered each other");
             return Ok(start.skipped(SkippedStartCause::ChainTooLong, &detail));
         }
-        let create = match start.create(seen) {
+        let create = match start.create(trigger_data) {
             Ok(create) => create,
             Err(refusal) => return Ok(start.skipped(SkippedStartCause::Refused, refusal.detail())),
         };
@@ -109,11 +109,11 @@ impl Gateway {
         if self.cluster.find_run(create.id).await?.is_some() {
             return Ok(Next::Nothing(None));
         }
-        if let Err(refusal) = self.refuse_without_secrets(&start.kept.definition).await {
+        if let Err(refusal) = self.refuse_without_secrets(&start.target.definition).await {
             return Ok(start.skipped(SkippedStartCause::Refused, refusal.detail()));
         }
         let (run, skipped) = (create.id, start.report());
-        let told = move |outcome: Outcome| match outcome.result {
+        let on_outcome = move |outcome: Outcome| match outcome.result {
             Ok(_) => {
                 let SkippedStarts { workflow, trigger, seq, .. } = &skipped;
                 debug!(%workflow, %trigger, seq, %run, "an event started a run");
@@ -129,8 +129,8 @@ impl Gateway {
         Ok(Next::Propose(Box::new(Planned {
             key: Some(start.key()),
             command: Command::CreateRun(Box::new(create)),
-            body: Some(start.kept.definition.clone()),
-            told: Box::new(told),
+            body: Some(start.target.definition.clone()),
+            on_outcome: Box::new(on_outcome),
         })))
     }
 }
@@ -138,35 +138,35 @@ impl Gateway {
 impl Start<'_> {
     /// Whether a run of the same workflow led to the event.
     fn is_loop(&self) -> bool {
-        self.chain.iter().any(|name| name == self.kept.name.as_str())
+        self.chain.iter().any(|name| name == self.target.name.as_str())
     }
 
-    fn create(&self, seen: Map<String, Value>) -> Result<CreateRun, Refusal> {
-        let wanted = Wanted {
-            workflow: Some((self.kept.name.clone(), self.kept.version)),
+    fn create(&self, trigger_data: Map<String, Value>) -> Result<CreateRun, Refusal> {
+        let wanted = RunRequest {
+            workflow: Some((self.target.name.clone(), self.target.version)),
             by: self.by.clone(),
-            trigger: Some(Json::from(Value::Object(seen).to_string())),
-            ..Wanted::default()
+            trigger: Some(Json::from(Value::Object(trigger_data).to_string())),
+            ..RunRequest::default()
         };
-        let create = wanted.create(&self.kept.compiled, &self.kept.definition)?;
+        let create = wanted.create(&self.target.compiled, &self.target.definition)?;
         Ok(CreateRun { id: self.run(), ..create })
     }
 
     fn hash(&self) -> [u8; 32] {
-        let (name, seq) = (&self.kept.name, self.event.seq);
+        let (name, seq) = (&self.target.name, self.event.seq);
         Sha256::digest(format!("trigger\0{name}\0{}\0{seq}", self.id)).into()
     }
 
     fn key(&self) -> Idempotency {
         let hash = self.hash();
-        Idempotency { key: IdempotencyKey(std::array::from_fn(|place| hash[place])), request: 0 }
+        Idempotency { key: IdempotencyKey(std::array::from_fn(|position| hash[position])), request: 0 }
     }
 
     /// The id of the run, derived from the event, so that every leader computes the same. It begins with the
     /// time, like other ids.
     fn run(&self) -> RunId {
         let hash = self.hash();
-        let rest = std::array::from_fn(|place| hash[16 + place]);
+        let rest = std::array::from_fn(|position| hash[16 + position]);
         RunId(Builder::from_unix_timestamp_millis(self.event.at.0, &rest).into_uuid())
     }
 
@@ -176,7 +176,7 @@ impl Start<'_> {
 
     /// A report of a run that is not started; the cause is filled in later.
     fn report(&self) -> SkippedStarts {
-        let (workflow, trigger, seq) = (self.kept.name.clone(), text(self.id), self.event.seq);
+        let (workflow, trigger, seq) = (self.target.name.clone(), text(self.id), self.event.seq);
         SkippedStarts {
             workflow,
             trigger,

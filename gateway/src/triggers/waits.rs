@@ -21,7 +21,8 @@ impl Gateway {
     pub(super) fn offer_event(
         &self,
         recorded: &Recorded,
-        (run, step): (RunId, StepIx),
+        run: RunId,
+        step: StepIx,
         names: &EventNames,
     ) -> Next {
         let Some(family) = self.family(run) else { return Next::Nothing(None) };
@@ -36,7 +37,7 @@ impl Gateway {
             Err(error) => Err(error.failure()),
         };
         let seq = recorded.seq;
-        let told = move |outcome: Outcome| {
+        let on_outcome = move |outcome: Outcome| {
             match outcome.result {
                 Ok(_) => debug!(%run, step, seq, "an event ended the wait of a step"),
                 // The step ended meanwhile, or received another event first.
@@ -48,7 +49,7 @@ impl Gateway {
             None
         };
         let command = Command::GiveEvent { run, step, seq, event: given };
-        Next::Propose(Box::new(Planned { key: None, command, body: None, told: Box::new(told) }))
+        Next::Propose(Box::new(Planned { key: None, command, body: None, on_outcome: Box::new(on_outcome) }))
     }
 
     /// A live run with its ancestors of the same definition.

@@ -27,7 +27,7 @@ fn in_body(mut errors: DefinitionErrors, body: &[u8], part: &str) -> DefinitionE
     let Ok(body) = text::decode(body) else { return errors };
     let Some(start) = body.find(part) else { return errors };
     let (line, column) = line_and_column(body.as_bytes(), start);
-    let shift = |place: usize| u32::try_from(place - 1).unwrap_or(u32::MAX);
+    let shift = |position: usize| u32::try_from(position - 1).unwrap_or(u32::MAX);
     for error in &mut errors.0 {
         if error.line == Some(1) {
             error.column = error.column.map(|own| own.saturating_add(shift(column)));

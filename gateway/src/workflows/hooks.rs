@@ -19,7 +19,7 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    runs::start::Wanted,
+    runs::start::RunRequest,
 };
 use orc_workflow::definition::triggers::WebhookTrigger;
 
@@ -40,7 +40,7 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (workflow, hook) = (call.param("workflow")?, call.param("hook")?);
     let unknown = || Refusal::not_found(format!("there is no hook {workflow}/{hook}"));
     let name: WorkflowName = workflow.parse().map_err(|_| unknown())?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     if gateway.cluster.workflow(&name).is_none() {
         return Err(unknown());
     }
@@ -67,11 +67,11 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
         }
     }
     gateway.refuse_without_secrets(&stored.definition).await?;
-    let wanted = Wanted {
+    let wanted = RunRequest {
         workflow: Some((name.clone(), stored.version)),
         by: StartedBy::Webhook(hook.id.as_str().into()),
         trigger: Some(Json::from(Value::Object(trigger).to_string())),
-        ..Wanted::default()
+        ..RunRequest::default()
     };
     let create = wanted.create(&stored.compiled, &stored.definition)?;
     started(&gateway.create_run(&call, idempotency, create, &stored.definition).await?)
@@ -175,8 +175,8 @@ fn idempotency(workflow: &WorkflowName, hook: &WebhookTrigger, delivery: &str, b
     let (key, request) =
         (Sha256::digest(format!("hook\0{workflow}\0{}\0{delivery}", hook.id)), Sha256::digest(body));
     Idempotency {
-        key: IdempotencyKey(std::array::from_fn(|place| key[place])),
-        request: u64::from_be_bytes(std::array::from_fn(|place| request[place])),
+        key: IdempotencyKey(std::array::from_fn(|position| key[position])),
+        request: u64::from_be_bytes(std::array::from_fn(|position| request[position])),
     }
 }
 
@@ -185,5 +185,5 @@ fn bytes_of(text: &str) -> Option<Vec<u8>> {
     if text.len() != 64 || !text.is_ascii() {
         return None;
     }
-    (0..32).map(|place| u8::from_str_radix(&text[2 * place..2 * place + 2], 16).ok()).collect()
+    (0..32).map(|position| u8::from_str_radix(&text[2 * position..2 * position + 2], 16).ok()).collect()
 }

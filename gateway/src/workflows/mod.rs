@@ -51,7 +51,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: WorkflowsQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let after = paging::cursor::<WorkflowName>(query.cursor.as_deref())?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let mut rows = gateway.cluster.workflows(after.as_ref(), limit + 1);
     let more = rows.len() > limit;
     rows.truncate(limit);
@@ -65,7 +65,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /workflows/{name}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let name = call.workflow_name()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let workflow = gateway.workflow(&name)?;
     let stored = gateway.stored(&name, None).await?;
     let mut view = render::view(&workflow, Some(&stored.definition));
@@ -121,7 +121,7 @@ impl Gateway {
         let is_named = wanted.is_some() || compiled.has_id;
         let (given, mut warnings) = (call.condition()?, Vec::new());
         let accepted = loop {
-            self.fresh(call).await?;
+            self.await_consistency(call).await?;
             let is_new = self.cluster.workflow(&name).is_none();
             if !is_named {
                 self.refuse_id_collision(&name, &compiled).await?;
@@ -155,9 +155,9 @@ impl Gateway {
     /// Different names can yield the same id. Refuses a definition that would replace another workflow by
     /// accident.
     async fn refuse_id_collision(&self, name: &WorkflowName, compiled: &Compiled) -> Result<(), Refusal> {
-        let Some(kept) = self.cluster.workflow(name) else { return Ok(()) };
-        let kept = self.cluster.find_definition(kept.definition).await?;
-        let (own, others) = (&compiled.definition.name, kept.as_ref().map(|kept| &kept.name));
+        let Some(existing) = self.cluster.workflow(name) else { return Ok(()) };
+        let existing = self.cluster.find_definition(existing.definition).await?;
+        let (own, others) = (&compiled.definition.name, existing.as_ref().map(|existing| &existing.name));
         let Some(others) = others.filter(|others| !is_same_name(own, others)) else { return Ok(()) };
         let detail =
             format!("workflow `{name}` is kept already, for `{others}`, and `{own}` makes the same id");

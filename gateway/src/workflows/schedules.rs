@@ -49,7 +49,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: SchedulesQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let after = paging::cursor::<ScheduleId>(query.cursor.as_deref())?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let mut rows = gateway.cluster.schedules(after.as_ref(), usize::MAX);
     rows.retain(|row| query.workflow.as_ref().is_none_or(|name| row.spec.workflow.as_str() == name));
     let more = rows.len() > limit;
@@ -61,7 +61,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /schedules/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.schedule_id()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let row = gateway.schedule(&id)?;
     Ok(Reply::json(&view(&row)).header(header::ETAG, &headers::entity_tag(row.version)))
 }
@@ -74,7 +74,7 @@ pub async fn next(gateway: Arc<Gateway>, call: Call) -> Answered {
     if !(1..=100).contains(&count) {
         return Err(Refusal::bad_request(format!("in the query: `n` must be 1 to 100, not {count}")));
     }
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let spec = gateway.schedule(&id)?.spec.clone();
     let calendar = Calendar::new(&spec.cron, &spec.timezone).map_err(|error| refuse(&error))?;
     let later = |time: &Timestamp| calendar.after(*time);
@@ -103,7 +103,7 @@ pub async fn resume(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn trigger(gateway: Arc<Gateway>, call: Call) -> Answered {
     let schedule = call.schedule_id()?;
     let _: Reason = call.json_or_default()?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     gateway.has_secrets_of(&call, &schedule).await?;
     let run = RunId(Uuid::now_v7());
     let accepted = gateway.command(&call, Command::TriggerSchedule { schedule, run }).await?;
@@ -153,7 +153,7 @@ impl Gateway {
         body: &SetSchedule,
         expect: Expect,
     ) -> Answered {
-        self.fresh(call).await?;
+        self.await_consistency(call).await?;
         let spec = Box::new(self.spec(id.clone(), body).await?);
         let accepted = self.command(call, Command::SetSchedule { spec, expect }).await?;
         let Answer::Version { version, made } = accepted.answer else {

@@ -29,7 +29,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: WorkflowsQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let before = paging::cursor::<u64>(query.cursor.as_deref())?;
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     gateway.workflow(&name)?;
     let found = gateway.cluster.workflow_versions(name, before, limit + 1).await?;
     let more = found.len() > limit;
@@ -41,7 +41,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /workflows/{name}/versions/{version}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (name, number) = (call.workflow_name()?, number(&call, "version")?);
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let tag = headers::entity_tag(number);
     let known = call.text_header(headers::IF_NONE_MATCH)?;
     let definition = gateway.stored(&name, Some(number)).await?.definition;
@@ -57,7 +57,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
     let name = call.workflow_name()?;
     let (from, to) = (number(&call, "version")?, number(&call, "other")?);
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let before = yaml(&gateway.stored(&name, Some(from)).await?.definition);
     let after = yaml(&gateway.stored(&name, Some(to)).await?.definition);
     let text = TextDiff::from_lines(&before, &after);
@@ -83,7 +83,7 @@ pub async fn graph(gateway: Arc<Gateway>, call: Call) -> Answered {
             return Err(Refusal::bad_request(detail));
         }
     };
-    gateway.fresh(&call).await?;
+    gateway.await_consistency(&call).await?;
     let stored = gateway.stored(&name, query.version).await?;
     Ok(match how {
         Some(how) => Reply::bytes(media_type, draw(&stored.definition, how).into()),

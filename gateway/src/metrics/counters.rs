@@ -5,11 +5,11 @@ use std::time::Duration;
 use orc_domain::{RunStatus, StepOutcome};
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec};
 
-use crate::metrics::{maker::MetricFactory, words::Words};
+use crate::metrics::{factory::MetricFactory, label_values::LabelValues};
 
-pub(super) struct Counted {
-    workflows: Words,
-    actions: Words,
+pub(super) struct EventCounters {
+    workflows: LabelValues,
+    actions: LabelValues,
     runs: IntCounterVec,
     run_duration: Histogram,
     step_duration: HistogramVec,
@@ -22,10 +22,10 @@ pub(super) struct Counted {
     missed: IntCounter,
 }
 
-impl Counted {
-    pub(super) fn new(make: &MetricFactory, actions: Words) -> Self {
-        Counted {
-            workflows: Words::default(),
+impl EventCounters {
+    pub(super) fn new(make: &MetricFactory, actions: LabelValues) -> Self {
+        EventCounters {
+            workflows: LabelValues::default(),
             actions,
             runs: make.counters("orc_workflow_runs_total", "Ended runs.", &["workflow", "status"]),
             run_duration: make

@@ -8,24 +8,24 @@ use parking_lot::Mutex;
 /// The label of all values beyond the limit.
 const OTHER: &str = "other";
 /// Distinct values per label. A histogram has about 15 time series for each.
-const WORDS_MAX: usize = 100;
+const VALUES_MAX: usize = 100;
 
 /// The values of one label that have their own time series. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Words(Arc<Mutex<BTreeSet<Box<str>>>>);
+pub(super) struct LabelValues(Arc<Mutex<BTreeSet<Box<str>>>>);
 
-impl Words {
+impl LabelValues {
     /// Returns the word if it is one of the first [`WORDS_MAX`], and `other` if not.
-    pub(super) fn label<'w>(&self, word: &'w str) -> &'w str {
+    pub(super) fn label<'w>(&self, value: &'w str) -> &'w str {
         let mut known = self.0.lock();
-        if known.contains(word) {
-            return word;
+        if known.contains(value) {
+            return value;
         }
-        if known.len() >= WORDS_MAX {
+        if known.len() >= VALUES_MAX {
             return OTHER;
         }
-        known.insert(word.into());
-        word
+        known.insert(value.into());
+        value
     }
 }
 
@@ -35,11 +35,11 @@ mod tests {
 
     #[test]
     fn the_first_hundred_words_have_series_of_their_own() {
-        let words = Words::default();
+        let values = LabelValues::default();
         for number in 0..100 {
-            let word = format!("w{number}");
-            assert_eq!(words.label(&word), word);
+            let value = format!("w{number}");
+            assert_eq!(values.label(&value), value);
         }
-        assert_eq!((words.label("late"), words.label("w99")), ("other", "w99"));
+        assert_eq!((values.label("late"), values.label("w99")), ("other", "w99"));
     }
 }

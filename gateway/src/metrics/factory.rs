@@ -17,7 +17,7 @@ const WORK_BUCKETS: [f64; 13] =
 
 /// The name, type and labels of a metric, as documented.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Known {
+pub(super) struct MetricInfo {
     pub(super) name: String,
     pub(super) kind: &'static str,
     pub(super) labels: Vec<String>,
@@ -27,26 +27,26 @@ pub(super) struct Known {
 #[derive(Default)]
 pub(super) struct MetricFactory {
     registry: Registry,
-    known: RefCell<Vec<Known>>,
+    known: RefCell<Vec<MetricInfo>>,
 }
 
 impl MetricFactory {
-    pub(super) fn finish(self) -> (Registry, Vec<Known>) {
+    pub(super) fn finish(self) -> (Registry, Vec<MetricInfo>) {
         (self.registry, self.known.into_inner())
     }
 
     fn add<C: Collector + Clone + 'static>(&self, kind: &'static str, made: prometheus::Result<C>) -> C {
         let collector = made.expect("names and labels of metrics are valid");
-        self.know(kind, &collector);
+        self.record(kind, &collector);
         self.registry.register(Box::new(collector.clone())).expect("each metric has a name of its own");
         collector
     }
 
-    fn know(&self, kind: &'static str, collector: &impl Collector) {
+    fn record(&self, kind: &'static str, collector: &impl Collector) {
         let known = collector.desc().into_iter().map(|desc| {
             let fixed = desc.const_label_pairs.iter().map(|pair| pair.name().to_owned());
             let labels = fixed.chain(desc.variable_labels.iter().cloned()).collect();
-            Known { name: desc.fq_name.clone(), kind, labels }
+            MetricInfo { name: desc.fq_name.clone(), kind, labels }
         });
         self.known.borrow_mut().extend(known);
     }
@@ -54,7 +54,7 @@ impl MetricFactory {
     /// Adds metrics about the process. There are none on systems without `/proc`.
     pub(super) fn process(&self) {
         let process = prometheus::process_collector::ProcessCollector::for_self();
-        self.know("gauge", &process);
+        self.record("gauge", &process);
         let mut known = self.known.borrow_mut();
         known
             .iter_mut()

@@ -20,8 +20,8 @@ use orc_workflow::definition::Compiled;
 const VERSIONS: usize = 50;
 
 #[derive(Default)]
-pub(super) struct Known {
-    kept: BTreeMap<WorkflowName, Arc<Kept>>,
+pub(super) struct TriggerIndex {
+    workflows: BTreeMap<WorkflowName, Arc<TriggeredWorkflow>>,
     /// Keyed by the pattern's text.
     patterns: BTreeMap<Text, Listeners>,
     /// Workflows that start when a run of the key's workflow ends.
@@ -30,7 +30,7 @@ pub(super) struct Known {
 }
 
 /// A version of a workflow that has event triggers.
-pub(super) struct Kept {
+pub(super) struct TriggeredWorkflow {
     pub(super) name: WorkflowName,
     pub(super) version: u64,
     pub(super) definition: Arc<Definition>,
@@ -47,27 +47,31 @@ struct Listeners {
 }
 
 /// An event and one of its possible consequences, before filters.
-pub(super) struct Found {
+pub(super) struct Candidate {
     pub(super) event: Arc<Recorded>,
-    pub(super) leads: Leads,
+    pub(super) reaction: Reaction,
 }
 
-pub(super) enum Leads {
+pub(super) enum Reaction {
     /// An event trigger may start a run.
-    Event { kept: Arc<Kept>, place: usize },
+    Event { target: Arc<TriggeredWorkflow>, position: usize },
     /// The end of a run may start another run.
-    End { kept: Arc<Kept>, place: usize, run: Arc<Run> },
+    End { target: Arc<TriggeredWorkflow>, position: usize, run: Arc<Run> },
     /// A waiting step may receive the event.
     Wait { run: RunId, step: StepIx },
 }
 
-impl Known {
+impl TriggerIndex {
     /// The triggers that applied at a log index, and the steps that wait now. Each step has the number of the
     /// event since which it waits.
-    pub(super) async fn at(gateway: &Gateway, rev: u64, awaited: &[AwaitedEvent]) -> Result<Known, Stop> {
-        let mut known = Known::default();
+    pub(super) async fn at(
+        gateway: &Gateway,
+        rev: u64,
+        awaited: &[AwaitedEvent],
+    ) -> Result<TriggerIndex, Stop> {
+        let mut index = TriggerIndex::default();
         for AwaitedEvent { run, step, wait } in awaited {
-            known.wait((*run, *step), &wait.kind, wait.since);
+            index.wait((*run, *step), &wait.kind, wait.since);
         }
         for workflow in gateway.cluster.workflows(None, usize::MAX) {
             let name = &workflow.name;
@@ -77,16 +81,16 @@ impl Known {
                 false => version_at(gateway, name, rev).await?,
             };
             if let Some((version, definition)) = found {
-                known.keep(kept(gateway, name, version, definition).await?);
+                index.insert(load_triggers(gateway, name, version, definition).await?);
             }
         }
-        Ok(known)
+        Ok(index)
     }
 
     /// Whether the latest version of any workflow has event triggers.
     pub(super) async fn any_now(gateway: &Gateway) -> Result<bool, Stop> {
         for workflow in gateway.cluster.workflows(None, usize::MAX) {
-            let found = kept(gateway, &workflow.name, workflow.version, workflow.definition).await?;
+            let found = load_triggers(gateway, &workflow.name, workflow.version, workflow.definition).await?;
             if found.is_some() {
                 return Ok(true);
             }
@@ -95,23 +99,23 @@ impl Known {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.kept.is_empty() && self.waits.is_empty()
+        self.workflows.is_empty() && self.waits.is_empty()
     }
 
     pub(super) fn has_triggers(&self) -> bool {
-        !self.kept.is_empty()
+        !self.workflows.is_empty()
     }
 
     /// Applies an event that changes triggers or waiting steps. Returns whether the first trigger appeared or
     /// the last one disappeared.
-    pub(super) async fn note(&mut self, gateway: &Gateway, recorded: &Recorded) -> Result<bool, Stop> {
+    pub(super) async fn update(&mut self, gateway: &Gateway, recorded: &Recorded) -> Result<bool, Stop> {
         let had_triggers = self.has_triggers();
         let event = &recorded.event;
         if let Event::Workflow(WorkflowEvent::Applied { name, version, definition }) = event {
-            self.forget(name);
-            self.keep(kept(gateway, name, *version, *definition).await?);
+            self.remove_workflow(name);
+            self.insert(load_triggers(gateway, name, *version, *definition).await?);
         } else if let Event::Workflow(WorkflowEvent::Deleted { name }) = event {
-            self.forget(name);
+            self.remove_workflow(name);
         } else if let Event::EventAwaited { run, step, kind } = event {
             self.wait((*run, *step), kind, recorded.seq);
         } else if !self.waits.is_empty() {
@@ -125,39 +129,43 @@ impl Known {
         &self,
         gateway: &Gateway,
         event: &Arc<Recorded>,
-        found: &mut Vec<Found>,
+        found: &mut Vec<Candidate>,
     ) -> Result<(), Stop> {
         if self.is_empty() {
             return Ok(());
         }
-        let mut add = |leads| found.push(Found { event: event.clone(), leads });
+        let mut add = |reaction| found.push(Candidate { event: event.clone(), reaction });
         if let Event::RunEnded { run, conclusion, parent, .. } = &event.event
             && !self.after.is_empty()
             && parent.as_ref().is_none_or(|parent| matches!(parent.role, Role::Step(_)))
             && let Some(run) = gateway.cluster.find_run(*run).await?
             && let Some(name) = run.origin.workflow.as_ref().map(|workflow| &workflow.name)
         {
-            for kept in self.after.get(name).into_iter().flatten().filter_map(|after| self.kept.get(after)) {
-                let ends = kept.compiled.triggers.ends.iter().enumerate();
+            for target in
+                self.after.get(name).into_iter().flatten().filter_map(|after| self.workflows.get(after))
+            {
+                let ends = target.compiled.triggers.ends.iter().enumerate();
                 let on = ends.filter(|(_, end)| end.workflow == *name && end.on.contains(conclusion));
-                on.for_each(|(place, _)| add(Leads::End { kept: kept.clone(), place, run: run.clone() }));
+                on.for_each(|(position, _)| {
+                    add(Reaction::End { target: target.clone(), position, run: run.clone() })
+                });
             }
         }
         let starts = !has_unknown_chain(&event.event);
         let kind = kind(&event.event);
-        let meant = |(text, listeners): &(&Text, &Listeners)| match is_slot_event(&event.event) {
+        let is_match = |(text, listeners): &(&Text, &Listeners)| match is_slot_event(&event.event) {
             true => ***text == *kind,
             false => listeners.pattern.matches(kind),
         };
-        for (_, listeners) in self.patterns.iter().filter(meant) {
+        for (_, listeners) in self.patterns.iter().filter(is_match) {
             let triggers = listeners.triggers.iter().filter(|_| starts);
-            for (name, place) in triggers {
-                if let Some(kept) = self.kept.get(name) {
-                    add(Leads::Event { kept: kept.clone(), place: *place });
+            for (name, position) in triggers {
+                if let Some(target) = self.workflows.get(name) {
+                    add(Reaction::Event { target: target.clone(), position: *position });
                 }
             }
             let waits = listeners.waits.iter().filter(|(_, since)| **since < event.seq);
-            waits.for_each(|((run, step), _)| add(Leads::Wait { run: *run, step: *step }));
+            waits.for_each(|((run, step), _)| add(Reaction::Wait { run: *run, step: *step }));
         }
         Ok(())
     }
@@ -178,29 +186,29 @@ impl Known {
         self.patterns.get_mut(kind)
     }
 
-    fn keep(&mut self, kept: Option<Kept>) {
-        let Some(kept) = kept.map(Arc::new) else { return };
-        for (place, event) in kept.compiled.triggers.events.iter().enumerate() {
+    fn insert(&mut self, target: Option<TriggeredWorkflow>) {
+        let Some(target) = target.map(Arc::new) else { return };
+        for (position, event) in target.compiled.triggers.events.iter().enumerate() {
             if let Some(listeners) = self.listeners(&event.kind) {
-                listeners.triggers.insert((kept.name.clone(), place));
+                listeners.triggers.insert((target.name.clone(), position));
             }
         }
-        for end in &kept.compiled.triggers.ends {
-            self.after.entry(end.workflow.clone()).or_default().insert(kept.name.clone());
+        for end in &target.compiled.triggers.ends {
+            self.after.entry(end.workflow.clone()).or_default().insert(target.name.clone());
         }
-        self.kept.insert(kept.name.clone(), kept);
+        self.workflows.insert(target.name.clone(), target);
     }
 
-    fn forget(&mut self, name: &WorkflowName) {
-        let Some(kept) = self.kept.remove(name) else { return };
-        for end in &kept.compiled.triggers.ends {
+    fn remove_workflow(&mut self, name: &WorkflowName) {
+        let Some(target) = self.workflows.remove(name) else { return };
+        for end in &target.compiled.triggers.ends {
             if let Some(names) = self.after.get_mut(&end.workflow) {
                 names.remove(name);
             }
         }
         self.after.retain(|_, names| !names.is_empty());
         for listeners in self.patterns.values_mut() {
-            listeners.triggers.retain(|(known, _)| known != name);
+            listeners.triggers.retain(|(owner, _)| owner != name);
         }
         self.sweep();
     }
@@ -281,12 +289,12 @@ async fn version_at(
 
 /// A version of a workflow, if it has event triggers. Most have none, which a search in the text shows
 /// without compiling it.
-async fn kept(
+async fn load_triggers(
     gateway: &Gateway,
     name: &WorkflowName,
     version: u64,
     definition: DefinitionId,
-) -> Result<Option<Kept>, Stop> {
+) -> Result<Option<TriggeredWorkflow>, Stop> {
     let Some(definition) = gateway.cluster.find_definition(definition).await? else { return Ok(None) };
     let source = definition.source.as_str();
     if !source.contains("\"triggers\"")
@@ -296,7 +304,7 @@ async fn kept(
     }
     match gateway.catalog.definitions.stored(source, &gateway.cluster.config()) {
         Ok(compiled) if compiled.triggers.follow_events() => {
-            Ok(Some(Kept { name: name.clone(), version, definition, compiled }))
+            Ok(Some(TriggeredWorkflow { name: name.clone(), version, definition, compiled }))
         }
         Ok(_) => Ok(None),
         Err(error) => {

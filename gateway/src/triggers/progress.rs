@@ -14,29 +14,36 @@ const RECORD_IDLE_AFTER: Duration = Duration::from_secs(5);
 /// Events after which progress is recorded without delay.
 const AHEAD_MAX: u64 = 10_000;
 
-pub(super) struct Places {
+pub(super) struct Progress {
     /// The position recorded in the state.
-    told: Followed,
+    recorded: Followed,
     /// The last event that was read.
     at: Followed,
     /// The last event that was read and ends a log entry. Only such positions are recorded.
-    whole: Followed,
+    entry_end: Followed,
     /// When progress was first made that is not recorded.
-    ahead: Option<Instant>,
+    ahead_since: Option<Instant>,
     /// When the first consequence occurred that is not recorded.
-    must: Option<Instant>,
+    urgent_since: Option<Instant>,
     skipped: BTreeMap<(WorkflowName, Text, SkippedStartCause), SkippedStarts>,
 }
 
-impl Places {
+impl Progress {
     /// A position at the end of a log entry.
-    pub(super) fn whole(told: Followed, at: Followed) -> Places {
-        Places { told, at, whole: at, ahead: None, must: None, skipped: BTreeMap::new() }
+    pub(super) fn at_entry_end(recorded: Followed, at: Followed) -> Progress {
+        Progress {
+            recorded,
+            at,
+            entry_end: at,
+            ahead_since: None,
+            urgent_since: None,
+            skipped: BTreeMap::new(),
+        }
     }
 
     /// A position that may be within a log entry.
-    pub(super) fn within(told: Followed, at: Followed) -> Places {
-        Places { whole: told, ..Places::whole(told, at) }
+    pub(super) fn inside_entry(recorded: Followed, at: Followed) -> Progress {
+        Progress { entry_end: recorded, ..Progress::at_entry_end(recorded, at) }
     }
 
     pub(super) fn at(&self) -> Followed {
@@ -44,30 +51,30 @@ impl Places {
     }
 
     /// Records that an event was read.
-    pub(super) fn pass(&mut self, event: &Recorded) {
+    pub(super) fn advance(&mut self, event: &Recorded) {
         if event.rev > self.at.rev {
-            self.is_whole();
+            self.mark_entry_end();
         }
         self.at = Followed { seq: event.seq, rev: event.rev };
     }
 
     /// Marks the last event as the end of its log entry.
-    pub(super) fn is_whole(&mut self) {
-        self.whole = self.at;
-        if self.whole > self.told {
-            self.ahead.get_or_insert_with(Instant::now);
+    pub(super) fn mark_entry_end(&mut self) {
+        self.entry_end = self.at;
+        if self.entry_end > self.recorded {
+            self.ahead_since.get_or_insert_with(Instant::now);
         }
     }
 
     /// Continues at another position.
-    pub(super) fn leap(&mut self, at: Followed) {
+    pub(super) fn jump_to(&mut self, at: Followed) {
         self.at = at;
-        self.is_whole();
+        self.mark_entry_end();
     }
 
     /// Requires that progress is recorded soon.
     pub(super) fn record_soon(&mut self) {
-        self.must.get_or_insert_with(Instant::now);
+        self.urgent_since.get_or_insert_with(Instant::now);
     }
 
     /// Adds a report of events that started no runs; reports with the same cause are merged.
@@ -82,22 +89,26 @@ impl Places {
     /// When progress must be recorded. While `idle`, without triggers and waiting steps, only consequences
     /// require it.
     pub(super) fn due(&self, idle: bool) -> Option<Instant> {
-        if self.whole <= self.told {
+        if self.entry_end <= self.recorded {
             return None;
         }
-        let ahead = self.ahead.filter(|_| !idle).map(|since| {
-            if self.whole.seq - self.told.seq >= AHEAD_MAX { since } else { since + RECORD_IDLE_AFTER }
+        let ahead_since = self.ahead_since.filter(|_| !idle).map(|since| {
+            if self.entry_end.seq - self.recorded.seq >= AHEAD_MAX {
+                since
+            } else {
+                since + RECORD_IDLE_AFTER
+            }
         });
-        let must = self.must.map(|since| since + RECORD_AFTER);
-        must.into_iter().chain(ahead).min()
+        let urgent_since = self.urgent_since.map(|since| since + RECORD_AFTER);
+        urgent_since.into_iter().chain(ahead_since).min()
     }
 
     /// The position and reports to record, which then count as recorded.
     pub(super) fn take_unrecorded(&mut self) -> Option<(Followed, Vec<SkippedStarts>)> {
-        if self.whole <= self.told {
+        if self.entry_end <= self.recorded {
             return None;
         }
-        (self.told, self.ahead, self.must) = (self.whole, None, None);
+        (self.recorded, self.ahead_since, self.urgent_since) = (self.entry_end, None, None);
         let mut skipped: Vec<SkippedStarts> = std::mem::take(&mut self.skipped).into_values().collect();
         if skipped.len() > SkippedStarts::MAX {
             tracing::warn!(
@@ -106,7 +117,7 @@ impl Places {
             );
             skipped.truncate(SkippedStarts::MAX);
         }
-        Some((self.whole, skipped))
+        Some((self.entry_end, skipped))
     }
 }
 
@@ -120,33 +131,33 @@ mod tests {
         Recorded { seq, rev, at: Timestamp(0), event: Event::RunStarted { run: RunId(Uuid::nil()) } }
     }
 
-    fn place(seq: u64, rev: u64) -> Followed {
+    fn position(seq: u64, rev: u64) -> Followed {
         Followed { seq, rev }
     }
 
     #[test]
     fn only_the_end_of_a_log_entry_is_recorded() {
-        let mut places = Places::whole(place(2, 1), place(2, 1));
-        places.pass(&event(3, 5));
-        places.record_soon();
-        assert_eq!((places.due(false), places.take_unrecorded()), (None, None), "the record may go on");
-        places.pass(&event(4, 5));
-        assert_eq!((places.due(false), places.take_unrecorded()), (None, None), "it does");
-        places.pass(&event(5, 6));
-        assert_eq!(places.take_unrecorded(), Some((place(4, 5), vec![])));
-        places.is_whole();
-        assert_eq!(places.take_unrecorded(), Some((place(5, 6), vec![])));
-        assert_eq!(places.take_unrecorded(), None);
+        let mut progress = Progress::at_entry_end(position(2, 1), position(2, 1));
+        progress.advance(&event(3, 5));
+        progress.record_soon();
+        assert_eq!((progress.due(false), progress.take_unrecorded()), (None, None), "the record may go on");
+        progress.advance(&event(4, 5));
+        assert_eq!((progress.due(false), progress.take_unrecorded()), (None, None), "it does");
+        progress.advance(&event(5, 6));
+        assert_eq!(progress.take_unrecorded(), Some((position(4, 5), vec![])));
+        progress.mark_entry_end();
+        assert_eq!(progress.take_unrecorded(), Some((position(5, 6), vec![])));
+        assert_eq!(progress.take_unrecorded(), None);
     }
 
     #[test]
     fn progress_is_not_recorded_without_triggers() {
-        let mut places = Places::whole(place(0, 0), place(0, 0));
-        places.pass(&event(1, 1));
-        places.is_whole();
-        assert_eq!(places.due(true), None);
-        let later = places.due(false).expect("the next report is due in some seconds");
-        places.record_soon();
-        assert!(places.due(true).is_some_and(|soon| soon < later));
+        let mut progress = Progress::at_entry_end(position(0, 0), position(0, 0));
+        progress.advance(&event(1, 1));
+        progress.mark_entry_end();
+        assert_eq!(progress.due(true), None);
+        let later = progress.due(false).expect("the next report is due in some seconds");
+        progress.record_soon();
+        assert!(progress.due(true).is_some_and(|soon| soon < later));
     }
 }

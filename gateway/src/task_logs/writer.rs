@@ -28,15 +28,15 @@ const BURST_MAX: usize = 256;
 /// The file that is being written, and the one before it.
 const FILES_PER_LOG: usize = 2;
 
-pub(super) enum Order {
+pub(super) enum WriteCommand {
     /// Write these lines. The number is their size in the queue, in bytes.
     Append(Batch, usize),
     /// Reply when all earlier orders are done.
-    Tell(oneshot::Sender<()>),
+    Flush(oneshot::Sender<()>),
 }
 
 /// The state of the writer thread.
-pub(super) struct Keeper {
+pub(super) struct LogWriter {
     pub(super) folder: PathBuf,
     pub(super) limits: LogLimits,
     pub(super) index: Arc<Mutex<Index>>,
@@ -47,28 +47,28 @@ pub(super) struct Keeper {
     pub(super) failing: bool,
 }
 
-impl Keeper {
+impl LogWriter {
     /// Processes orders until all senders are dropped.
-    pub(super) fn run(mut self, orders: &Receiver<Order>) {
+    pub(super) fn run(mut self, commands: &Receiver<WriteCommand>) {
         self.sweep(now_ms());
         let mut swept = Instant::now();
         loop {
-            let first = match orders.recv_timeout(SWEEP) {
-                Ok(order) => Some(order),
+            let first = match commands.recv_timeout(SWEEP) {
+                Ok(command) => Some(command),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            let burst = first.into_iter().chain(orders.try_iter().take(BURST_MAX));
-            for order in burst {
-                match order {
-                    Order::Append(batch, bytes) => {
+            let burst = first.into_iter().chain(commands.try_iter().take(BURST_MAX));
+            for command in burst {
+                match command {
+                    WriteCommand::Append(batch, bytes) => {
                         let appended = self.append(&batch);
                         self.queued.fetch_sub(bytes, Ordering::AcqRel);
-                        self.note(batch.owner, appended);
+                        self.log_failure(batch.owner, appended);
                     }
-                    Order::Tell(told) => {
+                    WriteCommand::Flush(notify) => {
                         // The receiver has stopped waiting.
-                        let _ = told.send(());
+                        let _ = notify.send(());
                     }
                 }
             }
@@ -80,7 +80,7 @@ impl Keeper {
         }
     }
 
-    fn note(&mut self, owner: Owner, appended: io::Result<()>) {
+    fn log_failure(&mut self, owner: Owner, appended: io::Result<()>) {
         if let Err(error) = &appended
             && !self.failing
         {
@@ -94,7 +94,7 @@ impl Keeper {
         let file_max = self.limits.owner_bytes / FILES_PER_LOG as u64;
         let known = self.index.lock().files(batch.owner).pop();
         let mut current = match known {
-            Some(LogFile { lines: None, .. }) | None => self.open_again(batch.owner, known)?,
+            Some(LogFile { lines: None, .. }) | None => self.reopen(batch.owner, known)?,
             Some(file) => file,
         };
         let (mut text, mut lines) = (Vec::new(), 0);
@@ -102,7 +102,7 @@ impl Keeper {
             let line = serde_json::to_vec(record)?;
             let length = current.length + text.len() as u64;
             if length > 0 && length + line.len() as u64 >= file_max {
-                self.write(batch.owner, &mut current, (&text, lines))?;
+                self.write(batch.owner, &mut current, &text, lines)?;
                 (text, lines) = (Vec::new(), 0);
                 current = self.next_file(batch.owner, &current);
             }
@@ -110,11 +110,11 @@ impl Keeper {
             text.push(b'\n');
             lines += 1;
         }
-        self.write(batch.owner, &mut current, (&text, lines))
+        self.write(batch.owner, &mut current, &text, lines)
     }
 
     /// Continues the last file from before a restart, whose lines have to be counted, or starts a new log.
-    fn open_again(&self, owner: Owner, known: Option<LogFile>) -> io::Result<LogFile> {
+    fn reopen(&self, owner: Owner, known: Option<LogFile>) -> io::Result<LogFile> {
         let Some(mut file) = known else {
             return Ok(LogFile { start: 0, length: 0, lines_before: 0, lines: Some(0) });
         };
@@ -139,7 +139,7 @@ impl Keeper {
         next
     }
 
-    fn write(&self, owner: Owner, file: &mut LogFile, (text, lines): (&[u8], u64)) -> io::Result<()> {
+    fn write(&self, owner: Owner, file: &mut LogFile, text: &[u8], lines: u64) -> io::Result<()> {
         if text.is_empty() {
             return Ok(());
         }

@@ -1,0 +1,89 @@
+//! Builds the messages that a component receives through a WebSocket session or a poll. Secrets are filled
+//! into the payload of a task here, just before the task leaves the node.
+
+use orc_actors::Delivery;
+use orc_api::{
+    codes,
+    session::{CancelOrder, DurableOrder, MessageOrder, TaskOrder},
+};
+use orc_domain::{Command, Failure, QueuedMessage, StepDef, StepKind, TaskId, Token};
+use orc_workflow::expression::fill_secrets;
+
+use crate::{Gateway, render};
+
+impl Gateway {
+    /// Converts an attempt to the message for its component, with secrets filled in. Returns `None` if the
+    /// attempt has ended. If this node lacks a secret or the run, it fails the attempt and returns `None`.
+    pub fn task_order(&self, delivery: &Delivery) -> Option<TaskOrder> {
+        let (id, place) = (delivery.task.id, self.step_of(delivery.task.id));
+        if id.step().is_some() && place.is_none() {
+            // Without the definition of the step, its secrets cannot be filled in, so the attempt fails. If
+            // the run has ended in the meantime, the cluster rejects this failure as stale.
+            let message = format!("{} does not know the task's run", self.cluster.node());
+            self.fail_undeliverable(id, delivery.token, Failure::new(codes::NOT_READY, message));
+            return None;
+        }
+        let step = place
+            .as_ref()
+            .and_then(|(definition, block, step)| definition.block(*block).get(usize::from(*step)));
+        let name = step.map(|step| step.id.to_string());
+        let mut order = crate::tasks::view::order(&delivery.task, delivery.token, name)?;
+        if let Some(StepDef { kind: StepKind::Task { config, .. }, .. }) = step {
+            match fill_secrets(config, &delivery.task.payload, |name| self.secrets.get(name)) {
+                Ok(Some(filled)) => order.payload = render::raw(&filled),
+                Ok(None) => {}
+                Err(secret) => {
+                    self.fail_undeliverable(id, delivery.token, self.missing_secret(&secret));
+                    return None;
+                }
+            }
+        }
+        Some(order)
+    }
+
+    fn missing_secret(&self, secret: &str) -> Failure {
+        let message = format!(
+            "node-{} has no secret {secret}: set ORC_SECRET_{secret}, or put {secret}=... into the file of \
+             --secrets-file, on every node",
+            self.cluster.node().0
+        );
+        tracing::warn!("{message}");
+        Failure::new(codes::SECRET_MISSING, message)
+    }
+
+    /// Fails an attempt that this node cannot deliver. The task is retried, possibly through another node.
+    fn fail_undeliverable(&self, task: TaskId, token: Token, failure: Failure) {
+        let Ok(actors) = self.actors() else { return };
+        let proposer = actors.proposer.clone();
+        let command = Command::FailTask { task, token, failure, retryable: true, retry_after: None };
+        tokio::spawn(async move { proposer.decide(command, || true).await });
+    }
+}
+
+pub fn cancel_order(cancel: &orc_actors::Cancel) -> CancelOrder {
+    CancelOrder { task_id: cancel.task.to_string(), token: cancel.token.0, reason: cancel.reason.to_string() }
+}
+
+pub fn message_order(message: &orc_actors::Message) -> MessageOrder {
+    MessageOrder {
+        message_id: message.id.to_string(),
+        message_type: message.kind.to_string(),
+        payload: render::one_line(&message.payload),
+        reply_before: message.reply_before.0,
+    }
+}
+
+/// Converts a durable message to the message for its component. Returns `None` if the message is not assigned
+/// to a session.
+pub fn durable_order(message: &QueuedMessage) -> Option<DurableOrder> {
+    let delivery = message.delivery.as_ref()?;
+    Some(DurableOrder {
+        message_id: message.id.to_string(),
+        message_type: message.kind.to_string(),
+        payload: render::one_line(&message.payload),
+        number: message.number,
+        token: delivery.token.0,
+        round: delivery.round,
+        delivery: message.deliveries,
+    })
+}
