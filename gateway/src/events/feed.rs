@@ -309,7 +309,7 @@ mod tests {
     use uuid::Uuid;
 
     #[test]
-    fn a_filter_constrains_what_it_can_apply_to() {
+    fn a_filter_constrains_only_the_events_it_applies_to() {
         let run = |number| RunId(Uuid::from_u128(number));
         let pattern = |text: &str| text.parse::<Pattern>().expect("a pattern");
         let started = |number| Event::RunStarted { run: run(number) };

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_known_or_missed() {
+    fn the_leader_check_fails_without_a_leader() {
         let known = Leadership { leader: Some(NodeId(2)), term: 7, is_leader: false };
         check(&leader(Some(known), SECOND, 3 * SECOND), true, Some(1_000), "node-2 leads in term 7");
         check(&leader(None, 3 * SECOND, 3 * SECOND), false, None, "no leader");
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_fast_and_has_room() {
+    fn a_healthy_disk_is_fast_and_has_free_space() {
         let probed = |sync, room| DiskProbe { sync, room };
         let room =
             |free| Ok(Room::new(free, 1 << 40, RoomLimits { low_percent: 0, ..RoomLimits::default() }));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_well_up_to_its_limit() {
+    fn memory_is_healthy_up_to_its_limit() {
         let of = |used, limit| Memory { used, limit, max: 64 << 20 };
         check(&memory(&of(64 << 20, 64 << 20)), true, Some(64 << 20), "64 of 64 MiB");
         check(&memory(&of(62 << 20, 61 << 20)), false, Some(62 << 20), "new work is refused");
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn actors_answer_or_do_not() {
+    fn the_actor_check_reports_unresponsive_actors() {
         let actor = |answered_after, restarts| ActorHealth { name: "StateManager", answered_after, restarts };
         let report =
             |actor| HealthReport { actors: vec![actor], deadline: SECOND, heartbeats: Heartbeats::default() };

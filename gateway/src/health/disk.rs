@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_probe_tells_what_failed_and_waits_for_no_other() {
+    async fn a_probe_reports_failures_and_does_not_wait_for_another_probe() {
         let disk = Disk::new(PathBuf::from("/dev/null/nowhere"), RoomLimits::default());
         let probed = disk.probe().await;
         assert!(probed.sync.is_err() && probed.room.is_err());

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_is_read_as_linux_tells_it() {
+    fn memory_use_is_read_from_linux() {
         assert_eq!(
             proc_bytes("Name:\torc\nVmRSS:\t    20992 kB\nThreads:\t9\n", "VmRSS:"),
             Some(20_992 << 10)

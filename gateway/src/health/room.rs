@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_disk_under_a_folder_that_is_yet_to_be_made_is_looked_at() {
+    async fn free_space_is_measured_before_the_folder_exists() {
         let folder = tempfile::tempdir().expect("a folder");
         let room = *follow(folder.path().join("a/b"), RoomLimits::default()).await.borrow();
         assert!(room.free > 0 && room.free <= room.total, "{room:?}");

@@ -242,7 +242,7 @@ mod tests {
     use orc_domain::Unavailable;
 
     #[test]
-    fn a_node_that_cannot_answer_after_the_effect_does_not_deny_it() {
+    fn a_refusal_after_an_accepted_command_reports_possible_execution() {
         let executed = |effect: &Effect| {
             let refusal = effect.clone().annotate(Unavailable::ShuttingDown.into());
             refusal.into_parts().0.executed

@@ -1,4 +1,4 @@
-//! Refuses requests that add data while disk or memory is nearly full: those marked `adds` in the route table.
+//! Refuses requests that add data while disk or memory is nearly full. The route table marks them `adds`.
 //! Requests that read, end or delete something are always accepted.
 
 use orc_api::codes;

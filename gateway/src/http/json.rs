@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_body_is_refused_with_its_place() {
+    fn a_malformed_body_is_refused_with_the_error_position() {
         check::<ScheduleTask>("{\"name\": \"a\",\n \"priority\": }", 400, "/priority", "expected value");
         check::<ScheduleTask>("{\"name\":\"a\",\"typ\":\"x\"}", 400, "/typ", "did you mean `type`?");
         check::<ScheduleTask>("{\"name\":\"a\",\"priority\":9}", 422, "/priority", "");
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn raw_json_nests_only_so_deep() {
+    fn the_nesting_depth_of_raw_json_is_limited() {
         let nested = |depth: usize| format!("{{\"value\":{}{}}}", "[".repeat(depth), "]".repeat(depth));
         assert!(read::<SetState>(nested(DEPTH_MAX - 1).as_bytes()).is_ok());
         check::<SetState>(&nested(DEPTH_MAX), 422, "", "64 deep");

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_system_keeps_little_of_what_a_client_does_not_take() {
+    async fn the_kernel_buffers_little_data_for_a_stalled_client() {
         let listener = bind(([127, 0, 0, 1], 0).into()).await.expect("a free port");
         let client =
             TcpStream::connect(listener.local_addr().expect("an address")).await.expect("it listens");

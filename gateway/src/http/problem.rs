@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_conflict_says_where_the_key_stands() {
+    fn a_conflict_reports_the_current_version_of_the_key() {
         let (problem, headers) = conflict("k is at version 3".into(), 3, true).into_parts();
         assert_eq!(problem.status, 412);
         assert!(problem.hint.is_some_and(|hint| hint.contains("\"3\"")));

@@ -21,10 +21,10 @@ use crate::{
 };
 use orc_workflow::definition::suggest::did_you_mean;
 
-/// Lines in one page.
+/// The maximum number of lines in one page.
 const PAGE_MAX: u32 = 5_000;
 const PAGE: u32 = 500;
-/// Bytes of a search text.
+/// The maximum length of a search text, in bytes.
 const SEARCH_MAX: usize = 1_024;
 
 /// `GET /runs/{id}/logs`
@@ -43,22 +43,22 @@ pub async fn of_task(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub struct Log {
     /// The runs or tasks under which the lines are stored.
     pub owners: Vec<Owner>,
-    /// The run or task whose end is the end of the log.
+    /// The log ends when this run or task ends.
     pub subject: Subject,
-    /// Definitions by run, for the names of steps.
+    /// The definition of each run, used to look up step names.
     definitions: BTreeMap<RunId, Arc<Definition>>,
-    /// Child runs whose lines are stored with their parent's, such as the item `evaluate[7]`.
+    /// The child runs that write to their parent's log, such as the item `evaluate[7]`.
     parts: BTreeMap<RunId, Part>,
 }
 
-/// A child run of the same definition, seen as a part of its parent.
+/// A child run that executes a part of its parent's definition.
 #[derive(Debug, Clone)]
 struct Part {
-    /// Its path, such as `evaluate[7]`.
+    /// The path of the child run, such as `evaluate[7]`.
     name: String,
-    /// The parent's step that the child run executes; none for handlers.
+    /// The parent's step that the child run executes. `None` for handlers.
     step: Option<Text>,
-    /// The block of the definition that has its steps.
+    /// The block of the definition that contains the child run's steps.
     block: BlockIx,
 }
 
@@ -96,7 +96,8 @@ impl Gateway {
         Ok(LogRequest { log, wanted, cursor })
     }
 
-    /// The log of a task. The task of a step is found by its run, as its row is gone after its end.
+    /// Parses a request for the log of a task. A step's task is deleted when it ends, so it is looked up
+    /// through its run.
     pub async fn log_of_task(&self, call: &Call) -> Result<LogRequest, Refusal> {
         let id = call.task_id()?;
         let query: LogsQuery = call.query()?;
@@ -128,8 +129,8 @@ impl Gateway {
         Ok(LogRequest { log, wanted, cursor })
     }
 
-    /// Resolves a path to a run and a step in it: `evaluate`, its item `evaluate[7]`, or a step of that item,
-    /// `evaluate[7].score`.
+    /// Resolves a path to a run and, optionally, a step. The path can name a step (`evaluate`), an item
+    /// (`evaluate[7]`), or a step of an item (`evaluate[7].score`).
     async fn resolve_part(
         &self,
         run: Arc<Run>,
@@ -169,7 +170,8 @@ impl Gateway {
         Ok(())
     }
 
-    /// The part of its parent that a child run is; none if a row on the way has been deleted.
+    /// Determines the path of a child run within its parent. Returns `None` if the child or an ancestor has
+    /// been deleted.
     async fn part(&self, log: &Log, child: RunId) -> Result<Option<Part>, Refusal> {
         let (mut name, mut step, mut block) = (String::new(), None, 0);
         let mut at = child;
@@ -195,8 +197,8 @@ impl Gateway {
         Ok((!name.is_empty()).then_some(Part { name, step, block }))
     }
 
-    /// The run under which the lines of a run's tasks are stored: its nearest ancestor that is not part of
-    /// another run.
+    /// Finds the run that owns the log of `run`. Items and handlers write to the log of the enclosing
+    /// workflow run.
     async fn log_owner_run(&self, run: &Arc<Run>) -> Result<RunId, Refusal> {
         let mut at = run.clone();
         while let Some(parent) = at.parent.as_ref().filter(|_| at.block > 0).map(|parent| parent.run) {
@@ -206,7 +208,7 @@ impl Gateway {
         Ok(at.id)
     }
 
-    /// Whether the run or task has ended. Lines that are still on their way may follow.
+    /// Whether the run or task has ended. Lines that are in transit may still arrive afterwards.
     pub async fn log_has_ended(&self, log: &Log) -> Result<bool, Refusal> {
         Ok(match log.subject {
             Subject::Run(run) => self.run(run).await?.status.is_terminal(),
@@ -219,7 +221,7 @@ impl Gateway {
     }
 
     async fn log_page(&self, mut log: Log, wanted: &LineFilter, mut cursor: LogCursor) -> Answered {
-        // Checked before the lines are read: if the log has ended by now, the lines read next are its last.
+        // Check for the end before reading. If the log has already ended, the read includes its last lines.
         let ended = self.log_has_ended(&log).await?;
         let gathered = gather(&self.cluster, &self.logs, &log.owners, wanted, &mut cursor).await;
         self.load_part_names(&mut log, &gathered).await?;
@@ -276,7 +278,7 @@ impl Log {
     }
 }
 
-/// Splits `evaluate[7].score` into its parts; none if the text names no item.
+/// Splits `evaluate[7].score` into its parts. Returns `None` if the text does not name an item.
 fn parse_item_path(word: &str) -> Option<(&str, u32, Option<&str>)> {
     let (id, rest) = word.split_once('[')?;
     let (index, inner) = rest.split_once(']')?;
@@ -287,7 +289,7 @@ fn parse_item_path(word: &str) -> Option<(&str, u32, Option<&str>)> {
     Some((id, index.parse().ok()?, inner))
 }
 
-/// The filter of a query, without its steps, and the positions to continue from.
+/// Extracts the line filter and the cursor from a query. The caller adds the steps to the filter.
 fn parse_query(query: &LogsQuery) -> Result<(LineFilter, LogCursor), Refusal> {
     let bad = |detail: &str| Refusal::bad_request(format!("in the query: {detail}"));
     let count = |name: &str, asked: Option<u32>| match asked {
@@ -331,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_item_is_named_by_its_place() {
+    fn an_item_path_contains_the_item_index() {
         assert_eq!(parse_item_path("evaluate[7]"), Some(("evaluate", 7, None)));
         assert_eq!(parse_item_path("a[1].b[2]"), Some(("a", 1, Some("b[2]"))));
         for step in ["evaluate", "a[x]", "a[1", "a[1]b"] {

@@ -1,6 +1,6 @@
-//! Stores the log lines of components, sent through sessions or `POST /tasks/{id}/logs`, in the files of this
-//! node. If the disk falls behind, a session waits for it, which slows down the programs that write. It waits
-//! only briefly, as results arrive through the same session.
+//! Stores log lines in this node's files. Components send the lines through a session or with `POST
+//! /tasks/{id}/logs`. If the disk falls behind, the session waits, which slows down the programs that produce
+//! the lines. The wait is short, because results arrive through the same session.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -21,12 +21,13 @@ use crate::{
     task_logs::{Batch, Owner, Record},
 };
 
-/// Attempts that a session remembers.
+/// Once a session tracks this many attempts, it forgets the attempts of ended tasks.
 const ATTEMPTS_MAX: usize = 1_024;
 /// How long a session waits for space in the write queue.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `POST /tasks/{id}/logs?token=…`: JSON lines. The fencing token identifies the attempt.
+/// `POST /tasks/{id}/logs?token=…`: the body consists of JSON lines. The fencing token identifies the
+/// attempt.
 pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
     let task = call.task_id()?;
     let LogToken { token } = call.query()?;
@@ -46,7 +47,7 @@ pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::nothing())
 }
 
-/// Parses the lines of a body; an error has the number of its line.
+/// Parses the lines of a body. An error includes the line number.
 fn entries(call: &Call) -> Result<Vec<LogEntry>, Refusal> {
     if let Some(given) = call.media_type()
         && given != headers::NDJSON
@@ -74,7 +75,7 @@ impl Gateway {
         self.cluster.task(&task).filter(|task| task.is_current(Token(token))).map(|task| task.attempts)
     }
 
-    /// The run or task under which the lines of a live task are stored, and the step in that run.
+    /// Returns the owner of the log that a live task writes to, and the step that its lines are filed under.
     fn log_owner(&self, task: TaskId) -> (Owner, Option<StepIx>) {
         let Some((mut run, step)) = task.step() else { return (Owner::from(task), None) };
         let mut place = Some(step);
@@ -92,7 +93,8 @@ impl Gateway {
         (Owner::Run(run), place)
     }
 
-    /// Lines in their stored form: redacted, shortened, and not dated in the future.
+    /// Prepares lines for storage. Secrets are redacted, long lines are cut, and future timestamps are set to
+    /// now.
     fn batch(&self, task: TaskId, attempt: u32, lines: Vec<Logged>) -> Batch {
         let now = self.cluster.now().0;
         let (owner, step) = self.log_owner(task);
@@ -111,11 +113,11 @@ impl Gateway {
     }
 }
 
-/// The log lines of one session.
+/// Receives the log lines of one session.
 pub struct LogIntake {
     gateway: Arc<Gateway>,
     known: BTreeMap<TaskId, LoggingAttempt>,
-    /// The last batch found no space within the time limit, so the next one does not wait.
+    /// Whether the last batch timed out waiting for queue space. If so, the next batch does not wait.
     overloaded: bool,
 }
 
@@ -123,7 +125,7 @@ pub struct LogIntake {
 struct LoggingAttempt {
     token: u64,
     attempt: u32,
-    /// Lines dropped since the last ones that were stored.
+    /// The number of lines dropped since the last stored batch.
     lost: u64,
 }
 
@@ -132,8 +134,8 @@ impl LogIntake {
         LogIntake { gateway, known: BTreeMap::new(), overloaded: false }
     }
 
-    /// Stores lines. An attempt may go on logging after it has lost its task, for example while it is being
-    /// stopped; lines of unknown attempts are dropped.
+    /// Stores lines. An attempt may keep logging after it has lost its task, for example while it is being
+    /// stopped. Lines of unknown attempts are dropped.
     pub async fn take(&mut self, log: Log) {
         let Ok(task) = log.task_id.parse::<TaskId>() else { return };
         if self.known.get(&task).is_none_or(|known| known.token != log.token) {
@@ -149,7 +151,7 @@ impl LogIntake {
         let count = log.lines.len() as u64;
         let mut lines = log.lines;
         if known.lost > 0 {
-            // Times in the future are reduced to now.
+            // `u64::MAX` stands for now, because future timestamps are set to the current time.
             let at = lines.first().map_or(u64::MAX, |line| line.at);
             let text = dropped_log_lines(known.lost, "the node could not write as fast as they came");
             lines.insert(0, Logged { stream: LogStream::System, at, text });

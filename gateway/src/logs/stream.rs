@@ -1,6 +1,6 @@
-//! `GET /runs/{id}/logs/stream` and `GET /tasks/{id}/logs/stream`: log lines of all nodes as they are
-//! written, until the run or task ends. A reader that falls behind is disconnected; it resumes on any node
-//! after the last id it received.
+//! `GET /runs/{id}/logs/stream` and `GET /tasks/{id}/logs/stream` stream new log lines from all nodes until
+//! the run or task ends. A reader that falls behind is disconnected. It can resume on any node with the last
+//! id that it received.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -23,13 +23,13 @@ use crate::{
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
-/// How long a node waits for new lines before it answers without any.
+/// How long a node waits for new lines before it sends an empty answer.
 const WAIT: Duration = Duration::from_secs(5);
 /// Answers that arrive within this time are merged, so that lines of several nodes are sorted by time.
 const MERGE_WINDOW: Duration = Duration::from_millis(30);
-/// Pause before a node that did not answer is asked again.
+/// The delay before retrying a node that did not answer.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Lines in one page.
+/// The maximum number of lines in one page.
 const PAGE: usize = 500;
 
 /// `GET /runs/{id}/logs/stream`
@@ -85,7 +85,7 @@ fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
     Ok(sse::response(move |context| body.poll_next(context)))
 }
 
-/// The log's end was sent, or the reader disconnected or was disconnected.
+/// The stream is over, because the log has ended or the connection was closed.
 struct StreamEnd;
 
 struct Follower {
@@ -117,7 +117,7 @@ impl Follower {
             return over;
         }
         loop {
-            // Subscribed before the check, so an end between the two is not missed.
+            // Subscribe first, in case the run or task ends right after the check.
             let end = self.gateway.waiters.listen(self.log.subject).heard();
             let Ok(ended) = self.gateway.log_has_ended(&self.log).await else { return StreamEnd };
             if let Err(over) = self.catch_up(ended).await {
@@ -139,7 +139,7 @@ impl Follower {
         }
     }
 
-    /// Sends the lines that are stored now. If the log has ended, sends its end, too.
+    /// Sends all lines stored so far. If the log has ended, the last page says so.
     async fn catch_up(&mut self, ended: bool) -> Result<(), StreamEnd> {
         // Pending requests are dropped, as their lines are read here.
         (self.answers, self.asked) = (FuturesUnordered::new(), BTreeSet::new());
@@ -190,7 +190,7 @@ impl Follower {
         self.show(gathered, missing, false).await
     }
 
-    /// Sends a page, unless it has no news for the reader.
+    /// Sends a page, unless it contains nothing new for the reader.
     async fn show(
         &mut self,
         mut gathered: Gathered,

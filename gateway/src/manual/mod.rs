@@ -1,4 +1,5 @@
-//! `/docs/`: the manual as web pages. The `type` of each error leads to its row on the page of errors.
+//! `/docs/`: serves the manual as web pages. The `type` URL of an error links to that error's row in the
+//! error reference.
 
 mod pages;
 
@@ -42,7 +43,7 @@ pub async fn page(_: Arc<Gateway>, call: Call) -> Answered {
     page_at(found.ok_or_else(unknown)?)
 }
 
-/// `GET /docs/problems/{code}`: the `type` of an error.
+/// `GET /docs/problems/{code}`: redirects the `type` URL of an error to the error reference.
 pub async fn problem(_: Arc<Gateway>, call: Call) -> Answered {
     let place = format!("{ERRORS}#{}", anchor(&call.param("code")?));
     Ok(Reply::nothing().status(StatusCode::FOUND).header(header::LOCATION, &place))
@@ -96,7 +97,8 @@ impl Page {
                     None => outside = true,
                 },
                 Event::End(TagEnd::Link) if outside => outside = false,
-                // The first code of a row names the row: an error, a setting, a command.
+                // A table row that starts with a code span, such as an error code or a setting, gets an
+                // anchor.
                 Event::Code(code) if at_row => {
                     let name = anchor(&code);
                     if !name.is_empty() && anchors.insert(name.clone()) {
@@ -128,7 +130,7 @@ fn text_of(events: &[Event<'_>]) -> String {
     text.collect()
 }
 
-/// The name of a heading or row in links, as code hosts make it.
+/// Derives the link anchor of a heading or row in the way that code hosting sites do.
 fn anchor(text: &str) -> String {
     let letters = text.chars().filter_map(|letter| match letter {
         ' ' | '_' | '-' => Some('-'),
@@ -138,7 +140,7 @@ fn anchor(text: &str) -> String {
     letters.collect()
 }
 
-/// The second of two equal headings gets a number.
+/// Makes an anchor unique by appending a number if it is already taken.
 fn free_name(taken: &mut BTreeSet<String>, name: &str) -> String {
     let numbered = (1..).map(|number| format!("{name}-{number}"));
     let free = std::iter::once(name.to_owned()).chain(numbered).find(|name| !taken.contains(name));
@@ -147,7 +149,7 @@ fn free_name(taken: &mut BTreeSet<String>, name: &str) -> String {
     free
 }
 
-/// Where a link of a page leads. `None` for files of the repository that are not in the manual.
+/// Resolves a link on a page to a URL. Returns `None` for repository files that are not part of the manual.
 fn target(page: &str, link: &str) -> Option<String> {
     if link.contains("://") || link.starts_with('/') {
         return Some(link.to_owned());
@@ -177,7 +179,7 @@ mod tests {
 
     use super::*;
 
-    /// Every Markdown file below a folder, by its path below `docs/`.
+    /// Lists all Markdown files below a folder, with paths relative to `docs/`.
     fn files(folder: &Path, below: &str) -> Vec<String> {
         let entries = std::fs::read_dir(folder).expect("the folder is there");
         let mut found = Vec::new();
@@ -192,7 +194,7 @@ mod tests {
         found
     }
 
-    /// The values of an attribute.
+    /// Collects all values of an HTML attribute on a page.
     fn values<'p>(page: &'p Page, name: &str) -> BTreeSet<&'p str> {
         let before = format!(" {name}=\"");
         let after = page.html.split(before.as_str()).skip(1);
@@ -223,7 +225,7 @@ mod tests {
                 });
                 broken.extend((!is_there).then(|| format!("{name}: {link}")));
             }
-            // Links to files outside the manual.
+            // Links that leave the manual must point to existing files.
             for event in Parser::new_ext(text, Options::ENABLE_TABLES) {
                 let Event::Start(Tag::Link { dest_url, .. }) = event else { continue };
                 let file = dest_url.split('#').next().unwrap_or_default();
@@ -247,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn text_in_pages_stays_text() {
+    fn html_in_code_spans_is_escaped() {
         let page = Page::parse("x.md", "# A <b> & `c`\n\n| a |\n|---|\n| `X_Y` |\n\n`<script>`");
         assert!(
             page.html.contains("&lt;script&gt;") && page.html.contains("<a id=\"x-y\"></a>"),

@@ -1,4 +1,4 @@
-//! Gauges, which are read from the state on each request, and the text format of all metrics.
+//! Reads the gauges from the state on each request, and renders all metrics as text.
 
 use std::{collections::BTreeMap, sync::atomic::Ordering};
 
@@ -140,8 +140,8 @@ fn number<N: TryInto<i64>>(value: N) -> i64 {
     value.try_into().unwrap_or(i64::MAX)
 }
 
-/// Sets the gauges to these values and removes all others. Values with equal labels are added up, because
-/// rare labels share the label `other`.
+/// Replaces all series of a gauge with these values. Values with equal labels are added up, because several
+/// names can map to the label `other`.
 fn show<S: Ord + AsRef<str> + std::fmt::Debug, const LABELS: usize>(
     gauges: &IntGaugeVec,
     values: impl IntoIterator<Item = ([S; LABELS], i64)>,

@@ -11,7 +11,8 @@ use prometheus::{
 /// Buckets for response times: 0.5 ms to 10 s.
 const ANSWER_BUCKETS: [f64; 14] =
     [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
-/// Buckets for work: 5 ms to one day. The cluster's timestamps have a resolution of 1 ms.
+/// Buckets for the durations of runs, steps and tasks: 5 ms to one day. The cluster's timestamps have a
+/// resolution of 1 ms.
 const WORK_BUCKETS: [f64; 13] =
     [0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 300.0, 3_600.0, 86_400.0];
 

@@ -1,5 +1,5 @@
-//! Counts the events that this node applies. Counting does not delay writes: if it falls behind, it skips
-//! events and counts the skipped log entries.
+//! Counts the events that this node applies. Counting never delays writes. If it falls behind, it skips log
+//! entries and records how many it skipped.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Limits the values of a label that users can choose, such as action names, because each value creates time
-//! series that are never removed.
+//! Limits the number of values of user-defined labels, such as action names. Each value creates time series
+//! that are never removed.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -7,15 +7,15 @@ use parking_lot::Mutex;
 
 /// The label of all values beyond the limit.
 const OTHER: &str = "other";
-/// Distinct values per label. A histogram has about 15 time series for each.
+/// The maximum number of distinct values per label. A histogram has about 15 time series for each value.
 const VALUES_MAX: usize = 100;
 
-/// The values of one label that have their own time series. Clones share them.
+/// The values of one label that have their own time series. Clones share the same set.
 #[derive(Clone, Default)]
 pub(super) struct LabelValues(Arc<Mutex<BTreeSet<Box<str>>>>);
 
 impl LabelValues {
-    /// Returns the word if it is one of the first [`WORDS_MAX`], and `other` if not.
+    /// Returns `value` if it is among the first [`VALUES_MAX`] distinct values, and `other` otherwise.
     pub(super) fn label<'w>(&self, value: &'w str) -> &'w str {
         let mut known = self.0.lock();
         if known.contains(value) {
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_hundred_words_have_series_of_their_own() {
+    fn the_first_hundred_values_get_their_own_series() {
         let values = LabelValues::default();
         for number in 0..100 {
             let value = format!("w{number}");

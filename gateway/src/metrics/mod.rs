@@ -1,5 +1,5 @@
-//! The Prometheus metrics of this node. `docs/reference/metrics.md` describes each one. Labels contain no ids,
-//! and the number of values per label is limited.
+//! The Prometheus metrics of this node. `docs/reference/metrics.md` describes each one. Labels contain no
+//! ids, and the number of values per label is limited.
 
 mod collect;
 mod counters;
@@ -49,7 +49,7 @@ pub struct Metrics {
     known: Vec<factory::MetricInfo>,
 }
 
-/// Counts an open event stream until it is dropped.
+/// A guard that counts an event stream as open until the guard is dropped.
 pub struct SseClient(Arc<AtomicI64>);
 
 impl Drop for SseClient {

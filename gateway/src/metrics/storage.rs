@@ -25,7 +25,7 @@ impl Storage {
         Storage { folder, known: Mutex::default() }
     }
 
-    /// The size in bytes, at most [`AGE_MAX`] old.
+    /// Returns the size in bytes. The result is cached for [`AGE_MAX`].
     pub(super) async fn bytes(&self) -> u64 {
         let known = *self.known.lock();
         if let Some((_, bytes)) = known.filter(|(at, _)| at.elapsed() < AGE_MAX) {
@@ -39,8 +39,8 @@ impl Storage {
     }
 }
 
-/// The size of all files below a folder. Hard links, which snapshots share with the state, count once. Files
-/// that are deleted meanwhile are ignored.
+/// Adds up the size of all files below a folder. Snapshots share files with the state through hard links, and
+/// these files count once. Files that are deleted during the scan are ignored.
 fn disk_usage(folder: &Path) -> u64 {
     let (mut open, mut seen, mut bytes) = (vec![folder.to_owned()], BTreeSet::new(), 0);
     while let Some(folder) = open.pop() {

@@ -1,4 +1,4 @@
-//! The metrics that events lead to, and the completeness of the documentation.
+//! Tests that events update the right metrics and that every metric is documented.
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ const RUN: RunId = RunId(Uuid::from_u128(1));
 const OWN: TaskId = TaskId::Single(Uuid::from_u128(2));
 const STEP: TaskId = TaskId::Step(RUN, 0);
 
-/// A workflow `train` with one task `fit`, and the stored run and task.
+/// A workflow `train` with one task `fit`, and optionally a stored run and task.
 struct Fixture {
     definition: Arc<Definition>,
     run: Option<Arc<Run>>,
@@ -222,7 +222,7 @@ fn the_documentation_has_every_metric_and_no_other() {
         })
         .collect();
     let only = |these: &BTreeSet<MetricInfo>, those| these.difference(those).cloned().collect::<Vec<_>>();
-    assert_eq!(only(&made, &documented), [], "not in docs/reference/metrics.md, or otherwise there");
+    assert_eq!(only(&made, &documented), [], "missing or different in docs/reference/metrics.md");
     assert_eq!(only(&documented, &made), [], "only in docs/reference/metrics.md");
 }
 

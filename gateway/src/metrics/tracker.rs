@@ -1,5 +1,5 @@
-//! Tracks active runs and tasks to measure their durations and recoveries. The number of tracked items is
-//! limited; losing them costs measurements but does not change the number of counted runs.
+//! Tracks active runs and tasks to measure their durations and recoveries. Only a limited number are tracked.
+//! An untracked run is still counted, but not measured.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,7 +10,8 @@ use orc_domain::{
 
 use crate::{metrics::counters::EventCounters, replica::Cluster};
 
-/// The maximum number of tracked runs, and of tracked tasks without a run. Others are counted but not timed.
+/// The maximum number of tracked runs. The same limit applies to standalone tasks. Beyond the limit, runs and
+/// tasks are counted but not timed.
 const TRACKED_MAX: usize = 50_000;
 
 /// Access to the stored state, for runs and tasks that started before tracking did.
@@ -45,7 +46,8 @@ pub(super) struct Tracker {
 pub(super) struct TrackedRun {
     definition: Option<Arc<Definition>>,
     block: BlockIx,
-    /// False for the items of a `foreach` and for handlers, which are parts of another run.
+    /// Whether the run is counted in the metrics. `foreach` items and handlers are not, because they are
+    /// parts of another run.
     pub(super) counts: bool,
     pub(super) started: Option<Timestamp>,
     steps: Vec<TrackedStep>,
@@ -205,7 +207,8 @@ impl Tracker {
         self.runs.remove(&id).or_else(|| Some(TrackedRun::of(&*rows.run(&id)?, rows)))
     }
 
-    /// Records that a step has left `pending`. `work` says whether its task, if it has one, is in the queue.
+    /// Records that a step is no longer pending. `work` is true once the step has started, which queues its
+    /// task if it has one.
     pub(super) fn step_began(
         &mut self,
         run: RunId,

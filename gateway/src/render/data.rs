@@ -19,7 +19,7 @@ impl Data {
         self
     }
 
-    /// Adds a value by its text form.
+    /// Adds a value as a string.
     pub fn text(self, name: &str, value: impl ToString) -> Data {
         self.with(name, value.to_string())
     }
@@ -32,7 +32,7 @@ impl Data {
         }
     }
 
-    /// Adds JSON unchanged except for line breaks, if there is some.
+    /// Adds an optional JSON value. Only its line breaks are changed.
     pub fn carry(mut self, name: &'static str, json: Option<&Json>) -> Data {
         self.carried.extend(json.map(|json| (name, one_line(json))));
         self

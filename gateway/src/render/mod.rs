@@ -8,16 +8,17 @@ use orc_api::{self, ErrorBody, Raw};
 use orc_domain::{Failure, Json, Labels, Priority, RunStatus, TaskStatus, Timestamp};
 use serde_json::value::RawValue;
 
-/// Embeds JSON text unchanged. The domain stores only text that was parsed before.
+/// Embeds JSON text unchanged. The domain stores only valid JSON.
 pub fn raw(json: &Json) -> Raw {
     RawValue::from_string(json.as_str().to_owned()).unwrap_or_else(|_| orc_api::raw_null())
 }
 
-/// JSON text on one line, as sessions and streams need it. Line breaks in valid JSON are always between
-/// values.
+/// Puts JSON text on one line, as sessions and streams require. This is safe because valid JSON has no raw
+/// line breaks inside strings.
 pub fn one_line(json: &Json) -> Raw {
     let text = json.as_str();
-    // Searches for a single character examine many bytes at a time, and most texts have no line break.
+    // Most texts have no line break. Two searches for a single character are fast, because each examines many
+    // bytes at a time.
     if !text.contains('\n') && !text.contains('\r') {
         return raw(json);
     }
@@ -60,11 +61,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_of_many_lines_fits_on_one() {
+    fn multi_line_json_is_put_on_one_line() {
         let json = Json::from("{\n  \"a\": \"x\\ny\",\r\n  \"b\": 1\n}");
         let line = one_line(&json);
         assert_eq!(line.get().lines().count(), 1);
-        let value: serde_json::Value = serde_json::from_str(line.get()).expect("the redacted line is JSON");
+        let value: serde_json::Value = serde_json::from_str(line.get()).expect("the line is JSON");
         assert_eq!(value, serde_json::json!({"a": "x\ny", "b": 1}));
         assert_eq!(raw(&json).get(), json.as_str(), "the other bytes are unchanged");
     }

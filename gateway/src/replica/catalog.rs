@@ -11,15 +11,15 @@ use orc_workflow::definition::{Compiled, Definitions};
 
 pub struct Catalog {
     replica: Replica,
-    /// A cache of compiled definitions by their text.
+    /// A cache of compiled definitions, keyed by their source text.
     pub definitions: Definitions,
 }
 
 pub struct Stored {
     pub version: u64,
-    /// The part that runs execute.
+    /// The part of the workflow that is needed to execute a run.
     pub definition: Arc<Definition>,
-    /// Everything in the definition, including inputs and triggers.
+    /// The whole compiled workflow, including its inputs and triggers.
     pub compiled: Arc<Compiled>,
 }
 
@@ -41,7 +41,7 @@ impl Catalog {
         Arc::new(Catalog { replica, definitions: Definitions::default() })
     }
 
-    /// A version of a workflow; the latest by default.
+    /// Loads a version of a workflow, or the latest version if `version` is `None`.
     pub async fn stored(&self, name: &WorkflowName, version: Option<u64>) -> Result<Stored, CatalogError> {
         let reader = self.replica.reader();
         let workflow = reader.workflow(name).ok_or_else(|| CatalogError::UnknownWorkflow(name.clone()))?;
@@ -60,7 +60,7 @@ impl Catalog {
         Ok(Stored { version, definition, compiled })
     }
 
-    /// Prepares the run of a workflow that a step calls; validates the inputs.
+    /// Validates the inputs of a `workflow` step and prepares its child run.
     pub async fn child(
         &self,
         name: &Text,

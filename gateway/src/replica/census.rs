@@ -1,5 +1,4 @@
-//! Counts of runs, tasks and slots. No log entry is applied while the state is counted, so the frequency of
-//! counts is limited.
+//! Counts runs, tasks and slots. Counting blocks the node from applying log entries, so the result is cached.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,21 +16,21 @@ use parking_lot::Mutex;
 
 use crate::replica::Cluster;
 
-/// Age at which a count is replaced.
+/// How long the counts are cached.
 const CENSUS_AGE_MAX: Duration = Duration::from_millis(100);
-/// Runs or tasks listed as holders of a limit.
+/// The maximum number of runs or tasks that are named when a limit is reached.
 const HOLDERS_MAX: usize = 5;
 
-/// A count that several callers wait for; none once the node is stopping.
+/// A census that several callers can await. It yields `None` if the node is stopping.
 type PendingCensus = Shared<BoxFuture<'static, Option<Arc<Census>>>>;
 
-/// The last count, with the time at which it began.
+/// The latest census and the time at which it began.
 #[derive(Default)]
 pub(super) struct CensusCache(Mutex<Option<(Instant, PendingCensus)>>);
 
 impl CensusCache {
-    /// The last count, or a new one if that is too old. Concurrent callers share a count, and it completes
-    /// even if some of them stall.
+    /// Returns the cached census, or takes a new one if the cache has expired. Concurrent callers share one
+    /// census, which completes even if some callers stall.
     async fn get(
         &self,
         count: impl Future<Output = Result<Census, ReadError>> + Send + 'static,
@@ -53,7 +52,7 @@ impl CensusCache {
     }
 }
 
-/// Queued tasks by action and priority, without those of paused runs.
+/// The number of queued tasks by action and priority. Tasks of paused runs are not counted.
 pub type Queued = BTreeMap<(ActionName, Priority), u64>;
 
 /// Counts of the whole cluster at one log index.
@@ -66,13 +65,13 @@ pub struct Census {
     pub runs_at_work: Vec<RunId>,
     /// Actions whose tasks are not assigned.
     pub paused_actions: Arc<BTreeSet<ActionName>>,
-    /// Runs and tasks in a deadlock, as reported.
+    /// The runs and tasks that were reported as deadlocked.
     pub stuck: Arc<BTreeSet<Text>>,
-    /// Tasks dropped from the dead-letter list because it was full.
+    /// The number of tasks dropped from the dead-letter list because it was full.
     pub dead_overflowed: u64,
-    /// Slots of connected components that are in use.
+    /// The number of occupied slots on connected components.
     pub slots_used: u64,
-    /// Slots of connected components that can take a task; draining components have none.
+    /// The number of free slots on connected components that are not draining.
     pub slots_free: u64,
     running_on: BTreeMap<ComponentId, u32>,
 }
@@ -101,7 +100,7 @@ impl Census {
     }
 }
 
-/// Slots of connected components: used and free.
+/// Counts the used and the free slots of connected components.
 fn slots(state: &State, running_on: &BTreeMap<ComponentId, u32>) -> (u64, u64) {
     let connected = state.components.iter().filter(|(_, row)| row.live_session().is_some());
     connected.fold((0, 0), |(used, free), (id, row)| {
@@ -131,7 +130,7 @@ impl Cluster {
         self.census_cache.get(async move { reader.inspect(Census::of).await }).await
     }
 
-    /// The queued tasks that wait for components.
+    /// Counts the queued tasks that are waiting for a component.
     pub async fn queued(&self) -> Result<Queued, ReadError> {
         self.reader().inspect(queued).await
     }
@@ -165,7 +164,7 @@ mod tests {
         let results = results.expect("the other callers receive the count");
         let first = results[0].as_ref().expect("a count");
         let same = results.iter().flatten().filter(|census| Arc::ptr_eq(census, first)).count();
-        // Callers after 100 ms get a new count.
+        // Callers that arrive more than 100 ms later get a new count.
         assert!(
             same > 1 && counts.load(Ordering::Relaxed) < 100,
             "{same} callers received the first of {counts:?}"

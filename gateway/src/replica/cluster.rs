@@ -1,5 +1,5 @@
-//! The replicated state and the other nodes, as the gateway uses them. Apart from `replica_adapter`, only this file
-//! calls the replica's readers.
+//! The gateway's interface to the replica. It reads the replicated state and the archive, and sends requests
+//! to other nodes.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -22,10 +22,10 @@ use crate::replica::census::CensusCache;
 
 /// How long a caller may wait for a log index to be applied on this node.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Versions of a state key in one answer.
+/// The maximum number of versions of a state key in one answer.
 const VERSIONS_MAX: usize = 10_000;
 
-/// Cheap to clone.
+/// A handle to this node's replica. It is cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
     replica: Replica,
@@ -58,8 +58,8 @@ impl Cluster {
         self.applied.borrow().map_or(0, |id| id.index)
     }
 
-    /// An upper bound of the log indexes of all rows read so far. [`Cluster::applied`] can be lower, as it is
-    /// updated after the rows.
+    /// No row that has been read so far is newer than this log index. [`Cluster::applied`] can be lower,
+    /// because it is updated after the rows.
     pub fn newest(&self) -> u64 {
         self.reader().newest()
     }
@@ -69,12 +69,12 @@ impl Cluster {
         self.replica.node_status().await.snapshot
     }
 
-    /// The clock from which a leader takes the time of log entries.
+    /// The current time on the clock that a leader uses to timestamp log entries.
     pub fn now(&self) -> Timestamp {
         self.replica.now()
     }
 
-    /// After this, reads on this node include every write acknowledged before the call.
+    /// Waits until reads on this node include every write acknowledged before the call.
     pub async fn read_barrier(&self) -> Result<(), Unavailable> {
         self.replica.read_barrier().await.map(|_| ())
     }
@@ -141,7 +141,8 @@ impl Cluster {
         self.reader().list_dead(before, limit, filter)
     }
 
-    /// The oldest tasks of the dead-letter list, of one action or of all, and their total number.
+    /// Returns the oldest tasks of the dead-letter list and the total number of matches. `action` is an
+    /// optional filter.
     pub async fn oldest_dead(
         &self,
         action: Option<ActionName>,
@@ -176,12 +177,12 @@ impl Cluster {
         self.reader().component(id)
     }
 
-    /// All registered components, by name.
+    /// All registered components, sorted by name.
     pub fn components(&self) -> Vec<Arc<Component>> {
         self.reader().components()
     }
 
-    /// A state key; a deleted one has a row without a value.
+    /// Looks up a state key. A deleted key has a row without a value.
     pub fn key(&self, key: &StateKey) -> Option<Arc<KeyRecord>> {
         self.reader().key(key)
     }
@@ -201,7 +202,7 @@ impl Cluster {
         self.reader().workflow(name)
     }
 
-    /// Workflows by name, beginning after `after`.
+    /// Lists workflows in name order, beginning after `after`.
     pub fn workflows(&self, after: Option<&WorkflowName>, limit: usize) -> Vec<Arc<Workflow>> {
         self.reader().workflows(after, limit)
     }
@@ -228,7 +229,7 @@ impl Cluster {
         self.reader().schedule(id)
     }
 
-    /// Schedules by id, beginning after `after`.
+    /// Lists schedules in id order, beginning after `after`.
     pub fn schedules(&self, after: Option<&ScheduleId>, limit: usize) -> Vec<Arc<Schedule>> {
         self.reader().schedules(after, limit)
     }
@@ -248,12 +249,12 @@ impl Cluster {
         self.reader().find_definition(id).await
     }
 
-    /// A row with items of a `foreach` step, live or archived.
+    /// Looks up a live or archived row of `foreach` items.
     pub async fn find_fan(&self, key: ForEachItemsKey) -> Result<Option<Arc<ForEachItems>>, ReadError> {
         self.reader().find_fan(key).await
     }
 
-    /// Steps that wait for an approval, from this position on, in the order of their runs.
+    /// Lists the steps that are waiting for an approval, sorted by run and starting at `from`.
     pub async fn approvals(
         &self,
         from: (RunId, StepIx),
@@ -298,12 +299,12 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// Live events, one message for each log entry.
+    /// Subscribes to new events. Each message holds the events of one log entry.
     pub fn events(&self) -> broadcast::Receiver<Events> {
         self.reader().events()
     }
 
-    /// Events after number `after` that pass the filter.
+    /// Returns the events that pass the filter and have a sequence number above `after`.
     pub async fn events_since(
         &self,
         after: u64,
@@ -313,8 +314,8 @@ impl Cluster {
         self.reader().events_since(after, limit, filter).await
     }
 
-    /// Like [`Cluster::events_since`], with a limit of events and of their approximate bytes. At least one
-    /// event is returned.
+    /// Like [`Cluster::events_since`], but `most` limits both the number of events and their approximate size
+    /// in bytes. The first event is returned even if it is too large.
     pub async fn events_within(
         &self,
         after: u64,
@@ -324,7 +325,7 @@ impl Cluster {
         self.reader().events_within(after, most, filter).await
     }
 
-    /// The recorded progress of the event triggers, and the steps that wait for an event.
+    /// Returns how far the triggers have processed the event log, and which steps are waiting for an event.
     pub async fn following(&self) -> Result<Following, ReadError> {
         self.reader().inspect(State::following).await
     }
@@ -333,7 +334,7 @@ impl Cluster {
         self.reader().last_seq()
     }
 
-    /// Number of the oldest event that is stored.
+    /// The sequence number of the oldest stored event.
     pub fn first_seq(&self) -> u64 {
         self.reader().first_seq()
     }
@@ -345,7 +346,8 @@ impl Cluster {
         self.reader().snapshots()
     }
 
-    /// Up to `limit` keys that have a value, now or in the snapshot with this number.
+    /// Returns up to `limit` keys that have a value. `number` selects a snapshot, and `None` the current
+    /// state.
     pub async fn keys_at(
         &self,
         number: Option<u64>,
@@ -355,7 +357,8 @@ impl Cluster {
         self.reader().keys_at(number, wanted, limit).await
     }
 
-    /// Up to `limit` keys that differ between a snapshot and a later one, or now.
+    /// Returns up to `limit` keys that differ between two snapshots. If the second number is `None`, the
+    /// first snapshot is compared with the current state.
     pub async fn key_differences(
         &self,
         numbers: (u64, Option<u64>),
@@ -365,7 +368,8 @@ impl Cluster {
         self.reader().key_differences(numbers, wanted, limit).await
     }
 
-    /// Passes every key that has a value to `with`, in order, until it returns false. `None` marks the end.
+    /// Calls `with` for every key that has a value, in order, until `with` returns false. A final call with
+    /// `None` marks the end.
     pub async fn each_key(
         &self,
         number: Option<u64>,
@@ -380,8 +384,7 @@ impl Cluster {
         self.reader().message(id)
     }
 
-    /// Up to `limit` durable messages in the queue of a component, in order, beginning with the number
-    /// `from`.
+    /// Returns up to `limit` durable messages from a component's queue, in order, starting at number `from`.
     pub fn messages(&self, component: &ComponentId, from: u64, limit: usize) -> Vec<Arc<QueuedMessage>> {
         self.reader().messages(component, from, limit)
     }
@@ -402,7 +405,7 @@ impl Cluster {
     }
 }
 
-/// Earlier runs searched for the items of a step that was taken over.
+/// How many earlier runs are searched for the items of a reused step.
 const ORIGINS_MAX: usize = 100;
 
 enum RowToDelete {
@@ -411,8 +414,8 @@ enum RowToDelete {
 }
 
 impl Cluster {
-    /// The child runs of a run with their roles, oldest first. They include the children of steps taken over
-    /// from an earlier run, although those belong to the earlier run.
+    /// Returns the child runs of a run with their roles, oldest first. The result includes the children of
+    /// reused steps, although these children belong to an earlier run.
     pub async fn children_of(&self, run: &Run) -> Result<BTreeMap<RunId, Role>, ReadError> {
         let handlers = run.handling.iter().flat_map(|handling| &handling.started);
         let mut children: BTreeMap<RunId, Role> =
@@ -432,8 +435,8 @@ impl Cluster {
         Ok(children)
     }
 
-    /// The run whose rows have the items of a step, and their number. It is an earlier run if the step was
-    /// taken over.
+    /// Finds the run that stores the items of a step, and returns it with the number of items. The items of a
+    /// reused step are stored with an earlier run.
     pub async fn run_with_items(
         &self,
         run: &Run,
@@ -454,7 +457,7 @@ impl Cluster {
         Ok(None)
     }
 
-    /// A row of items.
+    /// Reads one row of the items of a `foreach` step.
     pub async fn chunk(
         &self,
         run: RunId,
@@ -465,13 +468,13 @@ impl Cluster {
         self.find_fan((run, step_index, number)).await
     }
 
-    /// The commands that delete ended runs with their parts, to be proposed in order. Parts go before the
-    /// rows that refer to them, so that an interrupted deletion can be repeated.
+    /// Builds the commands that delete ended runs with their child runs and items. The commands must be
+    /// proposed in order. They delete children before parents, so an interrupted deletion can be repeated.
     pub async fn deletion(&self, runs: &[RunId]) -> Result<Vec<DeleteEnded>, ReadError> {
         let (mut to_delete, mut open) = (Vec::new(), runs.to_vec());
         while let Some(id) = open.pop() {
             to_delete.push(RowToDelete::Run(id));
-            // The command for a live run is rejected, so its parts must not be deleted before.
+            // Deleting a live run will be rejected, so its children and items must be left alone.
             let Some(run) = self.find_run(id).await?.filter(|run| run.status.is_terminal()) else { continue };
             to_delete.extend(item_row_keys(&run).map(RowToDelete::ForEach));
             for child in self.children_of(&run).await?.into_keys() {
@@ -497,7 +500,7 @@ impl Cluster {
     }
 }
 
-/// The keys of the rows with items of a run's steps.
+/// The keys of all rows that store `foreach` items of this run.
 fn item_row_keys(run: &Run) -> impl Iterator<Item = ForEachItemsKey> {
     (0..).zip(&run.steps).flat_map(move |(step, state)| {
         let total = if let Some(Work::ForEach(fan)) = state.work.as_deref() { fan.total } else { 0 };

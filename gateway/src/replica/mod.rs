@@ -1,4 +1,4 @@
-//! The replicated state as handlers and the node use it: reads, questions to other nodes, stored workflows.
+//! Gives handlers and the node access to the replicated state, to stored workflows and to other nodes.
 
 mod catalog;
 mod census;

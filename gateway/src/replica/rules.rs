@@ -1,5 +1,6 @@
-//! Upgrades the rules of a cluster. Every member first confirms that it knows the newer rules; then a command
-//! raises the version. An older program does not understand the question, which counts as a no.
+//! Upgrades the rules version of a cluster. Every member must first confirm that it supports the newer rules.
+//! A command then raises the version. If a member is too old to understand the request, it counts as not
+//! supporting them.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -10,10 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::Cluster;
 
-/// Time for a member to answer.
+/// How long to wait for a member's answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The format of the question between nodes.
+/// The request that one node sends to another.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Question {
@@ -26,7 +27,7 @@ struct Answer {
     known_rules: u32,
 }
 
-/// Answers a question about rules; none if the request is about something else.
+/// Tells another node which rules this node supports. Returns `None` if the request is not about rules.
 pub fn answer(request: &[u8], agreed: Rules) -> Option<Vec<u8>> {
     let Question::KnownRules {} = serde_json::from_slice(request).ok()?;
     let answer = Answer { known_rules: agreed.number() };
@@ -35,7 +36,7 @@ pub fn answer(request: &[u8], agreed: Rules) -> Option<Vec<u8>> {
 
 #[derive(Debug, thiserror::Error)]
 pub enum RaiseError {
-    /// These members could not apply the log any more.
+    /// These members do not support newer rules, so they could not apply the log after an upgrade.
     #[error("{} cannot follow newer rules yet", names(.0))]
     Older(BTreeSet<NodeId>),
     /// These members did not answer.
@@ -52,11 +53,10 @@ fn names(nodes: &BTreeSet<NodeId>) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Raises the rules to the newest version that all members support, and returns the version that is then in
-/// force.
+/// Raises the rules to the newest version that all members support, and returns the resulting version.
 ///
 /// # Errors
-/// If a member does not answer, or supports no newer rules than the current ones.
+/// Fails if a member does not answer or does not support newer rules.
 pub async fn raise(cluster: &Cluster, proposer: &ProposerHandle, agreed: Rules) -> Result<Rules, RaiseError> {
     cluster.read_barrier().await?;
     let current = cluster.rules();
@@ -92,12 +92,13 @@ pub async fn raise(cluster: &Cluster, proposer: &ProposerHandle, agreed: Rules) 
     Ok(cluster.rules())
 }
 
-/// The newest rules that a member supports; none if its program does not know the question.
+/// Asks a member for the newest rules that it supports. Returns `None` if the member does not understand the
+/// request.
 async fn ask(cluster: &Cluster, node: NodeId) -> Result<Option<Rules>, Unavailable> {
     let question = serde_json::to_vec(&Question::KnownRules {}).expect("a question has only string keys");
     let bytes = cluster.ask(node, question, RESPONSE_TIMEOUT).await?;
     let answer = serde_json::from_slice::<Answer>(&bytes).ok();
-    // A number that this program does not know belongs to newer rules.
+    // An unknown version number means that the member is newer than this node.
     Ok(answer.map(|answer| Rules::numbered(answer.known_rules).unwrap_or(Rules::LATEST)))
 }
 
@@ -106,11 +107,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_say_which_rules_they_know_and_pass_other_questions_on() {
+    fn members_report_their_rules_and_ignore_other_requests() {
         let question = serde_json::to_vec(&Question::KnownRules {}).unwrap();
         assert_eq!(answer(&question, Rules::V0).unwrap(), br#"{"knownRules":0}"#);
         assert_eq!(answer(br#"{"readLogs":{}}"#, Rules::V0), None);
-        // The answer of the first release to a question that it does not know.
+        // This is how the first release answers an unknown request.
         assert!(serde_json::from_slice::<Answer>(br#""NotUnderstood""#).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! The form of an approval: a JSON schema for the data of a positive decision.
+//! Checks the data submitted with an approval against the approval's form, which is a JSON schema.
 
 use jsonschema::PatternOptions;
 use orc_api::{ProblemError, Raw, codes};
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::http::problem::Refusal;
 
-/// Errors listed in one answer.
+/// The maximum number of validation errors in one answer.
 const ERRORS_MAX: usize = 20;
 
 /// Checks data against the `form` of a request, if it has one. An invalid schema accepts any data, since the
@@ -15,7 +15,7 @@ const ERRORS_MAX: usize = 20;
 pub fn check(request: &Json, data: Option<&Raw>) -> Result<(), Refusal> {
     let request: Value = serde_json::from_str(request.as_str()).unwrap_or_default();
     let Some(form) = request.get("form") else { return Ok(()) };
-    // These patterns match in linear time, which matters because users write the forms.
+    // Users write the forms, so patterns use a regex engine that matches in linear time.
     let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
     let Ok(validator) = options.build(form) else { return Ok(()) };
     let data = data.map_or(Ok(Value::Null), |data| serde_json::from_str(data.get()));
@@ -60,6 +60,10 @@ mod tests {
         assert_eq!(pointers(form, Some(r#"{"version":"x"}"#)), ["/data/version"]);
         assert_eq!(pointers(form, None), ["/data"]);
         assert_eq!(pointers(r#"{"prompt":"?"}"#, None), [""; 0]);
-        assert_eq!(pointers(r#"{"form":{"type":"nonsense"}}"#, Some("1")), [""; 0], "no schema");
+        assert_eq!(
+            pointers(r#"{"form":{"type":"nonsense"}}"#, Some("1")),
+            [""; 0],
+            "an invalid schema accepts any data"
+        );
     }
 }

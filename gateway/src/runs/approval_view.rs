@@ -7,7 +7,8 @@ use orc_domain::{BadId, Definition, Run, RunId, StepIx, StepKind, StepStatus, Ta
 
 use crate::render::{raw, time};
 
-/// Displayed like the id of a step's task: `appr_`, the 26 characters of the run's id, and the step's index.
+/// The id of an approval. Its text form consists of `appr_`, the 26 characters of the run's id, and the
+/// step's index, like the id of a step's task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ApprovalId(pub RunId, pub StepIx);
 
@@ -53,7 +54,7 @@ mod tests {
     use uuid::Uuid;
 
     #[test]
-    fn ids_survive_their_text_form_and_others_are_none() {
+    fn approval_ids_round_trip_and_other_ids_are_rejected() {
         let run = RunId(Uuid::from_u128(77));
         let id = ApprovalId(run, 3);
         assert_eq!(id.to_string(), format!("{}-3", run.to_string().replace("run_", "appr_")));

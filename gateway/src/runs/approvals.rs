@@ -1,4 +1,4 @@
-//! `/approvals`: the approvals that all runs wait for, and the decisions on them.
+//! `/approvals`: lists the pending approvals of all runs, and approves or rejects them.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-/// `GET /approvals`: those of the oldest runs first.
+/// `GET /approvals`: approvals of older runs come first.
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: PageQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
@@ -66,15 +66,15 @@ struct Output<'a> {
 }
 
 impl Gateway {
-    /// An approval, if its run still waits for it.
+    /// Returns the approval of a step, or `None` if the step is no longer waiting.
     async fn approval(&self, run: RunId, step: StepIx) -> Result<Option<ApprovalView>, Refusal> {
         let Some(run) = self.cluster.run(&run) else { return Ok(None) };
         let definition = self.cluster.find_definition(run.definition).await?;
         Ok(definition.and_then(|definition| approval(&run, &definition, step)))
     }
 
-    /// Checks the data of a positive decision against the form. If the step does not wait for an approval,
-    /// the domain rejects the command.
+    /// Checks the approver's data against the form. If the step is not waiting for an approval, this check
+    /// passes and the domain rejects the command later.
     async fn check_form(&self, call: &Call, id: ApprovalId, data: Option<&Raw>) -> Result<(), Refusal> {
         self.await_consistency(call).await?;
         let run = self.cluster.run(&id.0);
@@ -125,7 +125,8 @@ impl Gateway {
     }
 }
 
-/// Who decides: `by` in the body, else the `Orc-User` header, else `anonymous`.
+/// The approver's name comes from `by` in the body or else from the `Orc-User` header. The default is
+/// `anonymous`.
 fn approver(call: &Call, body: Option<&str>) -> Result<String, Refusal> {
     let by = body.or(call.text_header(headers::ORC_USER)?).unwrap_or("anonymous");
     match by.len() {

@@ -1,5 +1,5 @@
-//! Carries out batches in the background: ordinary commands for a few runs at a time. A batch exists only on
-//! the node that accepted it, and is lost when that node stops.
+//! Executes batches in the background by proposing ordinary commands for a few runs at a time. A batch exists
+//! only on the node that accepted it, and is lost when that node stops.
 
 use std::{
     collections::VecDeque,
@@ -20,15 +20,15 @@ use uuid::Uuid;
 
 use crate::{Gateway, http::problem::Refusal, render::time};
 
-/// Unfinished batches on one node.
+/// The maximum number of unfinished batches on one node.
 const RUNNING_MAX: usize = 8;
-/// Batches on one node, with the finished ones that can still be read.
+/// The maximum number of batches that a node remembers, including finished batches.
 const RETAINED_MAX: usize = 100;
-/// Commands proposed concurrently.
+/// The maximum number of commands that a batch proposes concurrently.
 const IN_FLIGHT_MAX: usize = 64;
-/// Runs that one command deletes.
+/// The number of runs that are deleted together.
 const DELETE_CHUNK: usize = 256;
-/// Attempts to propose a command while the cluster is unavailable, and the pause between them.
+/// How many times a command is proposed while the cluster is unavailable.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -42,14 +42,14 @@ pub struct BatchRequest {
     pub filter: RunFilter,
     pub reason: Option<Text>,
     pub idempotency: Option<Idempotency>,
-    /// More runs match than a batch may have.
+    /// Whether the filter matched more runs than fit into one batch.
     pub more: bool,
 }
 
 pub struct Batch {
     id: String,
     wanted: BatchRequest,
-    /// More runs match than a batch may have.
+    /// Whether the filter matched more runs than fit into one batch.
     pub more: bool,
     matched: u64,
     created_at: Timestamp,
@@ -124,7 +124,7 @@ impl Batch {
         }
     }
 
-    /// Proposes no further commands; those under way finish.
+    /// Stops the batch. Commands that were already proposed still take effect.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
     }
@@ -148,7 +148,8 @@ impl Batch {
         }
     }
 
-    /// The command for a run; none for actions that need more than one command.
+    /// Builds the command for one run. Returns `None` for retries and deletions, which must read the run
+    /// first.
     fn command(&self, run: RunId) -> Option<Command> {
         let reason = |what: &str| {
             let own = || Text::from(format!("{what} by batch {}", self.id));
@@ -167,7 +168,7 @@ impl Batch {
 enum CommandError {
     /// The domain rejected the command.
     Refused(String),
-    /// No attempt got an answer from the cluster.
+    /// The cluster was unavailable on every attempt.
     Unavailable(String),
 }
 
@@ -200,8 +201,8 @@ impl Gateway {
             if batch.stopped.load(Ordering::Relaxed) {
                 break;
             }
-            // The command is rejected as a whole if one of the runs is live again; then each run is deleted
-            // by itself.
+            // If any of the runs is live again, the whole deletion is rejected. In that case, the runs are
+            // deleted one by one below.
             if deletes && self.delete(chunk).await.is_ok() {
                 batch.count(u64::try_from(chunk.len()).unwrap_or(u64::MAX), Ok(()));
                 continue;
@@ -236,8 +237,8 @@ impl Gateway {
         let refused = |refusal: Refusal| CommandError::Refused(refusal.detail().to_owned());
         self.has_room().map_err(refused)?;
         let (create, definition) = self.plan_retry(run, true).await.map_err(refused)?;
-        // The same key at each attempt, so that a run is retried once. It derives from the caller's key, so a
-        // repetition of the call at another node does not retry the run again.
+        // All attempts use the same idempotency key, so the run is retried only once. If the caller sent a
+        // key, this key is derived from it, so repeating the call on another node is safe, too.
         let key = match &batch.wanted.idempotency {
             Some(call) => combined_key(&call.key, run),
             None => IdempotencyKey(create.id.0.into_bytes()),

@@ -1,4 +1,4 @@
-//! `/batches`: one action on every run that matches a filter.
+//! `/batches`: applies one action to every run that matches a filter.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -22,7 +22,7 @@ use crate::{
 };
 use orc_workflow::definition::suggest::did_you_mean;
 
-/// Runs in one batch.
+/// The maximum number of runs in one batch.
 const MATCHED_MAX: usize = 100_000;
 const PAGE: usize = 500;
 
@@ -113,7 +113,8 @@ fn query(gateway: &Gateway, body: &StartBatch) -> Result<Query<RunId, Run>, Refu
 }
 
 impl Gateway {
-    /// The runs that match a query, oldest first, and whether there are more than a batch may have.
+    /// Returns the runs that match a query, oldest first. The flag is true if the list was cut off at the
+    /// size limit of a batch.
     async fn matching(&self, query: Query<RunId, Run>) -> Result<(Vec<RunId>, bool), Refusal> {
         let mut runs = Vec::new();
         if query.statuses.is_empty() {

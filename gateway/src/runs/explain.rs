@@ -1,5 +1,5 @@
-//! `GET /tasks/{id}/explain` and `GET /runs/{id}/explain`: collects the facts. `render::explain` has the
-//! sentences.
+//! Handlers for `GET /tasks/{id}/explain` and `GET /runs/{id}/explain`. They collect the facts, which
+//! `explain_view` turns into sentences.
 
 use std::sync::Arc;
 
@@ -17,10 +17,11 @@ use crate::{
     runs::explain_view as explain,
 };
 
-/// Dependencies explained per task, and levels of them.
+/// The maximum number of dependencies that are explained for each task.
 const DEPENDENCIES_MAX: usize = 10;
 const DEPTH_MAX: usize = 3;
-/// Items of a `foreach` step that are listed, and their statuses: completed items explain nothing.
+/// The maximum number of items listed for a `foreach` step. Completed items explain nothing, so only items
+/// with the statuses in `ITEMS` are listed.
 const ITEMS_MAX: usize = 20;
 const ITEMS: [&str; 4] = ["running", "failed", "timed_out", "cancelled"];
 
@@ -58,7 +59,7 @@ impl Gateway {
             let concerns = !matches!(task.status, TaskStatus::Completed | TaskStatus::Running);
             let asked = task.dependencies.iter().filter(|_| concerns && depth > 0);
             for dependency in asked.take(DEPENDENCIES_MAX) {
-                // The task of a step has no row after its end.
+                // A step's task is deleted as soon as it ends.
                 let Some(other) = self.cluster.find_task(*dependency).await? else { continue };
                 if other.status != TaskStatus::Completed {
                     because.push(self.explain_task(other, depth - 1).await?);

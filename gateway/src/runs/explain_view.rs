@@ -5,12 +5,12 @@ use orc_api::{
 };
 use orc_domain::{StepDef, StepKind};
 
-/// Steps listed in the explanation of a run.
+/// The maximum number of steps in the explanation of a run.
 const STEPS_MAX: usize = 20;
-/// Characters shown of an item's value.
+/// An item's value is shortened to this many characters.
 const VALUE_MAX: usize = 40;
 
-/// Explains a task; `because` explains the dependencies that block it or made it fail.
+/// Explains a task. `because` holds the explanations of the dependencies that block the task or made it fail.
 pub fn task(view: &TaskView, because: Vec<Explanation>) -> Explanation {
     let attempts = Attempts { started: view.attempts, lost: view.lost, of: &view.history };
     let mut unblock: Vec<String> =
@@ -40,7 +40,7 @@ pub fn task(view: &TaskView, because: Vec<Explanation>) -> Explanation {
     }
 }
 
-/// Explains a run by its steps that run, wait or failed. `steps` are their definitions.
+/// Explains a run by listing its running, waiting and failed steps. `steps` holds the step definitions.
 pub fn run(view: &RunView, steps: &[StepDef]) -> Explanation {
     let matters = |step: &&StepView| {
         let ended_badly = matches!(step.status, StepStatus::Failed | StepStatus::TimedOut);
@@ -71,7 +71,7 @@ pub fn run(view: &RunView, steps: &[StepDef]) -> Explanation {
     }
 }
 
-/// The condition that ended a run early.
+/// Describes the condition that ended a run early.
 fn gate(view: &RunView, steps: &[StepDef]) -> String {
     let gate = view.steps.iter().find(|step| step.decision == Some(false) && step.status.is_terminal());
     let Some(gate) = gate else { return "a condition was false".to_owned() };
@@ -147,7 +147,7 @@ impl Attempts<'_> {
     }
 }
 
-/// One sentence, without a full stop.
+/// Summarizes the status in one sentence, without a full stop.
 fn summary(
     status: &str,
     waiting: Option<&WaitingFor>,
@@ -179,7 +179,7 @@ fn summary(
     }
 }
 
-/// What the user can do, or what will happen, to end the wait.
+/// Describes how the wait will end, or what the user can do to end it.
 fn remedy(waiting: &WaitingFor, action: &str) -> String {
     let on = waiting.on.first().map_or("", String::as_str);
     let action = if action.is_empty() { "its action" } else { action };
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reason_has_a_remedy_that_names_what_it_can() {
+    fn every_wait_reason_has_a_specific_remedy() {
         let check = |waiting: WaitingFor, expected: &str| {
             let remedy = remedy(&waiting, "train");
             assert!(remedy.contains(expected), "{expected:?} is not in {remedy:?}");

@@ -1,4 +1,4 @@
-//! The child runs of a run, and its steps as a graph.
+//! Handlers that list the child runs of a run and show its steps as a graph.
 
 use std::sync::Arc;
 
@@ -35,7 +35,8 @@ pub async fn children(gateway: Arc<Gateway>, call: Call) -> Answered {
             next_cursor = items.last().map(|last: &ChildView| last.run.id.clone());
             break;
         }
-        // A retried run takes over completed steps; the child runs of those belong to the earlier run.
+        // A retry reuses the completed steps of an earlier run. The children of these steps still belong to
+        // the earlier run.
         let of_this = |child: &Arc<Run>| {
             let parent = child.parent.as_ref().map(|parent| parent.run);
             parent.or(child.earlier.map(|earlier| earlier.run)) == Some(id)

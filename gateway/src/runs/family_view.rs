@@ -1,5 +1,5 @@
-//! Relations between runs as the API shows them: parents, earlier runs, handlers, items, and what steps wait
-//! for.
+//! Converts a run's relations to their API form: its parent, the earlier run that it repeats, its handlers
+//! and its `foreach` items. Also describes what its steps are waiting for.
 
 use orc_api::{HandlerView, ItemCounts, ItemView, OriginView, ParentView, RoleView, StepStatus, StepView};
 use orc_domain::{
@@ -12,7 +12,7 @@ use crate::{
     runs::approval_view::ApprovalId,
 };
 
-/// The id of a step in its definition; if that has been deleted, `step_` and the index.
+/// Returns the id of a step. If the definition has been deleted, the id is `step_<index>`.
 pub fn step_id(run: &Run, definition: Option<&Definition>, step_index: StepIx) -> String {
     let def = definition.and_then(|definition| definition.block(run.block).get(usize::from(step_index)));
     def.map_or_else(|| format!("step_{step_index}"), |def| def.id.to_string())
@@ -41,7 +41,7 @@ fn compensated_step(job: Job) -> Option<StepIx> {
     }
 }
 
-/// The parent of a run; `around` is the parent's row, if it still exists.
+/// Describes the parent of a run. `parent_row` is `None` if the parent has been deleted.
 pub fn parent(parent: &Parent, parent_row: Option<(&Run, Option<&Definition>)>) -> ParentView {
     let role = parent_row.map(|(run, definition)| role(parent.role, run, definition)).unwrap_or_default();
     ParentView { run_id: parent.run.to_string(), role }
@@ -57,7 +57,7 @@ pub fn origin(earlier: &Earlier) -> OriginView {
     OriginView { run_id: earlier.run.to_string(), how: how.to_owned() }
 }
 
-/// The child runs of handlers that have started.
+/// Lists the handlers that have started, each with its child run.
 pub fn handlers(run: &Run, definition: Option<&Definition>) -> Vec<HandlerView> {
     let started = run.handling.iter().flat_map(|handling| &handling.started);
     let view = |(job, child): &(Job, orc_domain::RunId)| HandlerView {

@@ -1,4 +1,4 @@
-//! `/runs`: read, list, wait, cancel, pause, resume, terminate, signal and delete.
+//! `/runs`: handlers to read, list, await, cancel, pause, resume, terminate, signal and delete runs.
 
 pub mod approval_form;
 pub mod approval_view;
@@ -44,7 +44,7 @@ use crate::{
     tasks::create::PAYLOAD_MAX,
 };
 
-/// How long a call may wait: by default, and at most.
+/// The default and the maximum time that a call waits.
 pub const WAIT: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(300));
 
 /// `GET /runs/{id}`
@@ -79,7 +79,7 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&gateway.wait_for_run(&call, id, deadline).await?))
 }
 
-/// The requested time to wait, up to the maximum.
+/// Returns the wait time that the caller requested, capped at the maximum.
 pub fn wait_time(asked_ms: Option<u64>) -> Duration {
     asked_ms.map_or(WAIT.0, Duration::from_millis).min(WAIT.1)
 }
@@ -161,7 +161,7 @@ pub async fn signal(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.control_run(&call, Command::SignalRun { run, name: Text::from(name), data }).await
 }
 
-/// JSON for a log entry; refused if it is too long.
+/// Checks that a JSON text is small enough for a log entry. `what` names the text in the error message.
 pub fn within(json: &str, what: &str) -> Result<Json, Refusal> {
     if json.len() > PAYLOAD_MAX {
         let detail = format!("{what} has at most {PAYLOAD_MAX} bytes");
@@ -171,13 +171,13 @@ pub fn within(json: &str, what: &str) -> Result<Json, Refusal> {
     Ok(Json::from(json))
 }
 
-/// The caller's reason, or the default.
+/// Returns the reason from the request body, or `otherwise` if the body has none.
 pub fn reason(call: &Call, otherwise: &str) -> Result<Text, Refusal> {
     let body: Reason = call.json_or_default()?;
     Ok(checked_reason(body.reason.as_deref())?.unwrap_or_else(|| otherwise.into()))
 }
 
-/// Limits the length of a reason.
+/// Refuses a reason that is too long.
 pub fn checked_reason(reason: Option<&str>) -> Result<Option<Text>, Refusal> {
     match reason {
         Some(text) if text.len() > 4_096 => {
@@ -196,7 +196,8 @@ impl Gateway {
         Ok(Reply::json(&changed).rev(accepted.rev).replayed(accepted.replayed))
     }
 
-    /// Waits until the run has ended. Returns its current state at the deadline, or when this node stops.
+    /// Waits until the run has ended. If the deadline passes or this node stops first, returns the run as it
+    /// is.
     pub async fn wait_for_run(&self, call: &Call, id: RunId, deadline: Instant) -> Result<RunView, Refusal> {
         let mut draining = std::pin::pin!(self.draining());
         loop {
@@ -219,7 +220,7 @@ impl Gateway {
         }
     }
 
-    /// A run, live or archived.
+    /// Looks up a live or archived run.
     pub async fn run(&self, id: RunId) -> Result<Arc<Run>, Refusal> {
         let run = self.cluster.find_run(id).await?;
         run.ok_or_else(|| {
@@ -246,7 +247,7 @@ impl Gateway {
                         .task(&TaskId::Step(run.id, step_index))
                         .is_some_and(|task| context.lacks_worker(&task)),
                     Some(Work::Child(child)) => self.child_awaits_worker(*child, context).await?,
-                    // All running items need the same workers, so one of them is enough.
+                    // All running items need the same workers, so it is enough to check one item.
                     Some(Work::ForEach(_)) => match self.running_item(run, step_index).await? {
                         Some(item) => self.child_awaits_worker(item, context).await?,
                         None => false,
@@ -269,7 +270,7 @@ impl Gateway {
         }
     }
 
-    /// A run with its steps, and why it waits.
+    /// Builds the API view of a run, including its steps and the reason why it is waiting.
     pub async fn show_run(&self, run: &Run) -> Result<RunView, Refusal> {
         let definition = self.cluster.find_definition(run.definition).await?;
         let wait_context = match run.status.is_terminal() {
@@ -295,7 +296,7 @@ impl Gateway {
         Ok(view)
     }
 
-    /// The runs that keep this queued run out of its concurrency group.
+    /// Returns the active runs that occupy the concurrency group of this queued run.
     async fn holders(&self, run: &Run) -> Result<Vec<RunId>, Refusal> {
         match run.group.as_ref().filter(|_| run.status == RunStatus::Queued) {
             Some(_) => Ok(self.cluster.holders(run.id).await?),
@@ -310,7 +311,7 @@ impl Gateway {
         Ok(Some((parent, definition)))
     }
 
-    /// The data from which reasons for waiting are derived.
+    /// Reads the cluster state that is needed to explain why runs and tasks are waiting.
     pub async fn wait_context(&self) -> Result<WaitContext, Refusal> {
         Ok(WaitContext {
             components: self.cluster.components(),

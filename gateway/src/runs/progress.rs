@@ -1,4 +1,4 @@
-//! The results that a retried run takes over from an earlier run.
+//! Collects the results that a retry reuses from an earlier run.
 
 use orc_api::codes;
 use orc_domain::{
@@ -12,26 +12,26 @@ use crate::{
     runs::reuse::{Start, carried, keeps_items, reusable_items, size_of, uncached_steps},
 };
 
-/// Bytes taken over from an earlier run, since they share one log entry.
+/// The maximum total size of the reused results, which must fit into one log entry.
 const REUSED_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// Earlier runs searched for the call that a retried `workflow` step continues.
+/// How many earlier runs are searched for the child run of a retried `workflow` step.
 const EARLIER_MAX: usize = 100;
 
-/// Results of an earlier run.
+/// The results that a new run reuses from an earlier run.
 pub struct Progress {
-    /// Ended steps.
+    /// The steps that do not run again.
     pub carried: Vec<(StepIx, Step)>,
-    /// The completed items of steps that run again. A `workflow` step that continues its earlier call has an
-    /// entry without items.
+    /// The completed items of the steps that run again. An entry without items marks a `workflow` step that
+    /// continues its earlier child run.
     pub kept: Vec<KeptItems>,
 }
 
 impl Progress {
-    /// The results for a run that begins at `start`.
+    /// Collects the results of `run` that a new run can reuse if it begins at `start`.
     ///
     /// # Errors
-    /// If the rows cannot be read, or exceed the size of a log entry.
+    /// Fails if the results cannot be read or do not fit into a log entry.
     pub async fn of(
         cluster: &Cluster,
         run: &Run,
@@ -86,7 +86,8 @@ fn size_of_item(item: &Item, output: &Json) -> usize {
     16 + item.value.as_str().len() + output.as_str().len()
 }
 
-/// The completed items of a step, from its rows, or from what the earlier run had taken over itself.
+/// Reads the completed items of a step. If `run` never started the step, returns the items that `run` itself
+/// inherited from an earlier run.
 async fn completed_items(
     cluster: &Cluster,
     run: &Run,
@@ -110,8 +111,8 @@ async fn completed_items(
     Ok(items)
 }
 
-/// Reopens the items that a false condition ended. If they counted as completed, the new run would pass the
-/// condition.
+/// Marks items as unfinished if a false condition stopped them. If they counted as completed, the new run
+/// would bypass the condition.
 async fn reopen_gated_items(cluster: &Cluster, items: &mut [ForEachItem]) -> Result<(), Refusal> {
     for item in items {
         let Some(run) = item.run.filter(|_| item.outcome.is_some()) else { continue };
@@ -123,11 +124,11 @@ async fn reopen_gated_items(cluster: &Cluster, items: &mut [ForEachItem]) -> Res
     Ok(())
 }
 
-/// The earlier call that a retried `workflow` step continues: an ended run of the same workflow with the same
-/// inputs. None if the step starts over.
+/// Finds the earlier child run that a retried `workflow` step can continue. The child must have ended, and
+/// must have the same definition and inputs. Returns `None` if the step has to start over.
 ///
 /// # Errors
-/// If the rows cannot be read, or exceed the size of a log entry.
+/// Fails if the child's results cannot be read or do not fit into a log entry.
 pub async fn continued_call(
     cluster: &Cluster,
     (run, step_index): (RunId, StepIx),
@@ -152,7 +153,7 @@ pub async fn continued_call(
     }))
 }
 
-/// The child run of the step in the latest earlier run that reached it.
+/// Searches the earlier runs, newest first, for a child run that this step started.
 async fn earlier_call(cluster: &Cluster, run: &Run, step_index: StepIx) -> Result<Option<RunId>, Refusal> {
     let (mut kept, mut earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
     for _ in 0..EARLIER_MAX {

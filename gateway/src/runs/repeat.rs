@@ -1,5 +1,5 @@
-//! `POST /runs/{id}/retry` and `rerun`: start a new run that reuses results of an ended one. `repeat` and
-//! `progress` decide which results.
+//! `POST /runs/{id}/retry` and `POST /runs/{id}/rerun` start a new run that reuses results of an ended run.
+//! The modules `reuse` and `progress` select these results.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ pub async fn rerun(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.repeat(&call, wanted).await
 }
 
-/// A new run with the same inputs and labels, and without results.
+/// Prepares a new run with the inputs and labels of `run`, but none of its results.
 fn again(run: &Run, how: Repeat) -> CreateRun {
     CreateRun {
         inputs: run.inputs.clone(),
@@ -58,15 +58,15 @@ fn again(run: &Run, how: Repeat) -> CreateRun {
     }
 }
 
-/// The concurrency group for the new inputs. If the earlier run had a group given by its caller, that one is
-/// kept.
+/// Computes the concurrency group for the new inputs. If the caller chose the group of the earlier run, the
+/// new run stays in that group.
 fn group_for_inputs(run: &Run, definition: &Definition, inputs: &Json) -> Result<Option<Group>, Refusal> {
     let same = group(definition, &run.inputs, &run.origin).is_ok_and(|group| group == run.group);
     if same { group(definition, inputs, &run.origin) } else { Ok(run.group.clone()) }
 }
 
 impl Gateway {
-    /// An ended run that is not part of another run: only such runs can be repeated.
+    /// Looks up a run that can be repeated. It must have ended and must not have a parent.
     async fn ended_root_run(&self, id: RunId) -> Result<(Arc<Run>, Arc<Definition>), Refusal> {
         let run = self.run(id).await?;
         if let Some(parent) = &run.parent {
@@ -84,7 +84,7 @@ impl Gateway {
         Ok((run, definition.ok_or_else(gone)?))
     }
 
-    /// The new run for a retry. With `failed_only`, it takes over the completed steps.
+    /// Prepares the new run for a retry. With `failed_only`, the run reuses the completed steps.
     pub async fn plan_retry(
         &self,
         id: RunId,
@@ -109,7 +109,7 @@ impl Gateway {
         Ok((create, definition))
     }
 
-    /// The new run for a rerun, from a step on or with other inputs.
+    /// Prepares the new run for a rerun, which may begin at a given step or use different inputs.
     async fn plan_rerun(&self, id: RunId, body: &RerunRun) -> Result<(CreateRun, Arc<Definition>), Refusal> {
         let (run, definition) = self.ended_root_run(id).await?;
         let start = body.from_step.as_deref().map(|text| Start::at(text, &definition.steps)).transpose()?;
@@ -144,7 +144,7 @@ impl Gateway {
         Err(Refusal::invalid("/fromStep", format!("the step had {total} items: there is no item {index}")))
     }
 
-    /// The earlier inputs with some replaced, validated like those of any run.
+    /// Applies `edits` to the inputs of the earlier run and validates the result.
     fn edited_inputs(&self, run: &Run, definition: &Definition, edits: &Raw) -> Result<Json, Refusal> {
         let object = |text: &str| match serde_json::from_str(text) {
             Ok(Value::Object(fields)) => Ok(fields),
@@ -155,7 +155,8 @@ impl Gateway {
         resolve(&*self.compiled(definition)?, &Value::Object(inputs))
     }
 
-    /// The labels of the earlier run with the title for the new inputs. A title given by the caller is kept.
+    /// Copies the labels of the earlier run and recomputes the title from the new inputs. A title that the
+    /// caller chose is not changed.
     fn labels_with_title(
         &self,
         run: &Run,

@@ -1,4 +1,4 @@
-//! Decides which steps and `foreach` items a retried or rerun run takes over from the earlier run.
+//! Decides which steps and `foreach` items a retry or rerun reuses from the earlier run.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,12 +20,12 @@ pub struct Start {
     pub anew: BTreeSet<StepIx>,
     /// The step named in `fromStep`.
     pub step: Option<StepIx>,
-    /// The only item of that step that runs again.
+    /// If set, only this item of `step` runs again.
     pub item: Option<u32>,
 }
 
 impl Start {
-    /// Parses `fromStep`: the id of a step, or one item of it, such as `evaluate[7]`.
+    /// Parses `fromStep`, which names a step, such as `evaluate`, or one of its items, such as `evaluate[7]`.
     pub fn at(text: &str, steps: &[StepDef]) -> Result<Start, Refusal> {
         let (id, item) = match text.strip_suffix(']').and_then(|text| text.split_once('[')) {
             Some((id, index)) => {
@@ -69,7 +69,7 @@ fn was_compensated(run: &Run, step_index: StepIx) -> bool {
     started.map(|(job, _)| *job).any(|job| job == Job::Compensate(step_index))
 }
 
-/// A step, all steps that follow it, and the children of `parallel` steps among them.
+/// Returns a step and all steps that follow it, including the children of `parallel` steps.
 fn with_followers(step_index: StepIx, steps: &[StepDef]) -> BTreeSet<StepIx> {
     reached(vec![step_index], steps, |step, open| {
         open.extend(&step.followers);
@@ -79,7 +79,7 @@ fn with_followers(step_index: StepIx, steps: &[StepDef]) -> BTreeSet<StepIx> {
     })
 }
 
-/// These steps, and all that can be reached from them through `next`.
+/// Returns the steps in `open` and all steps that are reachable from them through `next`.
 fn reached(
     mut open: Vec<StepIx>,
     steps: &[StepDef],
@@ -94,7 +94,8 @@ fn reached(
     found
 }
 
-/// The steps that a new run takes over: completed, or skipped by a decision, and not to be repeated.
+/// Returns the steps that a new run reuses. These steps completed or were skipped by a decision, and `start`
+/// does not repeat them.
 pub fn carried(run: &Run, start: &Start) -> Vec<(StepIx, Step)> {
     let good = |step: &Step| match step.status {
         StepStatus::Completed => true,
@@ -112,8 +113,8 @@ pub fn carried(run: &Run, start: &Start) -> Vec<(StepIx, Step)> {
     kept.map(|(step_index, step)| (step_index, step.clone())).collect()
 }
 
-/// The steps of a retry that must not use cached outputs: compensated steps and those after them, and steps
-/// that a rerun was to repeat but did not complete.
+/// Returns the steps of a retry that must not use cached outputs. This applies to compensated steps and the
+/// steps after them. It also applies to steps that an earlier rerun left unfinished.
 pub fn uncached_steps(run: &Run, steps: &[StepDef], carried: &[(StepIx, Step)]) -> Vec<(StepIx, Step)> {
     let undone = (0..)
         .zip(steps)
@@ -131,12 +132,12 @@ pub fn uncached_steps(run: &Run, steps: &[StepDef], carried: &[(StepIx, Step)]) 
     open.filter(is_anew).map(|(step_index, _)| (step_index, anew())).collect()
 }
 
-/// Whether a repeated step keeps its completed items. It does not if the whole step was to be repeated.
+/// Whether a repeated step reuses its completed items. False if `start` repeats the whole step.
 pub fn keeps_items(start: &Start, step_index: StepIx) -> bool {
     !start.anew.contains(&step_index) || (start.step == Some(step_index) && start.item.is_some())
 }
 
-/// The completed items of a row, except the one that is repeated.
+/// Returns the completed items of a row, except for the item that `start` repeats.
 pub fn reusable_items(
     start: &Start,
     step_index: StepIx,
@@ -153,14 +154,14 @@ pub fn reusable_items(
     completed.collect()
 }
 
-/// Approximate bytes of a step that is taken over.
+/// The approximate size of a reused step, in bytes.
 pub fn size_of(step: &Step) -> usize {
     let output = step.output.as_ref().map_or(0, |output| output.as_str().len());
     let decided = step.decision.as_ref().map_or(0, |decision| decision.inputs.as_str().len());
     64 + output + decided
 }
 
-/// The same definition with another config for one task, and therefore with an id of its own.
+/// Copies a definition and replaces the config of one task. The copy gets a new id.
 pub fn with_input(
     definition: &Definition,
     step_index: StepIx,
@@ -209,20 +210,20 @@ mod tests {
         }
     }
 
-    /// `s0` and `s1` are the children of the group `s2`, which the `foreach` step `s3` needs. `s4` has no
-    /// dependencies.
+    /// A workflow in which `s0` and `s1` are children of the `parallel` step `s2`. The `foreach` step `s3`
+    /// depends on `s2`, and `s4` has no dependencies.
     fn workflow() -> Definition {
         let group = StepKind::Parallel { children: vec![0, 1] };
         let mut definition = definition(vec![task(), task(), group, each(), task()]);
         for (from, to) in [(0, 2), (1, 2), (2, 3)] {
             definition.steps[from].followers.push(to);
-            definition.steps[usize::from(to)].needs.push(StepIx::try_from(from).expect("small"));
+            definition.steps[usize::from(to)].needs.push(StepIx::try_from(from).expect("the index is small"));
         }
         definition
     }
 
     #[test]
-    fn a_rerun_begins_at_the_step_and_does_all_that_follows_again() {
+    fn a_rerun_repeats_the_given_step_and_all_later_steps() {
         let steps = workflow().steps;
         let check = |text: &str, expected: Result<(&[StepIx], Option<u32>), &str>| match (
             Start::at(text, &steps),
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn completed_and_chosen_steps_are_taken_over_unless_undone_or_after_the_start() {
+    fn finished_steps_are_reused_unless_they_must_be_repeated() {
         let definition = workflow();
         let mut run = run(&definition);
         for (step_index, status) in
@@ -260,13 +261,13 @@ mod tests {
         assert_eq!(retried(&run), [0, 2, 4], "a gated step is repeated");
         run.steps[1].skip = Some(Skip::Chosen);
         assert_eq!(retried(&run), [0, 1, 2, 4]);
-        let start = Start::at("s2", &definition.steps).expect("the value exists");
+        let start = Start::at("s2", &definition.steps).expect("the step exists");
         assert_eq!(places(&run, &start), [4]);
         let started = vec![(Job::Compensate(4), RunId(Uuid::from_u128(1)))];
         let conclusion = Conclusion::Failure;
         run.handling = Some(Box::new(Handling { conclusion, waiting: vec![], current: None, started }));
         assert_eq!(retried(&run), [0, 1, 2], "compensated steps are repeated");
-        run.handling.as_mut().expect("the value exists").started[0].0 = Job::Compensate(0);
+        run.handling.as_mut().expect("handlers have started").started[0].0 = Job::Compensate(0);
         assert_eq!(retried(&run), [1, 4], "later steps are repeated, too");
         run.handling = None;
         run.steps[0].status = StepStatus::Failed;
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn completed_items_are_kept_but_for_the_one_that_is_named() {
+    fn completed_items_are_reused_except_for_the_named_item() {
         let definition = workflow();
         let item = |outcome| ForEachItem { given: Item::new("1"), run: None, outcome };
         let done = || Some(StepOutcome::Completed(Json::from("2")));
@@ -283,14 +284,14 @@ mod tests {
             reusable_items(start, 3, 64, &items).into_iter().map(|(index, ..)| index).collect()
         };
         assert_eq!(indexes(&Start::default()), [64, 66]);
-        let one = Start::at("s3[66]", &definition.steps).expect("the value exists");
+        let one = Start::at("s3[66]", &definition.steps).expect("the step exists");
         assert_eq!(indexes(&one), [64]);
-        let whole = Start::at("s3", &definition.steps).expect("the value exists");
+        let whole = Start::at("s3", &definition.steps).expect("the step exists");
         assert!(keeps_items(&Start::default(), 3) && keeps_items(&one, 3) && !keeps_items(&whole, 3));
     }
 
     #[test]
-    fn a_task_gets_another_config_and_the_definition_another_identity() {
+    fn replacing_a_task_config_changes_the_definition_id() {
         let definition = workflow();
         let raw = |text: &str| serde_json::value::RawValue::from_string(text.into()).expect("JSON");
         let edited =
@@ -298,8 +299,8 @@ mod tests {
         assert_ne!(edited.id, definition.id);
         assert!(matches!(&edited.steps[4].kind, StepKind::Task { templated: true, .. }));
         assert!(with_input(&definition, 3, &raw("1")).is_err(), "a foreach has no config");
-        let refusal =
-            with_input(&definition, 4, &raw("{\"v\":[\"${{ 1 + }}\"]}")).expect_err("no expression");
+        let refusal = with_input(&definition, 4, &raw("{\"v\":[\"${{ 1 + }}\"]}"))
+            .expect_err("the expression is invalid");
         assert_eq!(refusal.into_parts().0.errors[0].pointer, "/stepInput/v/0");
     }
 }

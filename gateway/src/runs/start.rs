@@ -26,7 +26,7 @@ use crate::{
 };
 use orc_workflow::definition::{Compiled, DefinitionErrors};
 
-/// Bytes of a `dedupe` value or a group name.
+/// The maximum length of a `dedupe` value or a group name.
 const KEY_BYTES_MAX: usize = 256;
 
 /// Starts a run of the definition in the body, or of a stored workflow. With `wait`, it answers when the run
@@ -47,7 +47,7 @@ pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(created(reply, &started).replayed(accepted.replayed))
 }
 
-/// 201 with the run's location, or 200 if a live run was returned instead of a new one.
+/// Adds the run's location to a reply. The status is 201 for a new run and 200 for a deduplicated run.
 pub fn created(reply: Reply, started: &RunStarted) -> Reply {
     let location = paths::fill(paths::RUN, &started.run_id);
     if started.deduplicated { reply.header(header::LOCATION, &location) } else { reply.created(&location) }
@@ -56,18 +56,18 @@ pub fn created(reply: Reply, started: &RunStarted) -> Reply {
 /// The parameters of a new run.
 #[derive(Default)]
 pub struct RunRequest {
-    /// Before validation and defaults.
+    /// The inputs as the caller sent them, not yet validated and without defaults.
     pub inputs: serde_json::Value,
-    /// Added to the labels of the workflow.
+    /// These labels are added to the labels of the workflow.
     pub labels: Labels,
     /// Overrides the priority of the workflow.
     pub priority: Option<Priority>,
     /// The stored workflow and its version.
     pub workflow: Option<(WorkflowName, u64)>,
     pub by: StartedBy,
-    /// The event, webhook or other cause of the run, as its expressions see it.
+    /// The event, webhook or other cause of the run. Expressions read it as `trigger`.
     pub trigger: Option<Json>,
-    /// While a run of this definition with the same value is live, it is returned instead of a new one.
+    /// If a live run of this definition has the same value, that run is returned and no new run starts.
     pub dedupe: Option<Text>,
     /// Overrides the name of the concurrency group that the workflow defines.
     pub group: Option<Text>,
@@ -126,12 +126,13 @@ impl RunRequest {
     }
 }
 
-/// The `trigger` object given by a caller, marked as manual.
+/// Parses the `trigger` object that a caller sent, and sets its type to `manual`.
 fn manual_trigger(given: &Raw) -> Result<Json, Refusal> {
     let Ok(Value::Object(mut trigger)) = serde_json::from_str(given.get()) else {
         return Err(Refusal::invalid("/trigger", "`trigger` must be an object, such as {\"body\": {}}"));
     };
-    // `chain` lists the workflows that led to this run and stops endless loops, so callers cannot set it.
+    // Callers may not set `chain`. It lists the workflows that led to this run and is used to stop endless
+    // loops.
     trigger.remove("chain");
     trigger.insert("type".to_owned(), Value::from("manual"));
     Ok(Json::from(Value::Object(trigger).to_string()))
@@ -144,8 +145,8 @@ pub fn group(definition: &Definition, inputs: &Json, origin: &Origin) -> Result<
         .map_err(|error| Refusal::invalid("/inputs", format!("the concurrency group: {error}")))
 }
 
-/// The concurrency group of a schedule's runs. Its expression sees the schedule, but no instant, so that all
-/// runs share one group.
+/// Computes the concurrency group for the runs of a schedule. The group expression can read the schedule's id
+/// but not the scheduled time, so all runs share one group.
 pub fn schedule_group(
     definition: &Definition,
     schedule: &ScheduleId,
@@ -155,7 +156,7 @@ pub fn schedule_group(
     group(definition, inputs, &Origin { trigger, ..Origin::default() })
 }
 
-/// A group named by the caller, with the limit that the workflow defines.
+/// Builds a concurrency group with the caller's name for it and the workflow's limit.
 fn named_group(definition: &Definition, name: Text) -> Result<Group, Refusal> {
     let Some(concurrency) = &definition.concurrency else {
         let refusal = Refusal::invalid("/concurrencyKey", "the workflow has no `concurrency`, so no groups");
@@ -216,8 +217,8 @@ impl Gateway {
         Ok((wanted.create(&compiled, &definition)?, definition))
     }
 
-    /// Starts a run. If the request is invalid by now, an earlier call with the same idempotency key may have
-    /// started the run; then that answer is repeated.
+    /// Starts a run. A repeated call with the same idempotency key gets the original answer, even if the
+    /// request has become invalid in the meantime.
     pub async fn start_or_replay(
         &self,
         call: &Call,
@@ -282,8 +283,8 @@ impl Gateway {
         let mut deduplicated = create.is_some_and(|create| create.id != id);
         let mut earlier = create.and_then(|create| create.earlier);
         if accepted.replayed {
-            // The first call proposed a run with another id, so ids cannot be compared. A run created by
-            // another log entry was live before.
+            // Each call generates a new run id, so comparing ids does not work for a replayed answer.
+            // Instead, the run counts as deduplicated if a different log entry created it.
             self.cluster.wait_applied(accepted.rev).await?;
             let run = self.cluster.find_run(id).await?;
             deduplicated = run.as_ref().is_some_and(|run| run.created_rev != accepted.rev);

@@ -1,4 +1,4 @@
-//! One step of a run, and the items of a `foreach` step.
+//! Handlers that read one step of a run or the items of a `foreach` step.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&found.ok_or_else(|| no_step(&run, &wanted))?))
 }
 
-/// `GET /runs/{id}/steps/{step}/items`: in order.
+/// `GET /runs/{id}/steps/{step}/items`: sorted by index.
 pub async fn items(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (run, wanted) = (call.run_id()?, call.param("step")?);
     let query: ItemsQuery = call.query()?;
@@ -64,7 +64,8 @@ fn no_step(run: &Run, step: &str) -> Refusal {
 }
 
 impl Gateway {
-    /// Up to `count` items of a step, from an index on, optionally only those with certain statuses.
+    /// Returns up to `count` items of a step, starting at index `from`. A non-empty `statuses` filters the
+    /// items.
     pub async fn items_of(
         &self,
         run: &Run,
@@ -119,7 +120,7 @@ impl Gateway {
         Ok(cancelled)
     }
 
-    /// The child run of an item, running or ended.
+    /// Returns the child run of an item, if the item has started.
     pub async fn item_run(
         &self,
         run: &Run,

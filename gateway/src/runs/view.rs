@@ -19,15 +19,15 @@ use orc_workflow::definition::TITLE_LABEL;
 /// A run with the data needed to show it.
 pub struct RunDetails<'a> {
     pub run: &'a Run,
-    /// None if it has been deleted.
+    /// `None` if the definition has been deleted.
     pub definition: Option<&'a Definition>,
     /// Looks up a live task.
     pub task: &'a dyn Fn(TaskId) -> Option<Arc<Task>>,
-    /// Needed to say why a live run waits.
+    /// The cluster state that explains why a live run is waiting.
     pub wait_context: Option<&'a WaitContext>,
     /// The cluster's time.
     pub now: Timestamp,
-    /// The parent's row with its definition, if it still exists.
+    /// The parent run and its definition, unless they have been deleted.
     pub parent: Option<(&'a Run, Option<&'a Definition>)>,
 }
 
@@ -127,7 +127,8 @@ impl RunDetails<'_> {
         Some(view)
     }
 
-    /// A step with a task has the status of the task. A `parallel` step runs while its children do.
+    /// If a step has a task, it shows the task's status. A `parallel` step counts as running while its
+    /// children run.
     fn step_status(
         &self,
         def: Option<&StepDef>,
@@ -165,7 +166,7 @@ fn names(def: Option<&StepDef>, step_index: StepIx) -> (String, String, String) 
     }
 }
 
-/// A run in a list. `Gateway::awaits_worker` fills in `awaits_worker`.
+/// Builds the list entry for a run. The caller fills in `awaits_worker` from `Gateway::awaits_worker`.
 pub fn summary(run: &Run, now: Timestamp) -> RunSummary {
     let count = |steps: usize| u32::try_from(steps).unwrap_or(u32::MAX);
     RunSummary {
@@ -251,12 +252,12 @@ pub mod tests {
         child.parent = Some(Box::new(Parent { run: outer.id, role, item: None }));
         let view = shown(&child, &definition, Some((&outer, Some(&definition))));
         assert_eq!((view.steps.len(), view.steps[0].id.as_str()), (1, "inner"));
-        let parent = view.parent.expect("it has one");
+        let parent = view.parent.expect("the child has a parent");
         assert_eq!((parent.role.step.as_deref(), parent.role.index), (Some("s1"), Some(4)));
     }
 
     #[test]
-    fn a_run_shows_what_it_repeats_its_handlers_and_how_far_its_items_are() {
+    fn a_run_shows_its_origin_handlers_and_item_counts() {
         let definition = definition(vec![delay(), delay(), delay()]);
         let mut run = run(&definition);
         let child = RunId(Uuid::from_u128(3));
@@ -284,7 +285,7 @@ pub mod tests {
             view.steps[0].items.map(|items| (items.total, items.running, items.failed)),
             Some((9, 2, 1))
         );
-        let approval = view.steps[1].approval_id.as_deref().expect("it waits");
+        let approval = view.steps[1].approval_id.as_deref().expect("the step is waiting");
         assert!(approval.starts_with("appr_") && approval.ends_with("-1"), "{approval}");
         assert_eq!(view.steps[2].child_run_id, Some(child.to_string()));
     }

@@ -1,4 +1,4 @@
-//! Why a run, step or task makes no progress. Whatever waits has a reason here.
+//! Explains why a run, step or task is waiting. Every kind of wait must have an explanation in this file.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use orc_domain::{
 
 use crate::{render::time, replica::Census, runs::family_view::step_id};
 
-/// The cluster's state from which reasons are derived.
+/// The cluster state that is needed to explain a wait.
 pub struct WaitContext {
     /// All registered components.
     pub components: Vec<Arc<Component>>,
@@ -18,7 +18,7 @@ pub struct WaitContext {
     pub census: Arc<Census>,
     /// The cluster's limits.
     pub config: Arc<ClusterConfig>,
-    /// The active runs of the concurrency group of the run that is shown.
+    /// The active runs that share a concurrency group with the run being explained.
     pub holders: Vec<RunId>,
 }
 
@@ -26,13 +26,13 @@ fn reason(reason: &str, detail: impl Into<String>) -> WaitingFor {
     WaitingFor { reason: reason.to_owned(), detail: Some(detail.into()), on: Vec::new(), until: None }
 }
 
-/// The name of a limit, followed by some runs or tasks that use it up.
+/// Returns the name of a limit, followed by some of the runs or tasks that count against it.
 fn held_by<T: ToString>(limit: &str, holders: &[T]) -> Vec<String> {
     [limit.to_owned()].into_iter().chain(holders.iter().map(ToString::to_string)).collect()
 }
 
 impl WaitContext {
-    /// Why a task is not running.
+    /// Explains why a task is not running.
     pub fn of_task(&self, task: &Task) -> Option<WaitingFor> {
         match task.status {
             TaskStatus::Blocked if task.waits_for.is_empty() => {
@@ -107,7 +107,7 @@ impl WaitContext {
         self.of_task(task).is_some_and(|waiting| ["component", "labels"].contains(&waiting.reason.as_str()))
     }
 
-    /// Why a step is not running; `task` is its live task, if any.
+    /// Explains why a step is not running. `task` is the step's live task, if it has one.
     pub fn of_step(
         &self,
         run: &Run,
@@ -147,7 +147,7 @@ impl WaitContext {
         self.of_whole(run)
     }
 
-    /// Why a run makes no progress; none while one of its steps is running.
+    /// Explains why a run is waiting. Waiting steps are not reported while another step is running.
     pub fn of_run(&self, run: &Run, steps: &[Option<WaitingFor>], working: bool) -> Option<WaitingFor> {
         if run.status.is_terminal() {
             return None;
@@ -158,7 +158,7 @@ impl WaitContext {
         })
     }
 
-    /// Reasons that concern the whole run.
+    /// Explains a wait that affects the whole run rather than a single step.
     fn of_whole(&self, run: &Run) -> Option<WaitingFor> {
         match run.status {
             RunStatus::Queued | RunStatus::Woken => {
@@ -191,7 +191,7 @@ impl WaitContext {
     }
 }
 
-/// Why a started step without a task has not ended.
+/// Explains why a step is waiting, for steps that have started but have no task.
 fn of_work(run: &Run, definition: &Definition, step_index: StepIx) -> Option<WaitingFor> {
     let step = run.steps.get(usize::from(step_index))?;
     let found = match step.work.as_deref()? {
@@ -236,7 +236,7 @@ fn foreach_progress(progress: &ForEachProgress) -> String {
     )
 }
 
-/// The concurrency group that keeps a queued run from starting, if the group is full.
+/// Explains that a queued run is waiting for its concurrency group. Returns `None` if the group is not full.
 fn of_group(group: &Group, holders: &[RunId]) -> Option<WaitingFor> {
     if holders.len() < group.limit as usize {
         return None;
@@ -249,7 +249,7 @@ fn of_group(group: &Group, holders: &[RunId]) -> Option<WaitingFor> {
     })
 }
 
-/// The handler that runs after a run's last step.
+/// Explains which handler a run is waiting for after its last step has ended.
 pub fn of_handlers(run: &Run, definition: &Definition) -> Option<WaitingFor> {
     let handling = run.handling.as_ref().filter(|_| run.status != RunStatus::Paused)?;
     let current = handling.current?;
@@ -272,7 +272,7 @@ mod tests {
         let definition = definition(vec![kind]);
         let mut run = run(&definition);
         (run.steps[0].work, run.steps[0].status) = (Some(Box::new(work)), status);
-        let waiting = of_work(&run, &definition, 0).expect("it waits");
+        let waiting = of_work(&run, &definition, 0).expect("the step is waiting");
         let (reason, on, words) = expected;
         assert_eq!((waiting.reason.as_str(), waiting.on.join(" ")), (reason, on.join(" ")));
         assert!(waiting.detail.as_ref().is_some_and(|detail| detail.contains(words)), "{waiting:?}");
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queued_run_says_who_holds_its_group_only_while_that_is_full() {
+    fn a_queued_run_lists_the_active_runs_of_a_full_group() {
         let group = Group { name: "prod".into(), limit: 2, on_conflict: OnConflict::Queue };
         let runs = [RunId(Uuid::from_u128(1)), RunId(Uuid::from_u128(2))];
         assert_eq!(of_group(&group, &runs[..1]), None);

@@ -70,8 +70,8 @@ pub fn switched_off(config: &ClusterConfig) -> Vec<String> {
 
 /// Applies the settings in `changes`, a JSON object, to `base`. Reports all errors, not only the first.
 ///
-/// A switch that is off overrides a number that contradicts it: `enableVersioning: false` means one version,
-/// whatever `maxVersions` is.
+/// A disabled switch overrides a conflicting number. For example, `enableVersioning: false` keeps one version
+/// regardless of `maxVersions`.
 pub fn merge_cluster_config(
     base: &ClusterConfig,
     changes: &Value,
@@ -180,7 +180,7 @@ fn boolean(value: &Value) -> Result<bool, String> {
 }
 
 pub struct Setting {
-    /// Empty for the top level.
+    /// Empty for a top-level setting.
     pub group: &'static str,
     pub name: &'static str,
     pub kind: Kind,
@@ -196,14 +196,14 @@ pub enum Kind {
         read: fn(&ClusterConfig) -> bool,
         write: fn(&mut ClusterConfig, bool),
     },
-    /// A switch that accepts only `position`.
+    /// A switch that cannot be changed. Its only valid value is `position`.
     Fixed {
         position: bool,
         why: &'static str,
     },
-    /// Accepted but without effect; the text says why.
+    /// A setting that is accepted but has no effect. The text explains why.
     Ignored(&'static str),
-    /// One of the listed words, without effect; the text says why.
+    /// A setting that must be one of the listed words but has no effect. The text explains why.
     IgnoredChoice(&'static [&'static str], &'static str),
 }
 
@@ -213,6 +213,7 @@ const fn setting(group: &'static str, name: &'static str, kind: Kind) -> Setting
 
 const PERSISTENCE: &str = "every acknowledged write is on the disks of a majority; a node that keeps nothing is `orc server --preset testing` without --data-dir";
 
+/// Maps the public name of each cluster setting to its field in [`ClusterConfig`].
 pub static SETTINGS: &[Setting] = &[
     setting("", "maxConcurrentWorkflows", Kind::Count(|config| &mut config.runs_active_max)),
     setting("", "maxConcurrentTasks", Kind::Count(|config| &mut config.tasks_running_max)),
@@ -349,8 +350,8 @@ mod tests {
                       "maxVersions": 10, "backupInterval": 300000, "storageType": "database"},
             "healthCheckInterval": 30000
         }))
-        .expect("the seed's values");
-        assert_eq!(merged.config, ClusterConfig::default(), "our defaults are the seed's, but for backups");
+        .expect("every setting is valid");
+        assert_eq!(merged.config, ClusterConfig::default(), "these values are the defaults");
         assert_eq!(merged.notes.len(), 3, "{:?}", merged.notes);
     }
 

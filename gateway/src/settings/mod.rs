@@ -1,5 +1,5 @@
-//! Settings that requests can change or that the gateway enforces: those of the whole cluster, browser access,
-//! and the secrets of the node.
+//! The settings that the gateway serves or enforces: the cluster configuration, browser access, and the
+//! node's secrets.
 
 mod browsers;
 mod cluster;

@@ -1,18 +1,18 @@
-//! Finds the values of secrets in texts, also where a program has encoded them: escaped in JSON, a URL or
-//! XML, quoted by a shell, or as base64.
+//! Finds secret values in text, even if a program has encoded them. It recognizes JSON, URL and XML escapes,
+//! shell quoting, and base64.
 
 use std::ops::Range;
 
 use aho_corasick::{AhoCorasick, MatchKind};
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 
-/// The first bytes of the escape sequences that [`quoted`] decodes.
+/// The first bytes of the escape sequences that [`decode_escape`] decodes.
 const ESCAPE_START: [u8; 5] = [b'\\', b'%', b'&', b'+', b'\''];
 /// The text that replaces a secret.
 const HIDDEN: &str = "***";
-/// Shorter values are not searched for: they occur in ordinary text.
+/// Secrets shorter than this are not redacted, because they would match ordinary text.
 const SECRET_BYTES_MIN: usize = 4;
-/// Shorter pieces of base64 are not searched for: longer texts contain them by chance.
+/// Base64 fragments shorter than this are not redacted, because long texts contain them by chance.
 const BASE64_MIN: usize = 6;
 /// The columns at which programs wrap lines of base64.
 const BASE64_COLUMNS: [usize; 2] = [64, 76];
@@ -25,9 +25,9 @@ const NESTED_ESCAPES_MAX: usize = 4;
 /// Searches texts for a set of secret values.
 #[derive(Clone)]
 pub(super) struct Finder {
-    /// The values as they are, and in base64.
+    /// Matches the secret values, both literally and in base64.
     plain: AhoCorasick,
-    /// The same patterns with escapes decoded, matched against [`DecodedText`] text.
+    /// Matches the same values in a [`DecodedText`]. Escapes in the values are decoded, too.
     unquoted: AhoCorasick,
     /// Whether a value contains a space, which URLs may encode as `+`.
     has_space: bool,
@@ -62,7 +62,7 @@ impl Finder {
         })
     }
 
-    /// Returns the text with every value replaced, or `None` if it contains none.
+    /// Returns the text with every secret replaced, or `None` if the text contains no secret.
     pub(super) fn redact(&self, text: &str) -> Option<String> {
         let mut redacted = String::new();
         let mut end = 0;
@@ -137,8 +137,8 @@ impl Finder {
     }
 }
 
-/// All base64 forms of a value: at each of the three offsets within a longer text, in the standard and the
-/// URL-safe alphabet, and wrapped into lines.
+/// Returns all base64 forms of a value. They cover the three possible alignments within a longer text, the
+/// standard and URL-safe alphabets, and line wrapping.
 fn in_base64(value: &str) -> Vec<String> {
     let whole = STANDARD_NO_PAD.encode(value);
     let mut forms = vec![whole.clone()];
@@ -158,11 +158,12 @@ fn in_base64(value: &str) -> Vec<String> {
     forms
 }
 
-/// A text with its escapes decoded: `\"` and `\u0022` of JSON, `%22` and `+` of URLs, `&quot;` of XML, `'\''`
-/// of shells.
+/// A text whose escapes have been decoded. Examples are `\"` and `\u0022` in JSON, `%22` and `+` in URLs,
+/// `&quot;` in XML, and `'\''` in shells.
 struct DecodedText {
     bytes: Vec<u8>,
-    /// For each decoded byte its offset in the original text, followed by the length of that text.
+    /// The offset of each decoded byte in the original text. A final entry holds the length of the original
+    /// text.
     starts: Vec<usize>,
 }
 
@@ -178,7 +179,7 @@ impl DecodedText {
         unquoted
     }
 
-    /// Decodes one level of escapes. Returns whether there was one.
+    /// Decodes one level of escapes. Returns whether the text changed.
     fn read_once(&mut self) -> bool {
         let (mut bytes, mut starts) = (Vec::with_capacity(self.bytes.len()), Vec::new());
         let (mut at, mut changed) = (0, false);
@@ -219,8 +220,8 @@ impl DecodedText {
     }
 }
 
-/// Decodes the escape sequence at the start of `text`: its length, and its meaning, which may be stored in
-/// `letter`.
+/// Decodes the escape sequence at the start of `text`. Returns the length of the sequence and the decoded
+/// bytes, which are stored in `letter`.
 fn decode_escape<'l>(text: &[u8], letter: &'l mut [u8; 4]) -> Option<(usize, &'l [u8])> {
     let number = |digits: &[u8], radix| {
         let digits = std::str::from_utf8(digits).ok().filter(|digits| !digits.starts_with('+'))?;
@@ -322,7 +323,7 @@ mod tests {
         Finder::new(values.iter().copied()).expect("some values are long enough")
     }
 
-    /// Checks that each text in `written` is redacted completely, and that nothing beside it is.
+    /// Checks that each text in `written` is redacted completely, and that the surrounding text is unchanged.
     fn check(value: &str, written: &[&str]) {
         for text in written {
             let line = format!("a {text}: b");
@@ -396,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_stays_json_without_secrets() {
+    fn a_redacted_result_is_valid_json() {
         let finder = finder(&["x/y&", "12345678", "8080", "pin", "k\"ey", "emoji", "0.987650"]);
         let check = |json: &str, expected: &str| {
             let redacted = finder.redact_json(json);

@@ -1,4 +1,4 @@
-//! The secrets of a node by name, from the environment and a file. Their values are never shown.
+//! Loads a node's secrets from the environment and from a file. Their values are never shown.
 
 use std::{borrow::Cow, collections::BTreeMap, fmt, path::Path};
 
@@ -9,15 +9,15 @@ use orc_workflow::text;
 
 /// Prefix of the environment variables that hold secrets.
 const PREFIX: &str = "ORC_SECRET_";
-/// Logs arrive line by line, so each line of a multi-line secret is redacted on its own if it has at least
-/// this many bytes.
+/// The minimum length, in bytes, at which a single line of a multi-line secret is redacted. Lines are matched
+/// separately because logs arrive line by line.
 const REDACTED_LINE_MIN: usize = 8;
 
 #[derive(Clone, Default)]
 pub struct Secrets {
     values: BTreeMap<String, String>,
-    /// Finds whole values. Used for results, which later steps use: many lines of a certificate, for example,
-    /// are not secret.
+    /// Finds only whole values, and is used for task results. Later steps depend on these results, and single
+    /// lines of a secret, such as those of a certificate, are often not confidential.
     whole: Option<Finder>,
     /// Finds whole values and each of their lines. Used for logs.
     lines: Option<Finder>,
@@ -63,7 +63,7 @@ impl Secrets {
         Ok(Secrets { values: secrets, whole, lines })
     }
 
-    /// Removes the values of secrets and each of their lines from a text, however they are encoded in it.
+    /// Redacts secrets in a text, including encoded secrets and single lines of multi-line secrets.
     pub fn redact<'t>(&self, text: &'t str) -> Cow<'t, str> {
         let redacted = self.lines.as_ref().and_then(|finder| finder.redact(text));
         redacted.map_or(Cow::Borrowed(text), Cow::Owned)

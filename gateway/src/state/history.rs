@@ -1,5 +1,5 @@
-//! State keys over time: transactions, restoring and comparing earlier versions, and exports of all keys at
-//! one log index.
+//! Handlers for transactions on state keys, for restoring and comparing earlier versions, and for exporting
+//! all keys at one log index.
 
 use std::{
     collections::BTreeMap,
@@ -36,12 +36,12 @@ use crate::{
     state::view::entry,
 };
 
-/// Bytes of one piece of an export, and pieces buffered for the reader.
+/// An export is sent in pieces of about this size. At most `PIECES_MAX` pieces are buffered for the reader.
 const PIECE_BYTES: usize = 64 * 1024;
 const PIECES_MAX: usize = 4;
-/// The longest time to live of a value.
+/// The maximum time to live of a value.
 const TTL_MAX: Duration = Duration::from_secs(10 * 366 * 86_400);
-/// A reader of an export that accepts no data for this long is disconnected.
+/// A client is disconnected if it stops reading an export for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `POST /state/txn`
@@ -107,7 +107,8 @@ pub async fn restore(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (key, number) = (call.state_key()?, number(&call)?);
     let expect = call.condition()?;
     gateway.await_consistency(&call).await?;
-    // If the call repeats an accepted one, the old version may be deleted by now; its answer is replayed.
+    // When an accepted call is repeated, the old version may have been deleted in the meantime. Any value
+    // will do then, because the original answer is replayed.
     let value = match gateway.stored_version(&key, number).await {
         Err(_) if gateway.was_answered(&call).await? => Some(Json::null()),
         kept => kept?.value.clone(),
@@ -122,7 +123,7 @@ pub async fn restore(gateway: Arc<Gateway>, call: Call) -> Answered {
     let Answer::Keys(versions) = &accepted.answer else { return Err(unexpected(&accepted.answer)) };
     let made = versions.first().copied().unwrap_or_default();
     gateway.cluster.wait_applied(accepted.rev).await?;
-    // The new version may have been displaced by newer ones already.
+    // Later writes may already have pushed the new version out of the history.
     let written = gateway.stored_version(&key, made).await.ok();
     let value = render::raw(written.as_ref().and_then(|written| written.value.as_ref()).unwrap_or(&value));
     let shown =
@@ -145,7 +146,7 @@ pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&StateDiff { key: key.to_string(), from, to, same: before == after, diff }))
 }
 
-/// A value as indented JSON; empty for a delete.
+/// Formats a value as indented JSON. A deletion yields an empty string.
 fn lines(version: &VersionRecord) -> String {
     let Some(json) = &version.value else { return String::new() };
     let value: Value = serde_json::from_str(json.as_str()).unwrap_or(Value::Null);

@@ -62,7 +62,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&paging::page(&entries, next, Clone::clone)))
 }
 
-/// `GET /state/keys/{key}/versions`: the stored ones, newest first.
+/// `GET /state/keys/{key}/versions`: lists the stored versions, newest first.
 pub async fn versions(gateway: Arc<Gateway>, call: Call) -> Answered {
     let key = call.state_key()?;
     gateway.await_consistency(&call).await?;

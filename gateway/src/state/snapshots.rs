@@ -23,9 +23,9 @@ use crate::{
     },
 };
 
-/// Bytes of the metadata of a snapshot.
+/// The maximum size of a snapshot's metadata, in bytes.
 const METADATA_MAX: usize = 16 * 1024;
-/// Changes listed by a dry run.
+/// The maximum number of changes that a dry run lists.
 const SHOWN_MAX: usize = 500;
 const SHOWN_BYTES_MAX: usize = 1024 * 1024;
 
@@ -102,7 +102,7 @@ pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
 }
 
-/// `GET /state/snapshots/{id}/keys`: its keys and values.
+/// `GET /state/snapshots/{id}/keys`: lists the keys and values in a snapshot.
 pub async fn keys(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: SnapshotQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
@@ -116,7 +116,7 @@ pub async fn keys(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&paging::page(&shown, next, Clone::clone)))
 }
 
-/// `GET /state/snapshots/{id}/diff`: compared with a later snapshot, or with now.
+/// `GET /state/snapshots/{id}/diff`: compares a snapshot with a later snapshot or with the current state.
 pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: SnapshotQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
@@ -167,15 +167,15 @@ fn keys_of(query: &SnapshotQuery) -> Result<Keys, Refusal> {
 }
 
 impl Gateway {
-    /// The snapshot that the path names by id or name.
+    /// Looks up the snapshot whose id or name is in the request path.
     async fn snapshot_of_call(&self, call: &Call) -> Result<Arc<Snapshot>, Refusal> {
         let name = call.param("id")?;
         self.await_consistency(call).await?;
         self.find_snapshot(&name)
     }
 
-    /// The id of the snapshot that the path names. If the call repeats an accepted one, the snapshot may be
-    /// deleted by now; then any id will do, as the answer is replayed.
+    /// Returns the id of the snapshot in the request path. When an accepted call is repeated, the snapshot
+    /// may have been deleted in the meantime. Any id will do then, because the original answer is replayed.
     async fn snapshot_id_of_call(&self, call: &Call) -> Result<SnapshotId, Refusal> {
         if let Ok(id) = call.param("id")?.parse() {
             return Ok(id);
@@ -217,7 +217,7 @@ impl Gateway {
         Ok(Reply::json(&SnapshotRestored { snapshot_id, dry_run: true, keys, rev: None, changes }))
     }
 
-    /// A snapshot by its id or name.
+    /// Looks up a snapshot by its id or name.
     pub fn find_snapshot(&self, name: &str) -> Result<Arc<Snapshot>, Refusal> {
         let is_it = |snapshot: &Arc<Snapshot>| {
             snapshot.id.to_string() == name || snapshot.name.as_deref() == Some(name)
@@ -228,7 +228,7 @@ impl Gateway {
         })
     }
 
-    /// Refuses a result that is incomplete because the snapshot was deleted while it was read.
+    /// Fails if the snapshot was deleted during a read, because the result may then be incomplete.
     pub fn refuse_if_deleted(&self, snapshot: &Snapshot) -> Result<(), Refusal> {
         self.find_snapshot(&snapshot.id.to_string()).map(|_| ())
     }

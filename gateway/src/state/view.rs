@@ -5,7 +5,7 @@ use orc_domain::{ChangeOrigin, KeyRecord, VersionRecord};
 
 use crate::render::{raw, time};
 
-/// A key; none if it has no value.
+/// Converts a key to its API form. Returns `None` if the key has no value.
 pub fn entry(record: &KeyRecord) -> Option<StateEntry> {
     let value = raw(record.value.as_ref()?);
     let (key, expires_at) = (record.key.to_string(), record.expires_at.map(time));

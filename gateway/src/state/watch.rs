@@ -1,4 +1,5 @@
-//! `GET /state/watch`: a stream of changes to the state keys that match a pattern, from any position.
+//! `GET /state/watch`: streams changes to the state keys that match a pattern. The client chooses where the
+//! stream starts.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,7 +13,7 @@ use crate::{
     http::{call::Call, problem::Refusal, reply::Answered},
 };
 
-/// Attempts to find the first event while old events are being deleted.
+/// How many times the search for the first event is tried while old events are being deleted.
 const READ_ATTEMPTS_MAX: usize = 8;
 
 /// Watches keys by exact name or glob.
@@ -33,7 +34,7 @@ pub async fn watch(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.feed(wanted, after).await
 }
 
-/// The number of the last event up to this rev; refused if later events have been deleted.
+/// Returns the sequence number of the last event at or before `rev`. Fails if later events have been deleted.
 async fn last_seq_of(gateway: &Gateway, rev: u64) -> Result<u64, Refusal> {
     for _ in 0..READ_ATTEMPTS_MAX {
         match search(gateway, rev).await {
@@ -43,7 +44,7 @@ async fn last_seq_of(gateway: &Gateway, rev: u64) -> Result<u64, Refusal> {
                 return Err(Refusal::new(codes::EVENTS_COMPACTED, detail)
                     .hint("take the Orc-Index of any answer, then read the keys, then watch from that rev"));
             }
-            // Events were deleted during the search: repeat it with the remaining ones.
+            // Events were deleted during the search, so the search starts again.
             Err(EventsError::Compacted { .. }) => {}
             Err(EventsError::Read(error)) => return Err(error.into()),
         }
@@ -51,8 +52,8 @@ async fn last_seq_of(gateway: &Gateway, rev: u64) -> Result<u64, Refusal> {
     Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into())
 }
 
-/// Searches the events, which are sorted by rev. None if the oldest one is newer than `rev`: others of its
-/// log entry may have been deleted.
+/// Does a binary search over the events, which are sorted by revision. Returns `None` if the oldest stored
+/// event is newer than `rev`, because other events after `rev` may then have been deleted.
 async fn search(gateway: &Gateway, rev: u64) -> Result<Option<u64>, EventsError> {
     let rev_of = async |seq: u64| {
         let page = gateway.cluster.events_since(seq - 1, 1, |_| true).await?;

@@ -1,5 +1,4 @@
-//! Reads the logs of all nodes as one: requests them from every node, merges the lines by time, and names the
-//! nodes that did not respond.
+//! Reads a log from all nodes, merges the lines by time, and reports the nodes that did not respond.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,10 +19,10 @@ use crate::{
     },
 };
 
-/// Time for a node to respond, in addition to the time that it is asked to wait for lines.
+/// How long a node may take to respond, on top of the requested wait for new lines.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A cursor over several logs: for each log on each node the byte offset after the last line that was read.
+/// A cursor over several logs. For each node and log, it holds the byte offset at which reading continues.
 /// Logs that are not in the map start at 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LogCursor(BTreeMap<(NodeId, Owner), u64>);
@@ -85,14 +84,14 @@ pub async fn ask(cluster: Cluster, store: Arc<LogStore>, node: NodeId, request: 
 
 #[derive(Debug, Default)]
 pub struct Gathered {
-    /// Ordered by time, each with the node that stores it.
+    /// The lines in time order, each with the node that stores it.
     pub lines: Vec<(NodeId, FoundLine)>,
     pub more: bool,
     /// Nodes that did not respond or could not read their logs.
     pub missing: BTreeSet<NodeId>,
 }
 
-/// Requests the lines after `places` from all nodes, and advances `places` past the lines that are returned.
+/// Requests the lines after `cursor` from all nodes, and advances `cursor` past the returned lines.
 pub async fn gather(
     cluster: &Cluster,
     store: &Arc<LogStore>,
@@ -108,8 +107,8 @@ pub async fn gather(
     merge_nodes(join_all(asked).await, wanted, cursor)
 }
 
-/// Merges the responses to requests that started at `places`, and advances `places` past the lines that are
-/// returned.
+/// Merges the nodes' responses, and advances `cursor` past the returned lines. The requests must have started
+/// at `cursor`.
 pub fn merge_nodes(answers: Vec<Answered>, wanted: &LineFilter, cursor: &mut LogCursor) -> Gathered {
     let mut gathered = Gathered::default();
     let (mut sources, mut ends) = (Vec::new(), Vec::new());
@@ -194,12 +193,12 @@ mod tests {
     fn nodes_that_do_not_respond_are_named() {
         let wanted = LineFilter { child: None, steps: None, text: None, limit: 9, tail: false };
         let mut cursor = "2.50.".to_owned() + &OWNER.to_string();
-        let mut reached: LogCursor = cursor.parse().expect("places");
+        let mut reached: LogCursor = cursor.parse().expect("the cursor is valid");
         let answers = vec![answer(1, &[1], false), (NodeId(2), None), (NodeId(3), Some(Answer::Failed))];
         let gathered = merge_nodes(answers, &wanted, &mut reached);
         assert_eq!(gathered.missing, [NodeId(2), NodeId(3)].into());
         cursor.insert_str(0, &format!("1.100.{OWNER}~"));
-        assert_eq!(reached.to_string(), cursor, "the node is asked from the same place again");
+        assert_eq!(reached.to_string(), cursor, "the offset of a missing node does not change");
         assert_eq!("2.x.run_1".parse::<LogCursor>(), Err(()));
     }
 }

@@ -1,5 +1,5 @@
-//! An in-memory index of the log files, at most two per log. A file name contains the owner, the byte offset
-//! of the file within the log, and the number of lines before it.
+//! An in-memory index of the log files. Each log has at most two files. A file name contains the owner, the
+//! file's byte offset within the log, and the number of preceding lines.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ pub(super) struct Index {
 
 #[derive(Debug)]
 struct Log {
-    /// Oldest first.
+    /// The log's files, oldest first.
     files: Vec<LogFile>,
     written_at: u64,
 }
@@ -31,7 +31,7 @@ struct Log {
 pub(super) struct LogFile {
     /// Byte offset of the file within the log.
     pub(super) start: u64,
-    /// In bytes.
+    /// The size of the file, in bytes.
     pub(super) length: u64,
     /// Number of lines in the log before this file.
     pub(super) lines_before: u64,
@@ -62,7 +62,7 @@ impl LogFile {
 }
 
 impl Index {
-    /// Indexes a folder, which is created if necessary. Files with other names are ignored.
+    /// Indexes the log files in a folder, and ignores all other files. Creates the folder if necessary.
     pub(super) fn open(folder: &Path) -> io::Result<Index> {
         fs::create_dir_all(folder)?;
         let mut index = Index::default();
@@ -177,8 +177,8 @@ mod tests {
         }
         index.put(owner(10), file(0, 4096), 10);
         assert_eq!(index.bytes(), 10 * BLOCK_BYTES, "a file that grew counts once, and as a whole block");
-        assert_eq!(index.take_old(3, u64::MAX).len(), 2, "by age");
-        assert_eq!(index.take_old(0, 8 * BLOCK_BYTES), [], "no more than fits");
+        assert_eq!(index.take_old(3, u64::MAX).len(), 2, "expired logs are removed");
+        assert_eq!(index.take_old(0, 8 * BLOCK_BYTES), [], "logs within the size limit are not removed");
         let gone = index.take_old(0, 7 * BLOCK_BYTES);
         assert_eq!(gone.iter().map(|(owner, _)| *owner).collect::<Vec<_>>(), [owner(3), owner(4)]);
         assert_eq!((index.bytes(), index.end(owner(4)), index.end(owner(5))), (6 * BLOCK_BYTES, 0, 4000));

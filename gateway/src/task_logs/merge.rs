@@ -9,8 +9,8 @@ pub struct Source<T> {
     pub more: bool,
 }
 
-/// Returns the first `limit` lines of all sources, and whether there are more. Stops after the last line of a
-/// source that has more lines, because the next one could come before the lines of other sources.
+/// Returns the first `limit` lines of all sources, and whether there are more. Merging stops when an
+/// incomplete source runs out, because its next line could be older than the remaining lines.
 pub fn merge<T>(mut sources: Vec<Source<T>>, limit: usize, at: impl Fn(&T) -> u64) -> (Vec<T>, bool) {
     let mut merged = Vec::new();
     while merged.len() < limit {

@@ -30,9 +30,9 @@ pub use crate::task_logs::store::LogStore;
 /// Limits for the logs stored on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogLimits {
-    /// Bytes for the log of one run or task. The oldest lines are deleted first.
+    /// The maximum size of the log of one run or task. The oldest lines are deleted first.
     pub owner_bytes: u64,
-    /// Bytes for all logs. The least recently written logs are deleted first.
+    /// The maximum total size of all logs. The least recently written logs are deleted first.
     pub total_bytes: u64,
     /// How long a log is kept after its last line.
     pub age_max: Duration,
@@ -45,7 +45,7 @@ impl Default for LogLimits {
     }
 }
 
-/// The run or task whose lines form one log. The log of a run includes its child runs of the same definition.
+/// The run or task that a log belongs to. The log of a run includes the lines of its items and handlers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Owner {
     /// All steps of a run.
@@ -95,13 +95,13 @@ impl FromStr for Owner {
 pub struct Record {
     /// Milliseconds since 1970.
     pub at: u64,
-    /// The step of the run that wrote the line, or whose child run did.
+    /// The step that wrote the line, either directly or through a child run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepIx>,
-    /// The task, if it belongs to a child run: an item of a `foreach`, or a handler.
+    /// The task that wrote the line. It is set only for tasks of `foreach` items and handlers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<TaskId>,
-    /// 0 for a line about the log itself.
+    /// The attempt's number, or 0 for a notice about the log itself.
     pub attempt: u32,
     pub stream: LogStream,
     pub text: String,

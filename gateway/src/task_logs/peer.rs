@@ -19,7 +19,7 @@ pub struct Request {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     Lines {
-        /// Ordered by time.
+        /// The lines in time order.
         lines: Vec<FoundLine>,
         /// The offset up to which each log was searched.
         upto: Vec<(Owner, u64)>,

@@ -1,5 +1,5 @@
-//! Reads the first matching lines of a log after an offset, or the last ones. Only reads what the index
-//! lists; a file that is deleted meanwhile counts as empty.
+//! Reads matching lines from a log, either after an offset or from the tail. Only files in the index are
+//! read. A file that is deleted in the meantime counts as empty.
 
 use std::{
     collections::VecDeque,
@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::task_logs::{Owner, Record, index::LogFile};
 
-/// Bytes read from one log at a time, so that the lines of several nodes fit into one event of a stream.
+/// The maximum number of bytes read from one log at a time. The lines of several nodes must fit into one
+/// stream event.
 const BYTES_MAX: usize = 512 * 1024;
 
 /// A filter for log lines.
@@ -77,7 +78,8 @@ pub(super) fn read(
     after: u64,
     wanted: &LineFilter,
 ) -> io::Result<Lines> {
-    // An offset behind the end belongs to a log that was deleted. Everything in the current log is new.
+    // An offset past the end refers to an earlier log that was deleted, so the current log is read from the
+    // start.
     let after = if files.last().is_none_or(|last| last.end() < after) { 0 } else { after };
     let mut lines = Lines { upto: after, ..Lines::default() };
     if let Some(oldest) = files.first()
@@ -86,7 +88,7 @@ pub(super) fn read(
         lines.upto = oldest.start;
         lines.found.extend(gap(folder, owner, oldest)?);
     }
-    // The size of each line, needed when a tail drops its first lines.
+    // A tail read drops its oldest lines as it goes, so it needs the size of each line.
     let mut sizes: VecDeque<usize> = lines.found.iter().map(|found| found.record.text.len()).collect();
     let mut bytes: usize = sizes.iter().sum();
     for file in files.iter().filter(|file| file.end() > after) {
@@ -134,7 +136,7 @@ fn open(
     Ok(Some(BufReader::new(open.take(file.length.saturating_sub(skip)))))
 }
 
-/// A line that says how many older lines were deleted. `None` if there were none.
+/// Builds a notice that says how many older lines were deleted. Returns `None` if no lines were deleted.
 fn gap(folder: &Path, owner: Owner, oldest: &LogFile) -> io::Result<Option<FoundLine>> {
     let mut first = String::new();
     if let Some(mut reader) = open(folder, owner, oldest, oldest.start)? {

@@ -26,8 +26,7 @@ use crate::task_logs::{
     writer::{LogWriter, WriteCommand},
 };
 
-/// Limits of the queue of lines that are not written yet: the number of batches, and the size of their text
-/// in bytes.
+/// The write queue is limited both in its number of batches and in bytes.
 const QUEUE_MAX: usize = 4096;
 const QUEUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Memory that a line needs in addition to its text, in bytes.
@@ -52,7 +51,7 @@ impl LogStore {
     /// Opens a folder, which is created if necessary, and starts the writer thread.
     ///
     /// # Errors
-    /// If the folder cannot be read or the thread cannot be started.
+    /// Fails if the folder cannot be read or the thread cannot be started.
     pub fn open(folder: PathBuf, limits: LogLimits) -> io::Result<Arc<LogStore>> {
         let index = Arc::new(Mutex::new(Index::open(&folder)?));
         let queued = Arc::new(AtomicUsize::new(0));
@@ -81,7 +80,7 @@ impl LogStore {
     /// Queues lines, waiting for space in the queue if necessary.
     ///
     /// # Errors
-    /// `Overloaded`: there was no space `within` this time, and no line was accepted.
+    /// Returns `Overloaded` if the queue is still full after the time `within`. No line is accepted then.
     pub async fn append_or_wait(&self, mut batch: Batch, within: Duration) -> Result<(), Overloaded> {
         let deadline = Instant::now() + within;
         let mut grown = self.grown.clone();
@@ -114,7 +113,7 @@ impl LogStore {
         })
     }
 
-    /// Waits until earlier lines are written, at most `WRITTEN_WITHIN`.
+    /// Waits up to `FLUSH_TIMEOUT` for earlier lines to be written.
     pub async fn flush(&self) {
         let (reply, flushed) = oneshot::channel();
         if self.commands.try_send(WriteCommand::Flush(reply)).is_ok() {

@@ -1,5 +1,5 @@
-//! The thread that writes log files and deletes old ones. Other threads do not wait for it: lines that cannot
-//! be written are lost.
+//! The thread that writes log files and deletes old ones. Write errors are not reported to other threads, so
+//! lines that cannot be written are lost.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -23,15 +23,15 @@ use crate::task_logs::{
 
 /// Interval between searches for expired logs.
 const SWEEP: Duration = Duration::from_secs(60);
-/// Orders processed before readers are notified.
+/// The maximum number of commands to process before readers are notified.
 const BURST_MAX: usize = 256;
-/// The file that is being written, and the one before it.
+/// A log consists of the current file and the previous file.
 const FILES_PER_LOG: usize = 2;
 
 pub(super) enum WriteCommand {
     /// Write these lines. The number is their size in the queue, in bytes.
     Append(Batch, usize),
-    /// Reply when all earlier orders are done.
+    /// Reply when all earlier commands are done.
     Flush(oneshot::Sender<()>),
 }
 
@@ -41,14 +41,14 @@ pub(super) struct LogWriter {
     pub(super) limits: LogLimits,
     pub(super) index: Arc<Mutex<Index>>,
     pub(super) queued: Arc<AtomicUsize>,
-    /// Notified after each burst of orders.
+    /// Notifies readers after each burst of commands.
     pub(super) grown: watch::Sender<()>,
-    /// The last write failed. Repeated failures are logged once.
+    /// Whether the last write failed. Repeated failures are logged only once.
     pub(super) failing: bool,
 }
 
 impl LogWriter {
-    /// Processes orders until all senders are dropped.
+    /// Processes commands until all senders are dropped.
     pub(super) fn run(mut self, commands: &Receiver<WriteCommand>) {
         self.sweep(now_ms());
         let mut swept = Instant::now();
@@ -67,7 +67,7 @@ impl LogWriter {
                         self.log_failure(batch.owner, appended);
                     }
                     WriteCommand::Flush(notify) => {
-                        // The receiver has stopped waiting.
+                        // Sending fails only if the receiver has stopped waiting.
                         let _ = notify.send(());
                     }
                 }
@@ -113,7 +113,7 @@ impl LogWriter {
         self.write(batch.owner, &mut current, &text, lines)
     }
 
-    /// Continues the last file from before a restart, whose lines have to be counted, or starts a new log.
+    /// Reopens a log's last file after a restart and counts its lines. Starts a new log if there is no file.
     fn reopen(&self, owner: Owner, known: Option<LogFile>) -> io::Result<LogFile> {
         let Some(mut file) = known else {
             return Ok(LogFile { start: 0, length: 0, lines_before: 0, lines: Some(0) });

@@ -1,4 +1,5 @@
-//! The backlog of each action, pausing and resuming actions, and the priority of waiting tasks.
+//! Handlers that show the backlog of each action, pause and resume actions, and change the priority of a
+//! waiting task.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Sorts the tasks of a batch so that dependencies come first. A cycle is refused with its path.
+//! Sorts the tasks of a batch so that dependencies come first. If the tasks form a cycle, the error lists the
+//! cycle.
 
 use std::collections::HashMap;
 
@@ -11,10 +12,10 @@ use crate::http::problem::Refusal;
 /// A task of a batch with its new id.
 #[derive(Debug)]
 pub struct Planned {
-    /// Its index in the request.
+    /// The task's index in the request.
     pub place: usize,
     pub id: TaskId,
-    /// In the order of the request, without duplicates.
+    /// The dependencies in request order, without duplicates.
     pub dependencies: Vec<TaskId>,
 }
 
@@ -80,7 +81,7 @@ fn references(requested: &[ScheduleTask]) -> Result<HashMap<&str, usize>, Refusa
     Ok(names)
 }
 
-/// The indexes in topological order, with a stable order otherwise; or a cycle.
+/// Sorts the indexes topologically. Independent tasks keep their order. The error is a dependency cycle.
 fn sort(inside: &[Vec<usize>]) -> Result<Vec<usize>, Vec<usize>> {
     #[derive(Clone, Copy, PartialEq)]
     enum Mark {
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn members_come_after_what_they_depend_on() {
+    fn tasks_come_after_their_dependencies() {
         check(&[("a", &[]), ("b", &[])], Ok(&[0, 1]));
         check(&[("a", &["c"]), ("b", &["a"]), ("c", &[])], Ok(&[2, 0, 1]));
         check(&[("a", &["b", "c"]), ("b", &["c"]), ("c", &[])], Ok(&[2, 1, 0]));

@@ -1,5 +1,5 @@
-//! `POST /tasks`: creates one task or a batch. Dependencies may have ended long ago; `tasks_batch` resolves
-//! those within the batch.
+//! `POST /tasks`: creates one task or a batch. A task may depend on tasks that ended long ago. The module
+//! `batch` resolves dependencies within a batch.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -23,9 +23,9 @@ use crate::{
     tasks::batch::{Planned, plan},
 };
 
-/// Bytes of a payload, a result, or the inputs of a run.
+/// The maximum size of a payload, a result, or the inputs of a run, in bytes.
 pub const PAYLOAD_MAX: usize = 256 * 1024;
-/// Tasks in one batch.
+/// The maximum number of tasks in one batch.
 const BATCH_MAX: usize = 1_000;
 /// The default action.
 const ECHO: &str = "echo";
@@ -62,7 +62,7 @@ fn scheduled((id, status): &(TaskId, TaskStatus)) -> TaskScheduled {
     TaskScheduled { task_id: id.to_string(), status: render::task_status(*status) }
 }
 
-/// Restores the order of the request; the log entry has the tasks in the order of their dependencies.
+/// Puts the tasks back into request order. The log entry lists them in dependency order.
 fn in_order(answered: &[(TaskId, TaskStatus)], planned: &[Planned]) -> Vec<TaskScheduled> {
     let mut tasks: Vec<(usize, TaskScheduled)> =
         planned.iter().zip(answered).map(|(planned, answer)| (planned.place, scheduled(answer))).collect();
@@ -181,7 +181,7 @@ impl Gateway {
         }
     }
 
-    /// Adds the status of each dependency that has ended, as far as the archive knows it.
+    /// Fills in the status of each ended dependency that is still in the archive.
     pub async fn with_ended_dependencies(&self, mut tasks: Vec<NewTask>) -> Result<Vec<NewTask>, Refusal> {
         let own: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
         let open = tasks.iter_mut().flat_map(|task| &mut task.dependencies);
@@ -197,7 +197,7 @@ impl Gateway {
         Ok(tasks)
     }
 
-    /// The status in which a task ended. The task of a step ended like the step.
+    /// Returns the final status of a task. For a step's task, this is derived from the status of the step.
     async fn ended_status(&self, task: TaskId) -> Result<Option<TaskStatus>, Refusal> {
         let Some((run, step)) = task.step() else {
             return Ok(self.cluster.find_task(task).await?.map(|task| task.status));

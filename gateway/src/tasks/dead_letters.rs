@@ -1,5 +1,5 @@
-//! The dead-letter list of tasks: read it, requeue its tasks as new ones, or drop them. The archive has the
-//! data for the new tasks.
+//! Handlers that list, requeue and drop dead-letter tasks. Requeuing creates a new task from the archived
+//! one.
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ use crate::{
     render,
 };
 
-/// Tasks, and bytes of their payloads, in one requeue.
+/// The maximum number of tasks that one call requeues.
 const REQUEUE_MAX: usize = 500;
 const REQUEUE_BYTES_MAX: usize = 1024 * 1024;
-/// Attempts to select tasks while other calls remove the selected ones from the list.
+/// How many times tasks are selected, in case concurrent calls remove the selected tasks from the list.
 const SELECTIONS_MAX: usize = 5;
 
 /// `GET /tasks/dead`: newest first.
@@ -106,9 +106,9 @@ fn selection(body: SelectDead) -> Result<DeadSelection, Refusal> {
     }
 }
 
-/// A new task with the same parameters as a dead one, without a start time.
+/// Copies the parameters of a dead task into a new task, except for the start time.
 fn again(dead: &Task) -> NewTask {
-    // A task that was attempted had completed dependencies, which may have been deleted since.
+    // If the task was ever attempted, its dependencies must have completed. They may have been deleted since.
     let ended = (dead.attempts > 0).then_some(TaskStatus::Completed);
     let depends = |task: &TaskId| Dependency { task: *task, ended };
     NewTask {
@@ -130,8 +130,8 @@ fn again(dead: &Task) -> NewTask {
 }
 
 impl Gateway {
-    /// Proposes new tasks in place of dead ones. A repeated call proposes, too, and gets the answer of the
-    /// first one.
+    /// Proposes new tasks to replace dead tasks. A repeated call also makes a proposal, but receives the
+    /// original answer.
     async fn requeue(&self, call: &Call, which: &DeadSelection) -> Result<Accepted, Refusal> {
         let idempotency = call.idempotency()?;
         self.await_consistency(call).await?;
@@ -151,7 +151,7 @@ impl Gateway {
         }
     }
 
-    /// New tasks for the oldest dead ones, as many as fit into one command.
+    /// Builds replacements for the oldest selected tasks, as many as fit into one command.
     async fn replacement_tasks(&self, which: &DeadSelection) -> Result<Vec<NewTask>, Refusal> {
         let (dead, all) = match which {
             DeadSelection::Tasks(tasks) => (tasks.clone(), true),
@@ -176,7 +176,7 @@ impl Gateway {
         Ok(tasks)
     }
 
-    /// The new tasks, each with the id of the dead one that it replaces.
+    /// Lists the new tasks, each with the id of the dead task that it replaces.
     async fn requeued(&self, accepted: &Accepted) -> Result<Vec<TaskRequeued>, Refusal> {
         let Answer::Tasks(tasks) = &accepted.answer else { return Err(unexpected(&accepted.answer)) };
         self.cluster.wait_applied(accepted.rev).await?;

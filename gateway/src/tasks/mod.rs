@@ -98,7 +98,8 @@ pub async fn cancel(gateway: Arc<Gateway>, call: Call) -> Answered {
 }
 
 impl Gateway {
-    /// A task, live or archived. The task of a step has no row after its end; its result is in the step.
+    /// Looks up a live or archived task. A step's task is deleted when it ends, and its result is stored in
+    /// the step.
     pub async fn task(&self, id: TaskId) -> Result<Arc<Task>, Refusal> {
         if let Some(task) = self.cluster.find_task(id).await? {
             return Ok(task);
@@ -120,7 +121,7 @@ impl Gateway {
         Ok(view)
     }
 
-    /// The definition of the task's run, with the block and index of the step that the task belongs to.
+    /// Finds the step that a task belongs to. Returns the run's definition, the block and the step's index.
     pub fn step_of(&self, task: TaskId) -> Option<(Arc<Definition>, BlockIx, StepIx)> {
         let (run, step) = task.step()?;
         let run = self.cluster.run(&run)?;

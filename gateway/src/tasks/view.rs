@@ -8,7 +8,7 @@ use crate::{
     runs::waiting_view::WaitContext,
 };
 
-/// A task. Lists show it without payload, output and history (`whole` is false).
+/// Converts a task to its API form. Lists set `whole` to false, which omits the payload, output and history.
 pub fn view(task: &Task, wait_context: Option<&WaitContext>, whole: bool) -> TaskView {
     let step = task.id.step();
     TaskView {
@@ -52,7 +52,7 @@ pub fn history(attempts: &[Attempt]) -> Vec<AttemptView> {
     attempts.iter().map(view).collect()
 }
 
-/// An attempt as its component receives it; none if the token's attempt is no longer the running one.
+/// Builds the message that assigns an attempt to a component. Returns `None` if the fencing token is stale.
 pub fn order(task: &Task, token: Token, step_id: Option<String>) -> Option<TaskOrder> {
     let assignment = task.assignment.as_ref().filter(|assignment| assignment.token == token)?;
     Some(TaskOrder {

@@ -1,5 +1,5 @@
-//! Finds the workflows whose runs led to an event, through parent runs and earlier triggers. This stops
-//! workflows that start each other endlessly.
+//! Finds the chain of workflows that led to an event by following parent runs and earlier triggers. The chain
+//! is used to stop workflows from starting each other endlessly.
 
 use orc_domain::{Event, Recorded, Repeat, Run, RunId, StepIx, StepKind};
 use orc_raft::store::EventsError;
@@ -7,15 +7,15 @@ use serde_json::Value;
 
 use crate::{Gateway, triggers::Stop};
 
-/// Runs in a chain in which each was started by an event of the previous one.
+/// The maximum length of a chain of runs that trigger each other.
 pub(super) const CHAIN_MAX: usize = 16;
-/// Ancestors of a run that are searched.
+/// The maximum number of a run's ancestors to search.
 const ANCESTORS_MAX: usize = 64;
-/// Events before a change of a state key that are searched for the step that wrote it.
+/// How many events to search backwards for the step that changed a state key.
 const WRITES_MAX: u64 = 256;
 
 impl Gateway {
-    /// The names of the stored workflows whose runs led to an event, the first cause first.
+    /// Returns the names of the stored workflows that led to an event, starting with the original cause.
     pub(super) async fn chain(&self, recorded: &Recorded) -> Result<Vec<String>, Stop> {
         let run = match recorded.event.run() {
             None if matches!(recorded.event, Event::StateChanged(_) | Event::Snapshot(_)) => {
@@ -29,7 +29,7 @@ impl Gateway {
         }
     }
 
-    /// The chain of a run, which applies to all events that the run causes.
+    /// Returns the workflows that led to a run, including its own. All events of the run share this chain.
     async fn chain_of(&self, run: RunId) -> Result<Vec<String>, Stop> {
         let (mut next, mut names, mut before) = (Some(run), Vec::new(), Vec::new());
         for _ in 0..ANCESTORS_MAX {
@@ -50,8 +50,8 @@ impl Gateway {
         Ok(before)
     }
 
-    /// The run whose step changed a state key. In the log entry, the start of the step is directly before its
-    /// changes.
+    /// Finds the run whose step changed a state key. Within a log entry, a step's start event comes directly
+    /// before its changes.
     async fn writer(&self, changed: &Recorded) -> Result<Option<RunId>, Stop> {
         let first = changed.seq.saturating_sub(WRITES_MAX + 1);
         let first = first.max(self.cluster.first_seq().saturating_sub(1));
@@ -73,7 +73,7 @@ impl Gateway {
         Ok(None)
     }
 
-    /// The run, if this step of it writes state keys.
+    /// Returns `id` if the given step is a `state` step.
     async fn writes(&self, id: RunId, step: StepIx) -> Result<Option<RunId>, Stop> {
         let Some(run) = self.cluster.find_run(id).await? else { return Ok(None) };
         let definition = self.cluster.find_definition(run.definition).await?;
@@ -89,7 +89,7 @@ fn starter(run: &Run) -> Option<RunId> {
         .or_else(|| run.earlier.filter(|earlier| earlier.how == Repeat::Detached).map(|earlier| earlier.run))
 }
 
-/// The chain stored in the `trigger` of a run that an event started.
+/// Reads the chain from the `trigger` of a run. Only runs that were started by an event have one.
 fn stored_chain(run: &Run) -> Vec<String> {
     let trigger = run.origin.trigger.as_ref();
     let trigger: Option<Value> = trigger.and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());

@@ -1,5 +1,5 @@
-//! The triggers and waiting steps that apply at one position of the event log. Event types are matched here;
-//! filters are evaluated later, only for events that match.
+//! An index of the triggers and waiting steps at one position of the event log. The index matches only event
+//! types. Filters are evaluated later, for the events that match.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +16,7 @@ use tracing::warn;
 use crate::{Gateway, events::view::kind, triggers::Stop};
 use orc_workflow::definition::Compiled;
 
-/// Versions of a workflow read at once.
+/// The number of workflow versions to read at a time.
 const VERSIONS: usize = 50;
 
 #[derive(Default)]
@@ -24,7 +24,7 @@ pub(super) struct TriggerIndex {
     workflows: BTreeMap<WorkflowName, Arc<TriggeredWorkflow>>,
     /// Keyed by the pattern's text.
     patterns: BTreeMap<Text, Listeners>,
-    /// Workflows that start when a run of the key's workflow ends.
+    /// Maps each workflow to the workflows that start when one of its runs ends.
     after: BTreeMap<WorkflowName, BTreeSet<WorkflowName>>,
     waits: BTreeMap<(RunId, StepIx), Text>,
 }
@@ -42,11 +42,11 @@ struct Listeners {
     pattern: Pattern,
     /// Workflows with the indexes of their triggers.
     triggers: BTreeSet<(WorkflowName, usize)>,
-    /// Waiting steps, each with the number of the last event that is too old for it.
+    /// The waiting steps, each with a sequence number. A step receives only events after that number.
     waits: BTreeMap<(RunId, StepIx), u64>,
 }
 
-/// An event and one of its possible consequences, before filters.
+/// An event and a possible reaction to it. Filters have not been evaluated yet.
 pub(super) struct Candidate {
     pub(super) event: Arc<Recorded>,
     pub(super) reaction: Reaction,
@@ -62,8 +62,8 @@ pub(super) enum Reaction {
 }
 
 impl TriggerIndex {
-    /// The triggers that applied at a log index, and the steps that wait now. Each step has the number of the
-    /// event since which it waits.
+    /// Builds the index from the triggers as of log index `rev` and from the steps that are currently
+    /// waiting. Each step records the event at which it began to wait.
     pub(super) async fn at(
         gateway: &Gateway,
         rev: u64,
@@ -124,7 +124,7 @@ impl TriggerIndex {
         Ok(had_triggers != self.has_triggers())
     }
 
-    /// Adds the possible consequences of an event.
+    /// Adds the possible reactions to an event to `found`.
     pub(super) async fn find(
         &self,
         gateway: &Gateway,
@@ -250,14 +250,14 @@ impl Listeners {
     }
 }
 
-/// Events that only report which runs hold a slot. Only a pattern with their exact name matches, not
-/// `workflow.*`.
+/// Whether an event only reports that a run took or released a slot. Such events match only their exact name,
+/// not a pattern like `workflow.*`.
 fn is_slot_event(event: &Event) -> bool {
     matches!(event, Event::RunWaits { .. } | Event::RunContinued { .. })
 }
 
-/// Events that runs cause without being named in them. Their chain is unknown, so the runs that they start
-/// could trigger each other endlessly.
+/// Whether a run can cause this event without the event naming the run. Such events must not start runs,
+/// because an endless loop could not be detected.
 fn has_unknown_chain(event: &Event) -> bool {
     matches!(
         event,
@@ -268,7 +268,7 @@ fn has_unknown_chain(event: &Event) -> bool {
     )
 }
 
-/// The version that was the latest at a log index.
+/// Finds the version of a workflow that was current at log index `rev`.
 async fn version_at(
     gateway: &Gateway,
     name: &WorkflowName,
@@ -287,8 +287,8 @@ async fn version_at(
     }
 }
 
-/// A version of a workflow, if it has event triggers. Most have none, which a search in the text shows
-/// without compiling it.
+/// Loads a version of a workflow if it has event triggers. Most workflows have none, and a text search rules
+/// them out without compiling them.
 async fn load_triggers(
     gateway: &Gateway,
     name: &WorkflowName,

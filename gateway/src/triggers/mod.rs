@@ -1,6 +1,6 @@
-//! Follows the event log on the leader: starts the runs of event triggers, and passes events to the steps
-//! that wait for them. It can be rebuilt from the state and the events; repeated proposals take effect once.
-//! See docs/internals/decisions/014.
+//! Follows the event log on the leader, starts runs for event triggers, and passes events to waiting steps. A
+//! new leader resumes this work from the state and the stored events. Repeated proposals take effect only
+//! once. See docs/internals/decisions/014.
 
 mod chain;
 mod index;
@@ -36,17 +36,17 @@ use crate::{
     },
 };
 
-/// Events, and their bytes, read at once when catching up.
+/// The maximum number of events and bytes to read at a time when catching up.
 const PAGE: (usize, usize) = (1_024, 4 << 20);
-/// Consequences evaluated concurrently, and also proposals pending at once.
+/// The maximum number of reactions evaluated concurrently. The same limit applies to pending proposals.
 const IN_FLIGHT_MAX: usize = 64;
-/// Pause between attempts to propose a command without an answer.
+/// The initial delay before an unanswered proposal is retried.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Pause after the state could not be read.
+/// The delay before a failed read of the state is retried.
 const PAUSE_READ: Duration = Duration::from_secs(1);
 
-/// Why following stops.
+/// The reason why this node stops following the event log.
 enum Stop {
     /// This node is no longer the leader.
     LostLeadership,
@@ -64,11 +64,11 @@ impl From<ReadError> for Stop {
     }
 }
 
-/// Follows the events whenever this node is the leader, until it stops.
+/// Follows the event log whenever this node is the leader. Returns when the node stops.
 pub async fn follow(gateway: Arc<Gateway>) {
     let mut leadership = gateway.cluster.replica().leadership();
     while leadership.wait_for(|leadership| leadership.is_leader).await.is_ok() {
-        // Subscribed before the state is read, so that no event is missed.
+        // Subscribe before reading the state, so that no event is missed.
         let live_events = gateway.cluster.events();
         let followed = match Follower::begin(&gateway).await {
             Ok(mut follower) => follower.run(live_events).await,
@@ -93,8 +93,9 @@ struct Follower<'g> {
 }
 
 impl<'g> Follower<'g> {
-    /// Begins after the last event whose consequences are known to be done. If there were no triggers and no
-    /// waiting steps, the state was not updated meanwhile; then it begins at the first event that can matter.
+    /// Resumes after the last event that the state records as handled. That position is not updated while
+    /// there are no triggers or waiting steps. In that case, the follower skips to the first event that can
+    /// matter.
     async fn begin(gateway: &'g Gateway) -> Result<Self, Stop> {
         let following = gateway.cluster.following().await?;
         let (followed, last) = (following.followed, following.last);
@@ -178,7 +179,7 @@ impl<'g> Follower<'g> {
         let seq = first_seq.saturating_sub(1);
         let rev = match self.gateway.cluster.events_since(seq, 1, |_| true).await {
             Ok(page) => page.events.first().map_or(following.last.rev, |first| first.rev.saturating_sub(1)),
-            // It has been deleted as well; the next read says where to continue.
+            // That event has been deleted as well. The next read reports where to continue.
             Err(EventsError::Compacted { .. }) => return Ok(()),
             Err(EventsError::Read(error)) => return Err(error.into()),
         };
@@ -211,7 +212,7 @@ impl<'g> Follower<'g> {
         Ok(())
     }
 
-    /// Carries out the consequences of events, in the order of the events.
+    /// Proposes the reactions to events, in event order.
     async fn propose_reactions(&mut self, found: Vec<Candidate>) -> Result<(), Stop> {
         let events: Vec<Arc<Recorded>> = found.iter().map(|found| found.event.clone()).collect();
         let mut names = EventNames::default();
@@ -228,8 +229,7 @@ impl<'g> Follower<'g> {
                 Reaction::Wait { run, step } => Ok(gateway.offer_event(&event, run, step, names)),
             }
         });
-        // Filters and disk reads run concurrently. Proposals do, too, but they are queued in the order of the
-        // events.
+        // Filters, disk reads and proposals all run concurrently, but proposals are queued in event order.
         let mut planned = std::pin::pin!(planned.buffered(IN_FLIGHT_MAX));
         let mut enqueued = FuturesOrdered::new();
         while let Some(next) = planned.next().await {
@@ -246,7 +246,7 @@ impl<'g> Follower<'g> {
         Ok(())
     }
 
-    /// Records in the state up to which event the consequences are done, and which events started no runs.
+    /// Stores the position of the last handled event in the state, along with reports of skipped runs.
     async fn record_progress(&mut self) -> Result<(), Stop> {
         let Some((upto, skipped)) = self.progress.take_unrecorded() else { return Ok(()) };
         for report in &skipped {
@@ -264,7 +264,7 @@ impl<'g> Follower<'g> {
     }
 }
 
-/// The position of an event. If it has been deleted, the log index is 0.
+/// Returns the position of an event. The log index is 0 if the event has been deleted.
 async fn position_of(gateway: &Gateway, seq: u64) -> Result<Followed, Stop> {
     match gateway.cluster.events_since(seq.saturating_sub(1), 1, |_| true).await {
         Ok(page) => Ok(Followed { seq, rev: page.events.first().map_or(0, |event| event.rev) }),

@@ -1,4 +1,4 @@
-//! Proposes the consequences of events in the order of the events: each is queued after the previous one.
+//! Queues the proposals that events cause, in event order.
 
 use std::{sync::Arc, task::Poll};
 
@@ -13,7 +13,7 @@ use crate::{
 };
 
 pub(super) enum Next {
-    /// No command; perhaps a report of a run that was not started.
+    /// There is nothing to propose. If a run was skipped, the report says why.
     Nothing(Option<SkippedStarts>),
     Propose(Box<Planned>),
 }
@@ -28,15 +28,14 @@ pub(super) struct Planned {
     pub(super) on_outcome: OutcomeHandler,
 }
 
-/// Turns the outcome into a report, if a run was not started.
+/// Handles the outcome of a proposal. Returns a report if a run was not started.
 pub(super) type OutcomeHandler = Box<dyn FnOnce(Outcome) -> Option<SkippedStarts> + Send>;
 
 /// The future outcome of a queued proposal.
 pub(super) type Enqueued<'g> = BoxFuture<'g, Result<Option<SkippedStarts>, Stop>>;
 
 impl Gateway {
-    /// Proposes a consequence. When this returns, the command is queued; the returned future yields its
-    /// outcome.
+    /// Queues the command for a reaction, and returns a future for the command's outcome.
     pub(super) async fn propose_in_order(&self, next: Next) -> Result<Enqueued<'_>, Stop> {
         let Planned { key, command, body, on_outcome } = match next {
             Next::Nothing(skipped) => return Ok(ready(Ok(skipped)).boxed()),
@@ -76,7 +75,7 @@ impl Gateway {
     }
 }
 
-/// Adds the definition to a command that was rejected without it.
+/// Adds the definition to a command that was rejected because the definition was unknown.
 fn with_body(command: Command, body: Option<Arc<Definition>>) -> Command {
     match command {
         Command::CreateRun(create) => Command::CreateRun(Box::new(CreateRun { body, ..*create })),

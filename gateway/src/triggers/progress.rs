@@ -1,17 +1,17 @@
-//! The progress of the follower: up to which event it has read, what the state has recorded, and when to
-//! record more.
+//! Tracks how far the triggers have read the event log, and decides when to record that position in the
+//! state.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use orc_domain::{Followed, Recorded, SkippedStartCause, SkippedStarts, Text, WorkflowName};
 use tokio::time::Instant;
 
-/// Delay before progress is recorded after an event had a consequence: a run or a step that received it. A
-/// new leader repeats the events of this time.
+/// How soon progress is recorded after an event has started a run or woken a step. A new leader handles the
+/// unrecorded events again.
 const RECORD_AFTER: Duration = Duration::from_millis(200);
-/// The same delay if no event had a consequence.
+/// How soon progress is recorded if no event caused a reaction.
 const RECORD_IDLE_AFTER: Duration = Duration::from_secs(5);
-/// Events after which progress is recorded without delay.
+/// Progress is recorded immediately once this many events are unrecorded.
 const AHEAD_MAX: u64 = 10_000;
 
 pub(super) struct Progress {
@@ -19,17 +19,17 @@ pub(super) struct Progress {
     recorded: Followed,
     /// The last event that was read.
     at: Followed,
-    /// The last event that was read and ends a log entry. Only such positions are recorded.
+    /// The last event of the last log entry that was read completely. Only such positions are recorded.
     entry_end: Followed,
-    /// When progress was first made that is not recorded.
+    /// The time of the oldest unrecorded progress.
     ahead_since: Option<Instant>,
-    /// When the first consequence occurred that is not recorded.
+    /// The time of the oldest unrecorded reaction.
     urgent_since: Option<Instant>,
     skipped: BTreeMap<(WorkflowName, Text, SkippedStartCause), SkippedStarts>,
 }
 
 impl Progress {
-    /// A position at the end of a log entry.
+    /// Starts at a position that is the end of a log entry.
     pub(super) fn at_entry_end(recorded: Followed, at: Followed) -> Progress {
         Progress {
             recorded,
@@ -41,7 +41,7 @@ impl Progress {
         }
     }
 
-    /// A position that may be within a log entry.
+    /// Starts at a position that may be in the middle of a log entry.
     pub(super) fn inside_entry(recorded: Followed, at: Followed) -> Progress {
         Progress { entry_end: recorded, ..Progress::at_entry_end(recorded, at) }
     }
@@ -50,7 +50,7 @@ impl Progress {
         self.at
     }
 
-    /// Records that an event was read.
+    /// Moves the position to an event that has just been read.
     pub(super) fn advance(&mut self, event: &Recorded) {
         if event.rev > self.at.rev {
             self.mark_entry_end();
@@ -66,18 +66,17 @@ impl Progress {
         }
     }
 
-    /// Continues at another position.
     pub(super) fn jump_to(&mut self, at: Followed) {
         self.at = at;
         self.mark_entry_end();
     }
 
-    /// Requires that progress is recorded soon.
+    /// Requests that progress be recorded within `RECORD_AFTER`.
     pub(super) fn record_soon(&mut self) {
         self.urgent_since.get_or_insert_with(Instant::now);
     }
 
-    /// Adds a report of events that started no runs; reports with the same cause are merged.
+    /// Adds a report of skipped runs. Reports with the same trigger and cause are merged.
     pub(super) fn skip(&mut self, skipped: Option<SkippedStarts>) {
         let Some(skipped) = skipped else { return };
         let key = (skipped.workflow.clone(), skipped.trigger.clone(), skipped.cause);
@@ -86,8 +85,8 @@ impl Progress {
         self.skipped.insert(key, SkippedStarts { count, ..skipped });
     }
 
-    /// When progress must be recorded. While `idle`, without triggers and waiting steps, only consequences
-    /// require it.
+    /// Returns the time at which progress must be recorded. `idle` means that there are no triggers or
+    /// waiting steps. Progress is then recorded only if `record_soon` was called.
     pub(super) fn due(&self, idle: bool) -> Option<Instant> {
         if self.entry_end <= self.recorded {
             return None;
@@ -103,7 +102,7 @@ impl Progress {
         urgent_since.into_iter().chain(ahead_since).min()
     }
 
-    /// The position and reports to record, which then count as recorded.
+    /// Returns the unrecorded position and reports, and marks them as recorded.
     pub(super) fn take_unrecorded(&mut self) -> Option<(Followed, Vec<SkippedStarts>)> {
         if self.entry_end <= self.recorded {
             return None;
@@ -140,9 +139,17 @@ mod tests {
         let mut progress = Progress::at_entry_end(position(2, 1), position(2, 1));
         progress.advance(&event(3, 5));
         progress.record_soon();
-        assert_eq!((progress.due(false), progress.take_unrecorded()), (None, None), "the record may go on");
+        assert_eq!(
+            (progress.due(false), progress.take_unrecorded()),
+            (None, None),
+            "the log entry may have more events"
+        );
         progress.advance(&event(4, 5));
-        assert_eq!((progress.due(false), progress.take_unrecorded()), (None, None), "it does");
+        assert_eq!(
+            (progress.due(false), progress.take_unrecorded()),
+            (None, None),
+            "the log entry is still incomplete"
+        );
         progress.advance(&event(5, 6));
         assert_eq!(progress.take_unrecorded(), Some((position(4, 5), vec![])));
         progress.mark_entry_end();

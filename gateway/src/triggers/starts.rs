@@ -105,7 +105,7 @@ impl Gateway {
             Ok(create) => create,
             Err(refusal) => return Ok(start.skipped(SkippedStartCause::Refused, refusal.detail())),
         };
-        // Idempotency keys expire; the run still shows that this event was handled.
+        // Idempotency keys expire, but an existing run still proves that this event was handled.
         if self.cluster.find_run(create.id).await?.is_some() {
             return Ok(Next::Nothing(None));
         }
@@ -162,8 +162,8 @@ impl Start<'_> {
         Idempotency { key: IdempotencyKey(std::array::from_fn(|position| hash[position])), request: 0 }
     }
 
-    /// The id of the run, derived from the event, so that every leader computes the same. It begins with the
-    /// time, like other ids.
+    /// Derives the run's id from the event, so that every leader computes the same id. Like other ids, it
+    /// begins with a timestamp.
     fn run(&self) -> RunId {
         let hash = self.hash();
         let rest = std::array::from_fn(|position| hash[16 + position]);
@@ -174,7 +174,7 @@ impl Start<'_> {
         Next::Nothing(Some(SkippedStarts { cause, detail: text(detail), ..self.report() }))
     }
 
-    /// A report of a run that is not started; the cause is filled in later.
+    /// Prepares the report for a skipped run. The caller fills in the cause.
     fn report(&self) -> SkippedStarts {
         let (workflow, trigger, seq) = (self.target.name.clone(), text(self.id), self.event.seq);
         SkippedStarts {

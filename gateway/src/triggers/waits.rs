@@ -52,7 +52,7 @@ impl Gateway {
         Next::Propose(Box::new(Planned { key: None, command, body: None, on_outcome: Box::new(on_outcome) }))
     }
 
-    /// A live run with its ancestors of the same definition.
+    /// Loads a live run and those of its ancestors that share its definition.
     fn family(&self, run: RunId) -> Option<Family> {
         let cluster = self.cluster.clone();
         let key: ReadKey = Arc::new(move |key| cluster.key(&key.parse().ok()?)?.value.clone());

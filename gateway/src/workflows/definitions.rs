@@ -14,7 +14,7 @@ use orc_workflow::{
 };
 
 impl Gateway {
-    /// The compiled definition. Errors carry their line and column in the whole body.
+    /// Compiles the definition. The lines and columns of errors refer to the whole request body.
     pub fn definition(&self, body: &[u8], definition: &RawValue) -> Result<Arc<Compiled>, Refusal> {
         let text = definition.get();
         let compiled = self.catalog.definitions.get(text, &self.cluster.config());
@@ -44,7 +44,7 @@ mod tests {
     use orc_workflow::definition::Compiler;
 
     #[test]
-    fn mistakes_have_their_place_in_the_whole_body() {
+    fn error_positions_refer_to_the_whole_body() {
         let part = "{\"name\":\"a\",\n \"steps\":[{\"name\":\"b\",\"typ\":\"task\"}]}";
         let body = format!("{{\"inputs\":{{}},\n  \"definition\":{part}}}");
         let errors = Compiler::new(&ClusterConfig::default()).text(part).expect_err("a misspelt field");

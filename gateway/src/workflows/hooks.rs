@@ -1,5 +1,5 @@
-//! `POST /hooks/{workflow}/{hook}`: a webhook that starts a run of a workflow. Callers prove that they know
-//! the hook's secret; runs see neither the secret nor the headers with the proof.
+//! `POST /hooks/{workflow}/{hook}`: a webhook that starts a run of a workflow. Callers authenticate with the
+//! hook's secret. Runs can read neither the secret nor the authentication headers.
 
 use std::sync::Arc;
 
@@ -26,11 +26,11 @@ use orc_workflow::definition::triggers::WebhookTrigger;
 const SIGNATURE: &str = "x-hub-signature-256";
 /// GitLab sends the secret itself instead of a signature.
 const TOKEN: &str = "x-gitlab-token";
-/// GitHub's older encoding of a body: a form whose field `payload` has the JSON.
+/// GitHub's older body format is a form with the JSON in its `payload` field.
 const FORM: &str = "application/x-www-form-urlencoded";
-/// Headers with the id of a delivery; a repeated delivery starts no second run.
+/// The headers that can carry a delivery id. A repeated delivery does not start a second run.
 const DELIVERY: [&str; 4] = ["x-github-delivery", "webhook-id", "x-delivery-id", "idempotency-key"];
-/// Headers with the type of the event.
+/// The headers that can carry the event type.
 const EVENT: [&str; 3] = ["x-github-event", "x-gitlab-event", "x-event"];
 /// Headers whose names contain one of these parts are hidden from runs.
 const HIDDEN: [&str; 5] = ["signature", "token", "secret", "auth", "key"];
@@ -50,7 +50,8 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.verify(&call, hook)?;
     let idempotency = delivery(&call).map(|id| idempotency(&name, hook, id, &call.body));
     if let Some(accepted) = gateway.earlier_answer(&call, idempotency).await? {
-        return started(&accepted); // even if the workflow has changed since
+        // A repeated delivery gets the original answer, even if the workflow has changed since.
+        return started(&accepted);
     }
     gateway.has_room()?;
     let trigger = trigger(&call, hook)?;
@@ -119,14 +120,14 @@ impl Gateway {
     }
 }
 
-/// The result is compared by `verify_slice`, in constant time.
+/// Computes an HMAC. Callers compare it with `verify_slice`, which takes constant time.
 fn mac(secret: &str, of: &[u8]) -> Hmac<Sha256> {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC accepts keys of any length");
     mac.update(of);
     mac
 }
 
-/// The JSON of a call, from its body or the form field `payload`; an empty object if there is none.
+/// Parses the JSON in the body or in the form field `payload`. An empty body yields an empty object.
 fn body(call: &Call) -> Result<Value, Refusal> {
     if call.body.iter().all(u8::is_ascii_whitespace) {
         return Ok(Value::Object(Map::new()));
@@ -144,7 +145,7 @@ fn body(call: &Call) -> Result<Value, Refusal> {
     json::read(payload.ok_or_else(missing)?.as_bytes())
 }
 
-/// The `trigger` that a run can read.
+/// Builds the `trigger` object that the run's expressions can read.
 fn trigger(call: &Call, hook: &WebhookTrigger) -> Result<Map<String, Value>, Refusal> {
     let body = body(call)?;
     let shown = |name: &str| {

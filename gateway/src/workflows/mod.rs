@@ -1,5 +1,5 @@
-//! `/workflows`: apply, read, list, pause, resume and delete stored workflows. `workflow_versions` has their
-//! versions.
+//! `/workflows`: handlers to apply, read, list, pause, resume and delete stored workflows. The module
+//! `versions` serves their versions.
 
 pub mod definitions;
 pub mod hooks;
@@ -102,7 +102,7 @@ impl Gateway {
             .ok_or_else(|| orc_domain::Rejection::WorkflowUnknown { name: name.clone() }.into())
     }
 
-    /// A version of a workflow; the latest by default.
+    /// Loads a version of a workflow, or the latest version if `version` is `None`.
     pub async fn stored(&self, name: &WorkflowName, version: Option<u64>) -> Result<Stored, Refusal> {
         Ok(self.catalog.stored(name, version).await?)
     }
@@ -126,7 +126,7 @@ impl Gateway {
             if !is_named {
                 self.refuse_id_collision(&name, &compiled).await?;
             }
-            // Another definition whose name yields the same id may be applied at the same time.
+            // A concurrent call may apply a different workflow whose name yields the same id.
             let expect = if !is_named && is_new && given == Expect::Any { Expect::Absent } else { given };
             warnings.clone_from(&compiled.warnings);
             warnings.extend(self.lacking(&compiled.secrets).await.iter().map(ToString::to_string));
@@ -166,8 +166,8 @@ impl Gateway {
         )))
     }
 
-    /// The schedules of this workflow that were created through the API: their inputs with the defaults of
-    /// the new version, and the groups of their runs.
+    /// Recomputes the inputs and the concurrency group of each schedule that was created for this workflow
+    /// through the API. The inputs get the defaults of the new version.
     fn others(
         &self,
         name: &WorkflowName,

@@ -1,5 +1,5 @@
-//! `POST /workflows/validate`: reports all errors of a workflow definition, and its graph, without storing
-//! it.
+//! `POST /workflows/validate`: checks a workflow definition without storing it, and returns its graph or all
+//! of its errors.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -25,7 +25,7 @@ struct Validated<'c> {
     valid: bool,
     errors: Vec<ProblemError>,
     warnings: Vec<String>,
-    /// Declared secrets that no node has; without them, a run is refused.
+    /// Declared secrets that no node has. Runs are refused until these secrets are set.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing_secrets: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,7 +38,8 @@ struct Validated<'c> {
     handlers: BTreeMap<&'static str, Vec<StepOutline<'c>>>,
 }
 
-/// Validates a definition in JSON or YAML. Answers 200 also for an invalid one, with `valid` and the errors.
+/// Validates a definition in JSON or YAML. An invalid definition also gets status 200, with `valid: false`
+/// and a list of errors.
 pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let text = call.document()?;
     let compiled = Compiler::new(&gateway.cluster.config()).text(&text);

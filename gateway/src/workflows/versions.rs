@@ -1,4 +1,5 @@
-//! Versions of workflows: list, read, compare and draw them; and the JSON schema of workflow files.
+//! Handlers that list, read, compare and draw the versions of a workflow. The JSON schema of workflow files
+//! is served here, too.
 
 use std::sync::Arc;
 
@@ -101,7 +102,7 @@ fn number(call: &Call, name: &str) -> Result<u64, Refusal> {
     text.parse().map_err(|_| Refusal::bad_request(format!("`{text}` is not a version")))
 }
 
-/// A definition as YAML, so that a diff has one line for each value.
+/// Formats a definition as YAML, so that a diff has one line for each value.
 fn yaml(definition: &Definition) -> String {
     let value: serde_json::Value = serde_json::from_str(definition.source.as_str()).unwrap_or_default();
     serde_saphyr::to_string(&value).unwrap_or_else(|_| definition.source.as_str().to_owned())

@@ -12,7 +12,8 @@ use orc_workflow::definition::{
     triggers::Triggers,
 };
 
-/// A workflow with its latest definition, which stays in memory as long as the workflow exists.
+/// Converts a workflow to its API form. `definition` is the latest version, which stays in memory as long as
+/// the workflow exists.
 pub fn view(workflow: &Workflow, definition: Option<&Definition>) -> WorkflowView {
     WorkflowView {
         name: workflow.name.to_string(),
@@ -35,7 +36,7 @@ pub fn hooks(name: &str, triggers: &Triggers) -> Vec<String> {
     triggers.webhooks.iter().map(|hook| paths::fill(&path, &hook.id)).collect()
 }
 
-/// A version, with its source if `definition` is given.
+/// Converts a version to its API form. The source is included if `definition` is given.
 pub fn version(version: &WorkflowVersion, definition: Option<&Definition>) -> WorkflowVersionView {
     WorkflowVersionView {
         version: version.version,
@@ -46,7 +47,7 @@ pub fn version(version: &WorkflowVersion, definition: Option<&Definition>) -> Wo
     }
 }
 
-/// The steps with their dependencies, and the handlers.
+/// Builds the dependency graph of a workflow's steps and handlers.
 pub fn graph(name: &WorkflowName, version: u64, definition: &Definition) -> WorkflowGraph {
     let handlers = outline::handlers(definition).into_iter();
     WorkflowGraph {
