@@ -1,4 +1,4 @@
-//! Turns a broadcast channel into a stream for an actor, which also reports missed items.
+//! Turns a broadcast channel into a stream for an actor. The stream also reports when items were missed.
 
 use std::sync::Arc;
 
@@ -35,20 +35,20 @@ mod tests {
     #[tokio::test]
     async fn a_receiver_is_notified_of_missed_items() {
         let (sender, receiver) = broadcast::channel::<Arc<[u8]>>(2);
-        let mut heard = following(receiver).map(|heard| match heard {
+        let mut received = following(receiver).map(|received| match received {
             Followed::Next(items) => items.to_vec(),
             Followed::Missed => vec![],
         });
         for items in [&[1, 2][..], &[]] {
             sender.send(items.into()).expect("the receiver exists");
-            assert_eq!(heard.next().await, Some(items.to_vec()));
+            assert_eq!(received.next().await, Some(items.to_vec()));
         }
         for item in 3..7 {
             sender.send([item].into()).expect("the receiver exists");
         }
-        assert_eq!(heard.next().await, Some(vec![]));
-        assert_eq!(heard.next().await, Some(vec![5]));
+        assert_eq!(received.next().await, Some(vec![]));
+        assert_eq!(received.next().await, Some(vec![5]));
         drop(sender);
-        assert_eq!(heard.collect::<Vec<_>>().await, [[6]]);
+        assert_eq!(received.collect::<Vec<_>>().await, [[6]]);
     }
 }

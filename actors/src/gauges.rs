@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counted since the start of the node.
+/// Counters that start at zero when the node starts.
 #[derive(Debug, Default)]
 pub struct Gauges {
     pub(crate) evaluations: AtomicU64,
@@ -13,20 +13,20 @@ pub struct Gauges {
     pub(crate) subscriptions_cut: AtomicU64,
 }
 
-/// Counted since the start of the node.
+/// The values of the actors' counters, which start at zero when the node starts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Evaluations of steps and outputs.
     pub evaluations: u64,
     /// Proposed `AdvanceTime` commands.
     pub alarms: u64,
-    /// Work that nothing can wake. Anything but 0 is a bug.
+    /// Deadlocked work that was detected. A value above 0 indicates a bug.
     pub stuck: u64,
-    /// Tasks, cancels and messages sent to components.
+    /// Tasks, cancellations and messages sent to components.
     pub deliveries: u64,
-    /// Sessions cut because the component read too slowly.
+    /// Sessions that were ended because the component read too slowly.
     pub sessions_cut: u64,
-    /// Subscriptions cut because the subscriber read too slowly.
+    /// Subscriptions that were ended because the subscriber read too slowly.
     pub subscriptions_cut: u64,
 }
 

@@ -1,6 +1,6 @@
-//! The actors of a node: they carry out the effects of the replicated state, such as deliveries, timers and
-//! evaluations.
-//! Consensus, disk and HTTP are elsewhere; the state is behind the trait [`ReplicatedState`].
+//! The actors of a node. They carry out the effects of the replicated state, such as deliveries, timers and
+//! evaluations. They access the state only through [`ReplicatedState`], so they do not depend on Raft,
+//! storage or HTTP.
 
 mod component_coordinator;
 mod following;

@@ -9,20 +9,20 @@ use tokio::runtime::Handle;
 pub struct Options {
     /// The multi-threaded runtime for all work except the actors' message handlers.
     pub runtime: Handle,
-    /// The most queued proposals; further ones fail with `Overloaded`.
+    /// The maximum number of queued proposals. Further proposals fail with `Overloaded`.
     pub proposals_waiting_max: usize,
-    /// Concurrent calls of [`ReplicatedState::submit`](crate::ReplicatedState::submit).
+    /// The maximum number of concurrent calls of [`ReplicatedState::submit`](crate::ReplicatedState::submit).
     pub submits_in_flight_max: usize,
-    /// After this time, the outcome of a proposal is `Unknown`.
+    /// A proposal that is not answered within this time fails with `Unknown`.
     pub proposal_deadline: Duration,
-    /// The most sessions on this node.
+    /// The maximum number of sessions on this node.
     pub sessions_max: usize,
-    /// The most queued orders for one polling component.
+    /// The maximum number of queued orders for one polling component.
     pub poll_orders_max: usize,
-    /// The most queued events for one subscriber; a subscription beyond it is cut. The events are shared
-    /// between subscribers. One log entry with many commands must not exceed it.
+    /// The maximum number of queued events for one subscriber. If the queue overflows, the subscription ends,
+    /// so the limit must cover all events of a large log entry. Subscribers share the events in memory.
     pub subscriber_events_max: usize,
-    /// The most subscriptions on this node.
+    /// The maximum number of subscriptions on this node.
     pub subscriptions_max: usize,
     /// The time that an actor has to answer a health check.
     pub health_check_deadline: Duration,
@@ -30,15 +30,15 @@ pub struct Options {
     pub watchdog_interval: Duration,
     /// The interval between checks of this node's sessions.
     pub session_check_interval: Duration,
-    /// The limit for a graceful shutdown.
+    /// The time limit for a graceful shutdown.
     pub shutdown_deadline: Duration,
     pub replied: ReplyListener,
 }
 
 type Listen = dyn Fn(&ComponentId, Duration) + Send + Sync;
 
-/// Called with the time that a component connected to this node took to reply to a message. It runs in the
-/// task that waited for the reply.
+/// A callback that receives the response time whenever a component on this node replies to a message. The
+/// callback runs in the task that waited for the reply.
 #[derive(Clone)]
 pub struct ReplyListener(Arc<Listen>);
 
@@ -48,7 +48,7 @@ impl ReplyListener {
         ReplyListener(Arc::new(listen))
     }
 
-    pub(crate) fn tell(&self, component: &ComponentId, took: Duration) {
+    pub(crate) fn notify(&self, component: &ComponentId, took: Duration) {
         (self.0)(component, took);
     }
 }

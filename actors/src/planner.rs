@@ -1,6 +1,5 @@
-//! Computes the next time of each schedule, on the leader, and proposes it.
-//! It has no state of its own: missed work stays outstanding in the replicated state, which rejects late and
-//! duplicate plans.
+//! Runs on the leader and proposes the next start time of each schedule. The planner needs no state of its
+//! own. The replicated state records which schedules need a plan, and rejects late and duplicate plans.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,9 +11,9 @@ use orc_workflow::calendar::Calendar;
 
 use crate::{proposer::ProposerHandle, seam::ReplicatedState};
 
-/// The most concurrent plans.
-const UNDER_WAY_MAX: usize = 64;
-/// The most missed times that are counted one by one.
+/// The maximum number of schedules that are planned concurrently.
+const IN_FLIGHT_MAX: usize = 64;
+/// Missed start times are counted only up to this number.
 const COUNTED_MAX: u64 = 10_000;
 /// The pause before a rejected or abandoned plan is computed again.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -26,9 +25,9 @@ pub(crate) struct Planner {
 }
 
 impl Planner {
-    pub(crate) async fn run(self, mut leads: watch::Receiver<bool>) {
+    pub(crate) async fn run(self, mut is_leader: watch::Receiver<bool>) {
         loop {
-            if leads.wait_for(|leads| *leads).await.is_err() {
+            if is_leader.wait_for(|is_leader| *is_leader).await.is_err() {
                 return;
             }
             let mut effects = self.state.effects();
@@ -36,11 +35,11 @@ impl Planner {
             let mut all_planned = self.plan_all(&outstanding).await;
             while all_planned {
                 all_planned = tokio::select! {
-                    changed = leads.changed() => match changed {
+                    changed = is_leader.changed() => match changed {
                         Ok(()) => false,
                         Err(_) => return,
                     },
-                    heard = effects.recv() => match heard {
+                    received = effects.recv() => match received {
                         Ok(effects) => !effects.is_empty() && self.plan_all(&effects).await,
                         Err(RecvError::Lagged(_)) => false,
                         Err(RecvError::Closed) => return,
@@ -50,8 +49,8 @@ impl Planner {
         }
     }
 
-    /// Returns false if a plan was abandoned because this node was not the leader. That may be for a moment
-    /// only, so the outstanding plans must be read again.
+    /// Returns false if a plan was abandoned because this node was not the leader. The node may become the
+    /// leader again immediately, so the caller must reload the outstanding plans.
     async fn plan_all(&self, effects: &[Effect]) -> bool {
         let schedules = effects.iter().filter_map(|effect| match effect {
             Effect::PlanSchedule { schedule } => Some(schedule),
@@ -63,7 +62,7 @@ impl Planner {
             | Effect::CloseSession { .. } => None,
         });
         let planned = stream::iter(schedules).map(|schedule| self.plan(schedule));
-        planned.buffer_unordered(UNDER_WAY_MAX).all(|planned| async move { planned }).await
+        planned.buffer_unordered(IN_FLIGHT_MAX).all(|planned| async move { planned }).await
     }
 
     async fn plan(&self, id: &ScheduleId) -> bool {
@@ -78,7 +77,8 @@ impl Planner {
             };
             let outcome = self.proposer.decide(plan, || leadership.borrow().is_leader).await;
             match outcome.map(|outcome| outcome.result) {
-                // The schedule was changed or deleted. A change requests a new plan.
+                // These rejections mean that the schedule was changed or deleted. A change triggers a new
+                // plan.
                 Some(Ok(_) | Err(Rejection::PlanNotAwaited { .. } | Rejection::ScheduleUnknown { .. })) => {
                     return true;
                 }
@@ -95,7 +95,7 @@ impl Planner {
     }
 }
 
-/// Computes the next time that can still start a run, and the number of missed times before it.
+/// Computes the next start time that has not been missed, and counts the missed start times before it.
 fn plan(schedule: &Schedule, now: Timestamp) -> Option<Command> {
     let spec = &schedule.spec;
     let calendar = Calendar::new(&spec.cron, &spec.timezone).ok()?;

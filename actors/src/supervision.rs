@@ -1,5 +1,5 @@
-//! The messages that every actor handles, and the restart of dead actors. A panic in a handler ends an actix
-//! actor for good; actix's `Supervisor` does not restart it.
+//! Restarts dead actors and defines the messages that every actor handles. The `Supervisor` of actix is not
+//! enough, because it does not restart an actor after a panic in a handler.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,8 +9,8 @@ use tokio::sync::Semaphore;
 
 use crate::seam::Leadership;
 
-/// Calls an actor periodically. After a suspension of the machine it calls once, where `run_interval` would
-/// catch up on every missed call.
+/// Calls an actor periodically. Unlike `run_interval`, this function does not catch up on calls that were
+/// missed while the machine was suspended.
 pub(crate) fn every<A>(ctx: &mut Context<A>, pause: Duration, call: fn(&mut A, &mut Context<A>))
 where
     A: Actor<Context = Context<A>>,
@@ -33,56 +33,60 @@ pub(crate) struct Stop;
 /// Notifies an actor of the current leadership.
 #[derive(Message, Clone, Copy)]
 #[rtype(result = "()")]
-pub(crate) struct Leads(pub(crate) Leadership);
+pub(crate) struct LeadershipChanged(pub(crate) Leadership);
 
 /// The addresses of a running actor.
-struct Link {
+struct Addresses {
     ping: Recipient<Ping>,
     stop: Recipient<Stop>,
-    leads: Option<Recipient<Leads>>,
+    on_leadership: Option<Recipient<LeadershipChanged>>,
 }
 
 /// An actor that the orchestrator keeps running.
-pub(crate) struct Member {
+pub(crate) struct SupervisedActor {
     pub(crate) name: &'static str,
-    start: Box<dyn Fn() -> Link>,
-    link: Option<Link>,
-    told: Option<Leadership>,
+    start: Box<dyn Fn() -> Addresses>,
+    addresses: Option<Addresses>,
+    notified: Option<Leadership>,
     pub(crate) restarts: u64,
 }
 
-/// An actor that is notified of leadership changes.
-pub(crate) fn leader_only<A>(name: &'static str, make: impl Fn() -> A + 'static) -> Member
+/// Supervises an actor that is notified of leadership changes.
+pub(crate) fn with_leadership<A>(name: &'static str, make: impl Fn() -> A + 'static) -> SupervisedActor
 where
-    A: Actor<Context = Context<A>> + Handler<Ping> + Handler<Stop> + Handler<Leads>,
+    A: Actor<Context = Context<A>> + Handler<Ping> + Handler<Stop> + Handler<LeadershipChanged>,
 {
     let start = move || {
         let address = make().start();
-        let leads = Some(address.clone().recipient());
-        Link { ping: address.clone().recipient(), stop: address.recipient(), leads }
+        let on_leadership = Some(address.clone().recipient());
+        Addresses { ping: address.clone().recipient(), stop: address.recipient(), on_leadership }
     };
-    Member { name, start: Box::new(start), link: None, told: None, restarts: 0 }
+    SupervisedActor { name, start: Box::new(start), addresses: None, notified: None, restarts: 0 }
 }
 
-/// An actor that callers reach through a [`ActorRef`].
-pub(crate) fn behind<A>(name: &'static str, actor: ActorRef<A>, make: impl Fn() -> A + 'static) -> Member
+/// Supervises an actor that callers reach through an [`ActorRef`].
+pub(crate) fn with_address<A>(
+    name: &'static str,
+    actor: ActorRef<A>,
+    make: impl Fn() -> A + 'static,
+) -> SupervisedActor
 where
     A: Actor<Context = Context<A>> + Handler<Ping> + Handler<Stop>,
 {
     let start = move || {
         let address = make().start();
         actor.set_address(address.clone());
-        Link { ping: address.clone().recipient(), stop: address.recipient(), leads: None }
+        Addresses { ping: address.clone().recipient(), stop: address.recipient(), on_leadership: None }
     };
-    Member { name, start: Box::new(start), link: None, told: None, restarts: 0 }
+    SupervisedActor { name, start: Box::new(start), addresses: None, notified: None, restarts: 0 }
 }
 
-impl Member {
+impl SupervisedActor {
     /// Starts the actor if it is not running, and notifies it if the leadership has changed.
-    pub(crate) fn keep(&mut self, leadership: Leadership) {
-        let alive = self.link.as_ref().is_some_and(|link| link.ping.connected());
+    pub(crate) fn supervise(&mut self, leadership: Leadership) {
+        let alive = self.addresses.as_ref().is_some_and(|addresses| addresses.ping.connected());
         if !alive {
-            if self.link.is_some() {
+            if self.addresses.is_some() {
                 self.restarts += 1;
                 tracing::error!(
                     actor = self.name,
@@ -90,27 +94,27 @@ impl Member {
                     "an actor ended unexpectedly: restarting it"
                 );
             }
-            self.link = Some((self.start)());
-            self.told = None;
+            self.addresses = Some((self.start)());
+            self.notified = None;
         }
-        let leads = self.link.as_ref().and_then(|link| link.leads.as_ref());
-        if self.told != Some(leadership)
-            && let Some(leads) = leads
+        let on_leadership = self.addresses.as_ref().and_then(|addresses| addresses.on_leadership.as_ref());
+        if self.notified != Some(leadership)
+            && let Some(on_leadership) = on_leadership
             // If the mailbox is full, the next round tries again.
-            && leads.try_send(Leads(leadership)).is_ok()
+            && on_leadership.try_send(LeadershipChanged(leadership)).is_ok()
         {
-            self.told = Some(leadership);
+            self.notified = Some(leadership);
         }
     }
 
     /// Resolves to true if the actor answers.
     pub(crate) fn ping(&self) -> Option<impl Future<Output = bool> + use<>> {
-        let answer = self.link.as_ref()?.ping.send(Ping);
+        let answer = self.addresses.as_ref()?.ping.send(Ping);
         Some(async move { answer.await.is_ok() })
     }
 
     pub(crate) fn stop(&mut self) -> Option<impl Future<Output = ()> + use<>> {
-        let answer = self.link.take()?.stop.send(Stop);
+        let answer = self.addresses.take()?.stop.send(Stop);
         Some(async move {
             if let Err(error) = answer.await {
                 tracing::debug!(%error, "an actor had ended before it was stopped");
@@ -119,19 +123,19 @@ impl Member {
     }
 }
 
-/// The most concurrent messages to one actor.
+/// The maximum number of concurrent messages to one actor.
 const MESSAGES_MAX: usize = 256;
 
-/// The address of an actor that may be restarted. At most [`MESSAGES_MAX`] callers use it at once, because
-/// every clone of an `Addr` adds a slot to the mailbox's limit.
+/// The address of an actor that may be restarted. A semaphore admits at most [`MESSAGES_MAX`] concurrent
+/// callers. The mailbox limit alone is not enough, because every clone of an `Addr` gets an extra slot.
 pub(crate) struct ActorRef<A: Actor> {
     address: Arc<RwLock<Option<Addr<A>>>>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl<A: Actor> Clone for ActorRef<A> {
     fn clone(&self) -> Self {
-        ActorRef { address: self.address.clone(), places: self.places.clone() }
+        ActorRef { address: self.address.clone(), permits: self.permits.clone() }
     }
 }
 
@@ -142,7 +146,7 @@ pub struct NoAnswer;
 
 impl<A: Actor> ActorRef<A> {
     pub(crate) fn new() -> Self {
-        ActorRef { address: Arc::default(), places: Arc::new(Semaphore::new(MESSAGES_MAX)) }
+        ActorRef { address: Arc::default(), permits: Arc::new(Semaphore::new(MESSAGES_MAX)) }
     }
 
     pub(crate) fn set_address(&self, address: Addr<A>) {
@@ -158,18 +162,18 @@ impl<A: Actor> ActorRef<A> {
         A: Handler<M>,
         A::Context: ToEnvelope<A, M>,
     {
-        let place = self.places.clone().try_acquire_owned().map_err(|_| NoAnswer)?;
+        let permit = self.permits.clone().try_acquire_owned().map_err(|_| NoAnswer)?;
         let actor = self.clone();
         let asked = tokio::spawn(async move {
-            let _place = place;
-            let answer = async { actor.opened().await.send(message).await.map_err(|_| NoAnswer) };
+            let _permit = permit;
+            let answer = async { actor.wait_for_address().await.send(message).await.map_err(|_| NoAnswer) };
             tokio::time::timeout(within, answer).await.map_err(|_| NoAnswer)?
         });
         asked.await.map_err(|_| NoAnswer)?
     }
 
     /// Waits until the actor runs.
-    async fn opened(&self) -> Addr<A> {
+    async fn wait_for_address(&self) -> Addr<A> {
         loop {
             let address = self.address.read().clone();
             if let Some(address) = address.filter(Addr::connected) {
@@ -210,7 +214,7 @@ mod tests {
             }
             assert_eq!(actor.send(Ping, WITHIN).await, Err(NoAnswer), "the mailbox is full");
             let all_back = async {
-                while actor.places.available_permits() < MESSAGES_MAX {
+                while actor.permits.available_permits() < MESSAGES_MAX {
                     tokio::task::yield_now().await;
                 }
             };

@@ -1,6 +1,6 @@
-//! The timer of the cluster, on the leader. It proposes `AdvanceTime` when the earliest deadline in the state
-//! is due, and runs the planner of schedules. It also searches for work that nothing can wake, which would be
-//! a bug, and reports it.
+//! The timer of the cluster, which runs on the leader. It proposes `AdvanceTime` when the earliest deadline
+//! in the state is due, and runs the schedule planner. It also reports deadlocked work, which would indicate
+//! a bug.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,16 +13,15 @@ use crate::{
     planner::Planner,
     proposer::ProposerHandle,
     seam::ReplicatedState,
-    supervision::{Leads, Ping, Stop},
+    supervision::{LeadershipChanged, Ping, Stop},
 };
 
-/// The longest sleep. More distant deadlines are checked again, because the cluster's clock may have run
-/// ahead.
+/// The timer wakes at least this often, because the cluster's clock may jump ahead.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 pub struct TaskScheduler {
     clock: Clock,
-    leads: watch::Sender<bool>,
+    is_leader: watch::Sender<bool>,
 }
 
 #[derive(Clone)]
@@ -39,13 +38,13 @@ impl TaskScheduler {
         gauges: Arc<Gauges>,
     ) -> Self {
         let clock = Clock { state, proposer, gauges };
-        TaskScheduler { clock, leads: watch::Sender::new(false) }
+        TaskScheduler { clock, is_leader: watch::Sender::new(false) }
     }
 
-    /// Searches for stuck work at the interval in the cluster's settings, on the leader.
+    /// Schedules the next search for deadlocked work. Only the leader searches, at the configured interval.
     fn sweep_later(&mut self, ctx: &mut Context<Self>) {
         ctx.run_later(self.clock.state.config().deadlock_interval, |scheduler, ctx| {
-            if *scheduler.leads.borrow() {
+            if *scheduler.is_leader.borrow() {
                 ctx.spawn(scheduler.clock.clone().sweep().into_actor(scheduler));
             }
             scheduler.sweep_later(ctx);
@@ -54,11 +53,11 @@ impl TaskScheduler {
 }
 
 impl Clock {
-    async fn run(self, mut leads: watch::Receiver<bool>) {
+    async fn run(self, mut is_leader: watch::Receiver<bool>) {
         let mut due = self.state.next_due();
         loop {
-            if !*leads.borrow_and_update() {
-                if leads.changed().await.is_err() {
+            if !*is_leader.borrow_and_update() {
+                if is_leader.changed().await.is_err() {
                     return;
                 }
                 continue;
@@ -72,13 +71,13 @@ impl Clock {
             let sleep = next.map_or(SLEEP_MAX, |at| at.since(now).min(SLEEP_MAX));
             tokio::select! {
                 changed = due.changed() => if changed.is_err() { return },
-                changed = leads.changed() => if changed.is_err() { return },
+                changed = is_leader.changed() => if changed.is_err() { return },
                 () = tokio::time::sleep(sleep) => {}
             }
         }
     }
 
-    /// Reports work that nothing can wake, if the set has changed.
+    /// Reports deadlocked work, unless nothing has changed since the last report.
     async fn sweep(self) {
         let Some(found) = self.state.new_stuck_report().await else { return };
         for work in &found {
@@ -90,8 +89,7 @@ impl Clock {
         }
     }
 
-    /// Proposes once and then waits for the state to change, so that one deadline is not proposed in a busy
-    /// loop.
+    /// Proposes `AdvanceTime`, then waits for the next deadline to change. The wait prevents a busy loop.
     async fn advance(&self, due: &mut watch::Receiver<Option<Timestamp>>) {
         count(&self.gauges.alarms);
         let pause = match self.proposer.propose(Command::AdvanceTime).await {
@@ -101,7 +99,7 @@ impl Clock {
                 Duration::from_millis(100)
             }
         };
-        // Continue after the pause in any case: the command may not have been committed.
+        // The wait needs a timeout, because the command may not have been committed.
         let _ = tokio::time::timeout(pause, due.changed()).await;
     }
 }
@@ -110,18 +108,18 @@ impl Actor for TaskScheduler {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
-        ctx.spawn(self.clock.clone().run(self.leads.subscribe()).into_actor(self));
+        ctx.spawn(self.clock.clone().run(self.is_leader.subscribe()).into_actor(self));
         self.sweep_later(ctx);
         let planner = Planner { state: self.clock.state.clone(), proposer: self.clock.proposer.clone() };
-        ctx.spawn(planner.run(self.leads.subscribe()).into_actor(self));
+        ctx.spawn(planner.run(self.is_leader.subscribe()).into_actor(self));
     }
 }
 
-impl Handler<Leads> for TaskScheduler {
+impl Handler<LeadershipChanged> for TaskScheduler {
     type Result = ();
 
-    fn handle(&mut self, Leads(leadership): Leads, _: &mut Self::Context) {
-        self.leads.send_replace(leadership.is_leader);
+    fn handle(&mut self, LeadershipChanged(leadership): LeadershipChanged, _: &mut Self::Context) {
+        self.is_leader.send_replace(leadership.is_leader);
     }
 }
 

@@ -1,6 +1,5 @@
-//! Carries out what runs request from the leader: it evaluates expressions, sends messages, and proposes the
-//! results.
-//! After a restart or a lag it reads the outstanding requests from the state again.
+//! Evaluates expressions and sends messages on behalf of runs, and proposes the results. This actor works
+//! only on the leader. If it restarts or misses effects, it reloads the outstanding requests from the state.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -26,24 +25,27 @@ use crate::{
     gauges::{Gauges, count},
     proposer::ProposerHandle,
     seam::{Effects, ReplicatedState},
-    supervision::{Leads, Ping, Stop},
+    supervision::{LeadershipChanged, Ping, Stop},
 };
 
-/// The most concurrent evaluations. Most of them wait for the log.
+/// The maximum number of concurrent evaluations. An evaluation spends most of its time waiting for its result
+/// to be committed.
 const EVALUATIONS_MAX: usize = 256;
-/// The most concurrent evaluations that are repeated because a state key they had read has changed. One at a
-/// time, each sees what the previous one wrote.
+/// An evaluation is repeated if a state key changes after the evaluation has read it. Repeated evaluations
+/// run one at a time, so that they do not conflict with each other.
 const CONFLICTED_EVALUATIONS_MAX: usize = 1;
-/// The most concurrent messages. Most of them wait for a component.
+/// The maximum number of concurrent messages. A message spends most of its time waiting for the component's
+/// reply.
 const MESSAGES_MAX: usize = 1_000;
-/// The most queued requests of one kind. Further ones stay in the state and are read from there later.
+/// The maximum number of queued requests of one kind. Further requests stay in the state and are read from
+/// there later.
 const WAITING_MAX: usize = 10_000;
 /// The timeout of a reply if the step does not set one.
 const REPLY_WITHIN: Duration = Duration::from_secs(30);
 
 const REPLY_BYTES_MAX: usize = 1 << 20;
-/// The pause before the outstanding requests are read again after one was abandoned.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// After a request is abandoned, the actor waits this long and then reloads the outstanding requests.
+const RELOAD_AFTER: Duration = Duration::from_secs(1);
 
 /// A request from a run to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,13 +58,13 @@ enum Awaited {
 #[derive(Default)]
 struct Backlog {
     waiting: VecDeque<Awaited>,
-    under_way: usize,
+    in_flight: usize,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Lane {
     Evaluations,
-    Disputed,
+    Conflicted,
     Messages,
 }
 
@@ -75,12 +77,13 @@ pub struct WorkflowManager {
     coordinator: CoordinatorHandle,
     gauges: Arc<Gauges>,
     processors: Arc<Semaphore>,
-    leads: bool,
+    is_leader: bool,
     evaluations: Backlog,
-    disputed: Backlog,
+    conflicted: Backlog,
     messages: Backlog,
     known: BTreeSet<Awaited>,
-    /// Effects were missed or did not fit; the state must be read when there is room.
+    /// Whether effects were missed or a queue has overflowed. If so, the requests are reloaded from the state
+    /// when the queues are empty.
     missed: bool,
     reading: bool,
 }
@@ -99,9 +102,9 @@ impl WorkflowManager {
             coordinator,
             gauges,
             processors: Arc::new(Semaphore::new(processors)),
-            leads: false,
+            is_leader: false,
             evaluations: Backlog::default(),
-            disputed: Backlog::default(),
+            conflicted: Backlog::default(),
             messages: Backlog::default(),
             known: BTreeSet::new(),
             missed: false,
@@ -112,20 +115,20 @@ impl WorkflowManager {
     fn backlog(&mut self, lane: Lane) -> &mut Backlog {
         match lane {
             Lane::Evaluations => &mut self.evaluations,
-            Lane::Disputed => &mut self.disputed,
+            Lane::Conflicted => &mut self.conflicted,
             Lane::Messages => &mut self.messages,
         }
     }
 
-    /// The next request of a lane, unless the lane is at its limit.
+    /// Takes the next queued request of a lane, unless the lane has reached its concurrency limit.
     fn next(&mut self, lane: Lane) -> Option<Awaited> {
         let backlog = self.backlog(lane);
         let max = match lane {
             Lane::Evaluations => EVALUATIONS_MAX,
-            Lane::Disputed => CONFLICTED_EVALUATIONS_MAX,
+            Lane::Conflicted => CONFLICTED_EVALUATIONS_MAX,
             Lane::Messages => MESSAGES_MAX,
         };
-        if backlog.under_way < max { backlog.waiting.pop_front() } else { None }
+        if backlog.in_flight < max { backlog.waiting.pop_front() } else { None }
     }
 
     fn take(&mut self, effects: &[Effect]) {
@@ -148,13 +151,13 @@ impl WorkflowManager {
     }
 
     fn work(&mut self, ctx: &mut Context<Self>) {
-        for lane in [Lane::Evaluations, Lane::Disputed, Lane::Messages] {
+        for lane in [Lane::Evaluations, Lane::Conflicted, Lane::Messages] {
             while let Some(awaited) = self.next(lane) {
                 self.start(awaited, lane, ctx);
             }
         }
         let idle = self.evaluations.waiting.is_empty() && self.messages.waiting.is_empty();
-        if self.missed && idle && !self.reading && self.leads {
+        if self.missed && idle && !self.reading && self.is_leader {
             self.read_state(ctx);
         }
     }
@@ -164,7 +167,7 @@ impl WorkflowManager {
         let outstanding = self.state.outstanding();
         ctx.spawn(outstanding.into_actor(self).map(|effects, manager, ctx| {
             manager.reading = false;
-            if manager.leads {
+            if manager.is_leader {
                 manager.take(&effects);
                 manager.work(ctx);
             }
@@ -173,8 +176,8 @@ impl WorkflowManager {
 
     fn start(&mut self, awaited: Awaited, lane: Lane, ctx: &mut Context<Self>) {
         let command = match awaited {
-            Awaited::Evaluation(run, point) => self.family(run).map(|family| {
-                let evaluated = self.evaluate(family, point);
+            Awaited::Evaluation(run, point) => self.family(run).map(|(family, read)| {
+                let evaluated = self.evaluate(family, read, point);
                 futures::future::Either::Left(async move {
                     let evaluation = evaluated.await;
                     Command::RecordEvaluation { run, point, evaluation }
@@ -189,11 +192,11 @@ impl WorkflowManager {
             }),
         };
         let Some(command) = command else {
-            // The run has ended since.
+            // The run has ended in the meantime.
             self.known.remove(&awaited);
             return;
         };
-        self.backlog(lane).under_way += 1;
+        self.backlog(lane).in_flight += 1;
         let (state, proposer) = (self.state.clone(), self.proposer.clone());
         let decided = async move {
             let command = command.await;
@@ -201,18 +204,18 @@ impl WorkflowManager {
             proposer.decide(command, || leadership.borrow().is_leader).await
         };
         ctx.spawn(decided.into_actor(self).map(move |outcome, manager, ctx| {
-            manager.backlog(lane).under_way -= 1;
+            manager.backlog(lane).in_flight -= 1;
             let is_decided = outcome.as_ref().is_some_and(|outcome| outcome.result.is_ok());
             if is_decided && manager.is_still_awaited(awaited) {
-                manager.disputed.waiting.push_back(awaited);
+                manager.conflicted.waiting.push_back(awaited);
             } else {
                 manager.known.remove(&awaited);
             }
             manager.work(ctx);
             if outcome.is_none() {
-                // Abandoned because this node was not the leader. That may be for a moment without a
-                // notification, so read the outstanding requests again.
-                ctx.run_later(LOOK_AGAIN, |manager, ctx| {
+                // The request was abandoned because this node was not the leader. The actor may not be
+                // notified of a brief loss of leadership, so it reloads the outstanding requests.
+                ctx.run_later(RELOAD_AFTER, |manager, ctx| {
                     manager.missed = true;
                     manager.work(ctx);
                 });
@@ -228,7 +231,8 @@ impl WorkflowManager {
         step.is_some_and(|step| step.status == StepStatus::Evaluating && step.output.is_none())
     }
 
-    /// Returns a run and its ancestors of the same definition; none if one of them has ended.
+    /// Returns a run and those of its ancestors that share its definition. Returns `None` if any of these
+    /// runs has ended.
     fn family(&self, run: RunId) -> Option<(Family, ReadKeyVersions)> {
         let (state, read) = (self.state.clone(), ReadKeyVersions::default());
         let keys = read.clone();
@@ -244,7 +248,8 @@ impl WorkflowManager {
 
     fn evaluate(
         &self,
-        (family, read): (Family, ReadKeyVersions),
+        family: Family,
+        read: ReadKeyVersions,
         point: EvalPoint,
     ) -> impl Future<Output = Evaluation> + use<> {
         let counts_versions = writes_state(&family, point) && self.state.rules() >= Rules::V1;
@@ -252,9 +257,9 @@ impl WorkflowManager {
         let (state, gauges) = (self.state.clone(), self.gauges.clone());
         async move {
             let id = family.runs[0].id;
-            let place = processors.acquire_owned().await;
+            let permit = processors.acquire_owned().await;
             let found = orc_runtime::blocking(move || {
-                let _place = place;
+                let _permit = permit;
                 evaluate(&family, point)
             });
             let evaluation = match found.await {
@@ -273,18 +278,19 @@ impl WorkflowManager {
         }
     }
 
-    /// Returns the message of a step and the time left for its reply; none if the step does not await one.
-    fn request(&self, run: RunId, place: StepIx) -> Option<(Json, Duration)> {
+    /// Returns the message of a step and the time left for its reply. Returns `None` if the step does not
+    /// await a reply.
+    fn request(&self, run: RunId, index: StepIx) -> Option<(Json, Duration)> {
         let run = self.state.run(&run)?;
-        let step = run.steps.get(usize::from(place))?;
+        let step = run.steps.get(usize::from(index))?;
         let Some(Work::Message(request)) = step.work.as_deref() else { return None };
         let left = step.wakes_at.map_or(REPLY_WITHIN, |until| until.since(self.state.now()));
         Some((request.clone(), left.max(Duration::from_millis(1))))
     }
 }
 
-/// Whether the evaluation is for a step that can write state keys, with values computed from the keys it
-/// read.
+/// Whether the evaluation belongs to a `state` step. Such a step can write values that depend on the keys it
+/// has read.
 fn writes_state(family: &Family, point: EvalPoint) -> bool {
     let EvalPoint::Step(step) = point else { return false };
     let steps = family.definition.block(family.runs[0].block);
@@ -300,7 +306,8 @@ struct Request {
     payload: Option<Box<serde_json::value::RawValue>>,
 }
 
-/// Sends to one component and returns its reply, or to all and returns all replies.
+/// Sends a message to the named component and returns its reply. If no component is named, broadcasts the
+/// message and returns all replies.
 async fn send(coordinator: &CoordinatorHandle, request: &Json, within: Duration) -> Result<Json, Failure> {
     let unsendable = |why: String| Failure::new("MESSAGE_UNSENDABLE", why);
     let request: Request =
@@ -313,7 +320,7 @@ async fn send(coordinator: &CoordinatorHandle, request: &Json, within: Duration)
             coordinator.send(&component, message).await.map_err(|error| failure(&error))
         }
         None => {
-            let said = coordinator.broadcast(message).await;
+            let replies = coordinator.broadcast(message).await;
             let entry = |(component, reply): (ComponentId, Result<Json, MessageError>)| {
                 let name = serde_json::Value::from(component.as_str());
                 match reply {
@@ -326,13 +333,13 @@ async fn send(coordinator: &CoordinatorHandle, request: &Json, within: Duration)
                     }
                 }
             };
-            let responses: Vec<String> = said.into_iter().map(entry).collect();
+            let responses: Vec<String> = replies.into_iter().map(entry).collect();
             Ok(Json::from(format!("{{\"responses\":[{}]}}", responses.join(","))))
         }
     }
 }
 
-/// Limits the reply: the replies of all components together may not fit into a log entry.
+/// Rejects an oversized reply. The combined replies to a broadcast might not fit into a log entry.
 fn within_limit(reply: Json) -> Result<Json, Failure> {
     match reply.as_str().len() {
         0..=REPLY_BYTES_MAX => Ok(reply),
@@ -367,11 +374,11 @@ impl Actor for WorkflowManager {
 }
 
 impl StreamHandler<Followed<Effects>> for WorkflowManager {
-    fn handle(&mut self, heard: Followed<Effects>, ctx: &mut Self::Context) {
-        if !self.leads {
+    fn handle(&mut self, received: Followed<Effects>, ctx: &mut Self::Context) {
+        if !self.is_leader {
             return;
         }
-        match heard {
+        match received {
             Followed::Next(effects) => self.take(&effects),
             Followed::Missed => {
                 tracing::warn!("effects were missed: reading the outstanding work from the state");
@@ -386,18 +393,18 @@ impl StreamHandler<Followed<Effects>> for WorkflowManager {
     }
 }
 
-impl Handler<Leads> for WorkflowManager {
+impl Handler<LeadershipChanged> for WorkflowManager {
     type Result = ();
 
-    fn handle(&mut self, Leads(leadership): Leads, ctx: &mut Self::Context) {
-        let began = leadership.is_leader && !self.leads;
-        self.leads = leadership.is_leader;
+    fn handle(&mut self, LeadershipChanged(leadership): LeadershipChanged, ctx: &mut Self::Context) {
+        let began = leadership.is_leader && !self.is_leader;
+        self.is_leader = leadership.is_leader;
         if began {
             self.missed = true;
             self.work(ctx);
-        } else if !self.leads {
+        } else if !self.is_leader {
             self.evaluations.waiting.clear();
-            self.disputed.waiting.clear();
+            self.conflicted.waiting.clear();
             self.messages.waiting.clear();
             self.known.clear();
         }

@@ -1,6 +1,6 @@
-//! The periodic check of this node's sessions: it ends silent ones, repairs differences between the
-//! replicated state and this node, and closes drained ones. On the leader it also ends the sessions of silent
-//! nodes.
+//! The periodic check of this node's sessions. The check ends silent and drained sessions, and repairs
+//! differences between this node's sessions and the replicated state. On the leader, it also ends the
+//! sessions of nodes that have stopped responding.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,8 +20,8 @@ use super::{
     session::{Kind, Session},
 };
 
-/// A stopping node that heard nothing from others for this long does not wait for them.
-const SILENCE: Duration = Duration::from_secs(1);
+/// During a shutdown, another node counts as unreachable if it has not responded for this long.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(1);
 
 impl SessionRegistry {
     pub(super) fn check_sessions(self: &Arc<Self>) {
@@ -29,8 +29,8 @@ impl SessionRegistry {
         let sessions = self.sessions.lock().all();
         let awake_for = self.state.awake_for();
         for session in &sessions {
-            if !self.is_silent(session, awake_for, &config) {
-                self.compare(session);
+            if !self.end_if_silent(session, awake_for, &config) {
+                self.reconcile(session);
                 self.deliver_durable(session);
                 self.expire_heartbeats(session, awake_for);
             }
@@ -40,7 +40,8 @@ impl SessionRegistry {
         self.poll_sessions.remove_ended_polls();
     }
 
-    /// Records requests that timed out in the log, as one event per component and check, with their number.
+    /// Proposes one event for each component whose requests have timed out since the last check. The event
+    /// contains the number of timeouts.
     fn report_timeouts(&self) {
         for (component, count) in std::mem::take(&mut *self.timeouts.lock()) {
             let message = format!("component {component} did not reply in time").into();
@@ -55,8 +56,8 @@ impl SessionRegistry {
         }
     }
 
-    /// Ends the session if the component has been silent for too long.
-    fn is_silent(
+    /// Ends the session and returns true if the component has been silent for too long.
+    fn end_if_silent(
         self: &Arc<Self>,
         session: &Arc<Session>,
         awake_for: Duration,
@@ -77,8 +78,8 @@ impl SessionRegistry {
         true
     }
 
-    /// Expires attempts whose heartbeat is overdue. While a session is lost, its attempts are not checked;
-    /// their time starts again with the next session.
+    /// Expires attempts whose heartbeat is overdue. The attempts of a lost session are not checked. Their
+    /// heartbeat timeout restarts when the component reconnects.
     fn expire_heartbeats(self: &Arc<Self>, session: &Session, awake_for: Duration) {
         let limit = |task: &TaskId| self.state.task(task)?.heartbeat_timeout;
         for HeldAttempt { task, token } in session.silent_attempts(awake_for, limit) {
@@ -93,7 +94,8 @@ impl SessionRegistry {
     }
 
     /// Ends sessions that the state assigns to this node but that this node does not have. This happens when
-    /// a connection closes before its session is committed. A session must be missing in two checks in a row.
+    /// a connection closes before its session is committed. A session is ended only if two consecutive checks
+    /// find it missing.
     fn end_orphans(self: &Arc<Self>, held: &[Arc<Session>]) {
         let here = self.state.node();
         let is_orphan = |live: &&orc_domain::Session| {
@@ -113,30 +115,31 @@ impl SessionRegistry {
         }
     }
 
-    /// Compares a session with the local state. The state may lag behind until it has shown the session once
-    /// (`confirmed`).
-    fn compare(self: &Arc<Self>, session: &Arc<Session>) {
+    /// Closes or reconnects a session if the replicated state requires it. Differences are ignored until the
+    /// session is `confirmed`, because the local copy of the state may lag behind.
+    fn reconcile(self: &Arc<Self>, session: &Arc<Session>) {
         let row = self.state.component(&session.component);
         let known = row.as_ref().and_then(|row| row.session.as_ref());
         let is_here = known.is_some_and(|known| known.id == session.id && known.lost_until.is_none());
         if is_here {
             session.confirmed.store(true, Ordering::Release);
         }
-        let delivered = session.keep_delivered(|task, token| self.is_current(task, token));
+        let delivered = session.retain_delivered(|task, token| self.is_current(task, token));
         match (&row, known) {
             (None, _) if session.is_confirmed() => self.dismiss(session, Goodbye::Deregistered),
             (Some(_), Some(other)) if session.is_confirmed() && other.id != session.id => {
                 self.dismiss(session, Goodbye::Superseded);
             }
             (Some(_), _) if session.is_confirmed() && !is_here => self.reconnect(session),
-            // Pollers are excluded: their next poll would connect them again and end the draining.
+            // A polling component keeps its session. Otherwise its next poll would reconnect it and cancel
+            // the drain.
             (Some(row), _)
                 if session.kind == Kind::Stream
                     && is_here
                     && row.draining
                     && delivered.is_empty()
                     && !self.has_durable(session)
-                    && !self.is_asked(session) =>
+                    && !self.has_pending_request(session) =>
             {
                 self.close_if_drained(session);
             }
@@ -145,7 +148,7 @@ impl SessionRegistry {
     }
 
     /// Whether a request to this session awaits its reply.
-    fn is_asked(&self, session: &Session) -> bool {
+    fn has_pending_request(&self, session: &Session) -> bool {
         self.pending.lock().values().any(|pending| pending.session == session.id)
     }
 
@@ -163,7 +166,7 @@ impl SessionRegistry {
         }
         let (registry, session) = (self.clone(), session.clone());
         self.options.runtime.spawn(async move {
-            let is_its = |effect: &Effect| match effect {
+            let is_for_component = |effect: &Effect| match effect {
                 Effect::DeliverTask { component, .. } | Effect::CancelAttempt { component, .. } => {
                     *component == session.component
                 }
@@ -173,7 +176,7 @@ impl SessionRegistry {
                 | Effect::SendMessage { .. }
                 | Effect::PlanSchedule { .. } => false,
             };
-            let is_free = registry.look_again().await.is_ok_and(|effects| !effects.iter().any(is_its));
+            let is_free = registry.rescan().await.is_ok_and(|effects| !effects.iter().any(is_for_component));
             if !is_free {
                 session.busy.store(false, Ordering::Release);
                 return;
@@ -184,14 +187,14 @@ impl SessionRegistry {
         });
     }
 
-    /// Returns once this node leads and half of the other nodes or more are silent.
+    /// Waits until this node is the leader and at least half of the cluster's nodes have stopped responding.
     pub(crate) async fn majority_lost(&self) {
         loop {
-            let (silent, members) = (self.state.silent_nodes(SILENCE), self.state.members());
+            let (silent, members) = (self.state.silent_nodes(UNREACHABLE_AFTER), self.state.members());
             if !silent.is_empty() && 2 * silent.len() >= members.len() {
                 return;
             }
-            tokio::time::sleep(SILENCE / 10).await;
+            tokio::time::sleep(UNREACHABLE_AFTER / 10).await;
         }
     }
 
@@ -199,8 +202,8 @@ impl SessionRegistry {
         self.state.task(task).is_some_and(|task| task.is_current(token))
     }
 
-    /// On the leader: ends the sessions of nodes that are silent or have left the cluster. Repeated until the
-    /// state has none.
+    /// Ends the sessions on nodes that have stopped responding or have left the cluster. The leader calls
+    /// this method in every check.
     pub(super) fn end_sessions_of_silent_nodes(self: &Arc<Self>) {
         let silent = self.state.silent_nodes(self.state.config().disconnect_grace);
         let members = self.state.members();
@@ -209,8 +212,8 @@ impl SessionRegistry {
         let rows = self.state.components();
         let nodes = rows.iter().filter_map(|row| Some(row.live_session()?.node)).filter(is_gone);
         for node in nodes.collect::<BTreeSet<NodeId>>() {
-            if !self.giving_up.lock().insert(node) {
-                continue; // a command is already on its way
+            if !self.ending_nodes.lock().insert(node) {
+                continue; // the command has already been proposed
             }
             tracing::warn!(%node, "a node stopped responding or was removed: its sessions are lost");
             let registry = self.clone();
@@ -221,13 +224,14 @@ impl SessionRegistry {
                     .proposer
                     .decide(command, || leadership.borrow().is_leader && !registry.is_closing())
                     .await;
-                registry.giving_up.lock().remove(&node);
+                registry.ending_nodes.lock().remove(&node);
             });
         }
     }
 
-    /// Ends the sessions that this node had before its restart. Components can connect only after that.
-    pub(super) async fn begin(self: Arc<Self>) {
+    /// Ends the sessions that this node had before its restart. Components can connect only after the old
+    /// sessions have ended.
+    pub(super) async fn end_previous_sessions(self: Arc<Self>) {
         if *self.ready.borrow() {
             return;
         }

@@ -1,4 +1,4 @@
-//! Connects components, reconnects sessions that the state has given up, and disconnects them.
+//! Connects and disconnects components. Also reconnects live sessions that the cluster has ended.
 
 use std::{
     sync::{Arc, Weak, atomic::Ordering},
@@ -19,10 +19,10 @@ use super::{
     session::{Kind, Session},
 };
 
-/// The longest wait until this node accepts connections, or until a command about a connection is decided.
+/// The timeout for this node to become ready for connections, and for each command that changes a session.
 const DECIDED_WITHIN: Duration = Duration::from_secs(10);
-/// The limit for a whole connect request. Components give up after 5 s; a session that is created later would
-/// replace the component's next one.
+/// The timeout of a whole connect request. A component retries after 5 s, so a slower request could replace
+/// the session that the retry creates.
 const CONNECT_WITHIN: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,17 +34,18 @@ pub enum ConnectError {
     Unavailable(#[from] Unavailable),
 }
 
-/// A connected component. Dropping it marks the session as lost; the component can reconnect within the grace
-/// period.
+/// The session of a connected component. Dropping the handle marks the session as lost. The component can
+/// then reconnect within the grace period.
 pub struct SessionHandle {
     link: SessionLink,
     orders: mpsc::Receiver<Order>,
 }
 
-/// The component's side of its session, without the stream of orders. Cheap to clone.
+/// The half of a session that handles input from the component, such as heartbeats and replies. Cheap to
+/// clone.
 #[derive(Clone)]
 pub struct SessionLink {
-    /// Weak, because the desk itself owns the sessions of pollers.
+    /// A weak reference avoids a cycle, because the registry owns the sessions of polling components.
     registry: Weak<SessionRegistry>,
     session: Arc<Session>,
 }
@@ -58,24 +59,25 @@ impl SessionLink {
         &self.session.component
     }
 
-    /// Records a sign of life. Call it for every message from the component.
+    /// Records a heartbeat. Call this method for every message from the component.
     pub fn heartbeat(&self) {
-        self.session.hear();
+        self.session.record_heartbeat();
     }
 
-    /// Records a sign of life of an attempt, and thereby of its component.
+    /// Records a heartbeat for an attempt and for its component.
     pub fn attempt_heartbeat(&self, attempt: &HeldAttempt) {
         self.session.record_attempt_heartbeat(attempt);
     }
 
     /// Delivers the component's reply to a message.
     pub fn reply(&self, message: MessageId, reply: Reply) -> Result<(), MessageError> {
-        self.session.hear();
+        self.session.record_heartbeat();
         let gone = MessageError::MessageUnknown { message: message.to_string() };
         self.registry.upgrade().ok_or(gone)?.reply_here(message, Some(self.session.id), reply)
     }
 
-    /// Stops new tasks for the component. After its last attempt has ended, it receives [`Goodbye::Drained`].
+    /// Stops assigning tasks to the component. The component receives [`Goodbye::Drained`] when its last
+    /// attempt has ended.
     pub async fn drain(&self) -> Result<Outcome, Unavailable> {
         let component = self.session.component.clone();
         let registry = self.registry.upgrade().ok_or(Unavailable::ShuttingDown)?;
@@ -94,8 +96,8 @@ impl SessionLink {
 }
 
 impl SessionHandle {
-    /// Returns the next order, or none when the session has ended: after [`Order::Bye`], or because it was
-    /// cut. Cancel safe.
+    /// Returns the next order, or `None` if the session has ended. A session can end without an
+    /// [`Order::Bye`], for example if its queue overflows. Cancel safe.
     pub async fn next(&mut self) -> Option<Order> {
         self.orders.recv().await
     }
@@ -127,7 +129,7 @@ impl SessionRegistry {
         let connected = async {
             let handle = self.open(info.id.clone(), Kind::Stream, orders_max).await?;
             for attempt in &held {
-                handle.link.session.note_delivery(attempt.task, attempt.token);
+                handle.link.session.record_delivery(attempt.task, attempt.token);
             }
             self.decided(Command::RegisterComponent(Box::new(info))).await?;
             self.connect_session(handle, held).await
@@ -135,8 +137,8 @@ impl SessionRegistry {
         timeout(CONNECT_WITHIN, connected).await.map_err(|_| Unavailable::Unknown)?
     }
 
-    /// Creates a session for a registered component. It must exist before it is in the state, because effects
-    /// may refer to it from then on.
+    /// Creates a local session for a registered component. The local session must exist before it is added to
+    /// the replicated state, because effects may refer to it immediately.
     pub(super) async fn open(
         self: &Arc<Self>,
         component: ComponentId,
@@ -172,7 +174,7 @@ impl SessionRegistry {
         let command = Command::ConnectComponent { component, session: session.id, node, held };
         self.decided(command).await?;
         tracing::info!(component = %session.component, session = %session.id.0, "component connected");
-        self.look.notify_one();
+        self.scan_requested.notify_one();
         Ok(handle)
     }
 
@@ -183,13 +185,13 @@ impl SessionRegistry {
         Ok(())
     }
 
-    /// Reconnects a live session that the state has ended because this node was silent for too long.
+    /// Reconnects a live session that the cluster has ended because this node was silent for too long.
     pub(super) fn reconnect(self: &Arc<Self>, session: &Arc<Session>) {
         if session.busy.swap(true, Ordering::AcqRel) {
             return;
         }
         tracing::warn!(component = %session.component, "the cluster ended a live session: connecting it again");
-        let current = session.keep_delivered(|task, token| self.is_current(task, token));
+        let current = session.retain_delivered(|task, token| self.is_current(task, token));
         let held = current.into_iter().map(|(task, token)| HeldAttempt { task, token }).collect();
         let (component, node) = (session.component.clone(), self.state.node());
         let command = Command::ReconnectComponent { component, session: session.id, node, held };
@@ -206,7 +208,7 @@ impl SessionRegistry {
             }
             session.confirmed.store(false, Ordering::Release);
             session.busy.store(false, Ordering::Release);
-            registry.look.notify_one();
+            registry.scan_requested.notify_one();
         });
     }
 }

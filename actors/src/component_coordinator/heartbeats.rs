@@ -10,24 +10,24 @@ use super::{
     session::{Kind, Session},
 };
 
-/// The silence of the components connected to one node. Only streaming sessions count: a poller may stop at
-/// any time.
+/// The heartbeat status of the components connected to one node. Polling components are left out, because
+/// they may stop polling at any time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Heartbeats {
     /// The number of sessions that must send heartbeats.
     pub expected: usize,
     /// Components whose heartbeat is overdue.
     pub overdue: Vec<ComponentId>,
-    /// The longest silence of any session.
+    /// The longest time since the last heartbeat, across all sessions.
     pub silent_longest: Duration,
 }
 
-/// The silence after which a streaming session counts as lost.
+/// A streaming session counts as lost if it sends no heartbeat for this long.
 pub(super) fn lost_after(config: &ClusterConfig) -> Duration {
     config.heartbeat_interval * 2
 }
 
-/// Overdue is halfway between an expected heartbeat and the loss of the session.
+/// A heartbeat is overdue after one and a half intervals. The session is lost after two.
 fn overdue_after(config: &ClusterConfig) -> Duration {
     config.heartbeat_interval * 3 / 2
 }

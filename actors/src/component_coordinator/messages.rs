@@ -1,5 +1,5 @@
-//! Requests to components and their replies. They bypass the log: the node that has the session sends the
-//! request, and other nodes forward to that node.
+//! Sends requests to components and receives their replies, without using the Raft log. Each request is
+//! forwarded to the node that the component is connected to.
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +27,7 @@ pub type Reply = Result<Json, RemoteError>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct RemoteError {
-    /// Chosen by the component.
+    /// An error code that the component chooses.
     pub code: Text,
     pub message: Text,
 }
@@ -50,7 +50,7 @@ pub enum MessageError {
     QueueFull { component: ComponentId },
     #[error(transparent)]
     Remote(RemoteError),
-    /// No request awaits this reply: it is late, a duplicate, or has an unknown identifier.
+    /// No request awaits this reply. The reply is late, is a duplicate, or has an unknown identifier.
     #[error("no caller waits for a reply to message {message}")]
     MessageUnknown { message: String },
     /// The node that sent the request cannot be reached. It may still have received the reply.
@@ -60,27 +60,27 @@ pub enum MessageError {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outgoing {
-    /// Chosen by the sender.
+    /// A message type that the sender chooses.
     pub kind: Text,
     pub payload: Json,
-    /// The longest wait for the reply.
+    /// How long to wait for the reply.
     pub timeout: Duration,
 }
 
-/// A request without a reply. Dropping the sender tells the caller that there will be none.
+/// A request that awaits its reply. Dropping the request notifies the caller that no reply will arrive.
 pub(super) struct Pending {
     pub(super) session: SessionId,
     reply: oneshot::Sender<Reply>,
 }
 
-/// Counts a message against its component's limit until the wait ends, for whatever reason.
-struct Place<'a> {
+/// A guard that counts a message against its component's limit of unanswered messages until it is dropped.
+struct PendingGuard<'a> {
     registry: &'a SessionRegistry,
     session: &'a Session,
     id: Uuid,
 }
 
-impl Drop for Place<'_> {
+impl Drop for PendingGuard<'_> {
     fn drop(&mut self) {
         self.registry.pending.lock().remove(&self.id);
         self.session.messages_waiting.fetch_sub(1, Ordering::AcqRel);
@@ -120,14 +120,14 @@ impl SessionRegistry {
         let session = self.session_of(component).ok_or_else(disconnected)?;
         let waiting_max = self.state.config().messages_waiting_max as usize;
         let waiting = session.messages_waiting.fetch_add(1, Ordering::AcqRel);
-        let place = Place { registry: self, session: &session, id: Uuid::new_v4() };
+        let guard = PendingGuard { registry: self, session: &session, id: Uuid::new_v4() };
         if waiting >= waiting_max {
             return Err(full());
         }
         let (reply, replied) = oneshot::channel();
-        self.pending.lock().insert(place.id, Pending { session: session.id, reply });
+        self.pending.lock().insert(guard.id, Pending { session: session.id, reply });
         let order = Message {
-            id: MessageId { node: self.state.node(), id: place.id },
+            id: MessageId { node: self.state.node(), id: guard.id },
             kind: message.kind,
             payload: message.payload,
             reply_before: self.state.now() + message.timeout,
@@ -140,7 +140,7 @@ impl SessionRegistry {
         let asked_at = Instant::now();
         match tokio::time::timeout(message.timeout, replied).await {
             Ok(Ok(reply)) => {
-                self.options.replied.tell(component, asked_at.elapsed());
+                self.options.replied.notify(component, asked_at.elapsed());
                 reply.map_err(MessageError::Remote)
             }
             Ok(Err(_)) => Err(MessageError::ConnectionBroke { component: component.clone() }),
@@ -151,7 +151,7 @@ impl SessionRegistry {
         }
     }
 
-    /// Sends a message to all connected components and returns one entry for each.
+    /// Sends a message to all connected components and returns the reply or error of each component.
     pub(super) async fn broadcast(
         &self,
         message: Outgoing,
@@ -209,8 +209,8 @@ impl SessionRegistry {
         join_all(sent).await
     }
 
-    /// Accepts a reply on the node that sent the request. If the replying session is known, it must be the
-    /// one that was asked.
+    /// Accepts a reply on the node that sent the request. If `from` is set, it must be the session that
+    /// received the request.
     pub(super) fn reply_here(
         &self,
         message: MessageId,
@@ -228,7 +228,7 @@ impl SessionRegistry {
         pending.reply.send(reply).map_err(|_| unknown())
     }
 
-    /// Accepts a reply on any node.
+    /// Accepts a reply and forwards it to the node that sent the request.
     pub(super) async fn reply(&self, message: MessageId, reply: Reply) -> Result<(), MessageError> {
         if message.node == self.state.node() {
             return self.reply_here(message, None, reply);

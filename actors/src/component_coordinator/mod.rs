@@ -1,6 +1,6 @@
-//! Manages the sessions of components connected to this node: delivery, heartbeats, cancels, requests and
-//! replies.
-//! The sessions live in `registry`, beside the actor, and survive its restart.
+//! Manages the sessions of components connected to this node. It delivers tasks, cancellations and requests,
+//! and receives heartbeats and replies. The sessions are stored in `registry`, so they survive a restart of
+//! the actor.
 
 mod check;
 mod connect;
@@ -28,13 +28,13 @@ pub use heartbeats::Heartbeats;
 pub use messages::{MessageError, Outgoing, RemoteError, Reply};
 pub use order::{Cancel, Delivery, Goodbye, Message, MessageId, Order};
 pub use poll::Polled;
-use registry::Look;
+use registry::Scan;
 pub(crate) use registry::SessionRegistry;
 
 use crate::{
     following::{Followed, following},
     seam::Effects,
-    supervision::{Leads, Ping, Stop, every},
+    supervision::{LeadershipChanged, Ping, Stop, every},
 };
 
 /// Connects components and sends them messages. Cheap to clone.
@@ -43,12 +43,12 @@ pub struct CoordinatorHandle {
     registry: Arc<SessionRegistry>,
 }
 
-/// A weak handle, for objects that the coordinator itself owns; a strong one would be a reference cycle.
+/// A weak handle for objects that the coordinator owns. A strong handle would create a reference cycle.
 #[derive(Clone)]
 pub struct WeakCoordinator(Weak<SessionRegistry>);
 
 impl WeakCoordinator {
-    /// Returns the handle while the node runs.
+    /// Returns `None` after the node has stopped.
     pub fn upgrade(&self) -> Option<CoordinatorHandle> {
         self.0.upgrade().map(CoordinatorHandle::new)
     }
@@ -64,8 +64,8 @@ impl CoordinatorHandle {
     }
 
     /// Registers and connects a component. When this returns, the session is in the replicated state. `held`
-    /// lists the attempts that the component still works on; its other attempts are lost. A session with more
-    /// than `orders_max` queued orders is cut.
+    /// lists the attempts that the component still works on. The component's other attempts count as lost. A
+    /// session with more than `orders_max` queued orders is disconnected.
     pub async fn connect(
         &self,
         info: RegisterComponent,
@@ -75,8 +75,8 @@ impl CoordinatorHandle {
         self.registry.connect(info, held, orders_max).await
     }
 
-    /// Returns the orders that are queued for a registered component without a connection, or waits up to
-    /// `wait` for the first one. Returns at most `max` tasks.
+    /// Returns the queued orders of a polling component, with at most `max` tasks. If the queue is empty,
+    /// waits up to `wait` for an order. The component must be registered.
     ///
     /// The first poll creates a session, which ends when `componentTimeout` passes without another poll.
     /// After the loss of a node, the same attempt can be delivered again with the same token.
@@ -89,14 +89,15 @@ impl CoordinatorHandle {
         self.registry.poll(component, max, wait).await
     }
 
-    /// Records a sign of life of a polling component; false if it is not connected.
+    /// Records a heartbeat of a polling component. Returns false if the component is not connected.
     pub async fn heartbeat(&self, component: &ComponentId) -> bool {
-        self.registry.hear(component, None).await
+        self.registry.record_heartbeat(component, None).await
     }
 
-    /// Records a sign of life of a polling component's attempt; false if the component is not connected.
+    /// Records a heartbeat for an attempt of a polling component. Returns false if the component is not
+    /// connected.
     pub async fn attempt_heartbeat(&self, component: &ComponentId, attempt: HeldAttempt) -> bool {
-        self.registry.hear(component, Some(attempt)).await
+        self.registry.record_heartbeat(component, Some(attempt)).await
     }
 
     /// Ends a session, if it is on this node.
@@ -107,7 +108,8 @@ impl CoordinatorHandle {
         }
     }
 
-    /// Stops new tasks for a component. After its last attempt has ended, it receives [`Goodbye::Drained`].
+    /// Stops assigning tasks to a component. The component receives [`Goodbye::Drained`] when its last
+    /// attempt has ended.
     pub async fn drain(&self, component: &ComponentId) -> Result<Outcome, Unavailable> {
         self.registry.drain(component).await
     }
@@ -117,7 +119,7 @@ impl CoordinatorHandle {
         self.registry.send(component, message).await
     }
 
-    /// Sends a message to all connected components and returns one entry for each.
+    /// Sends a message to all connected components and returns the reply or error of each component.
     pub async fn broadcast(&self, message: Outgoing) -> BTreeMap<ComponentId, Result<Json, MessageError>> {
         self.registry.broadcast(message).await
     }
@@ -154,8 +156,8 @@ impl CoordinatorHandle {
     }
 }
 
-/// The pause after a scan is this many times as long as the scan, because a scan walks over all live data. A
-/// thousand components that connect at once share a few scans.
+/// The ratio of the pause after a scan to the duration of the scan. A scan reads all live data, so scans must
+/// be rare. Because of the pause, a thousand components that connect at once need only a few scans.
 const SCAN_PAUSE_FACTOR: u32 = 20;
 const SCAN_PAUSE_MIN: Duration = Duration::from_millis(20);
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -163,30 +165,30 @@ const SCAN_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// Delivers orders to the components connected to this node and checks their sessions.
 pub struct ComponentCoordinator {
     registry: Arc<SessionRegistry>,
-    leads: bool,
+    is_leader: bool,
 }
 
 impl ComponentCoordinator {
     pub(crate) fn new(registry: Arc<SessionRegistry>) -> Self {
-        ComponentCoordinator { registry, leads: false }
+        ComponentCoordinator { registry, is_leader: false }
     }
 
-    /// Waits for a request, scans the state for outstanding effects, pauses in proportion to the scan, and
-    /// repeats.
+    /// Scans the state for outstanding effects whenever a scan is requested. Each scan is followed by a pause
+    /// that is proportional to its duration.
     fn scan_on_request(&mut self, ctx: &mut Context<Self>) {
         let registry = self.registry.clone();
-        let looked = async move {
-            registry.look.notified().await;
-            registry.looks.send_modify(|look| look.begun += 1);
+        let scanned = async move {
+            registry.scan_requested.notified().await;
+            registry.scans.send_modify(|scan| scan.started += 1);
             let began = Instant::now();
             (registry.state.outstanding().await, began.elapsed())
         };
-        ctx.spawn(looked.into_actor(self).map(|(effects, took), coordinator, ctx| {
+        ctx.spawn(scanned.into_actor(self).map(|(effects, took), coordinator, ctx| {
             let registry = &coordinator.registry;
             effects.iter().for_each(|effect| registry.carry_out(effect));
             registry
-                .looks
-                .send_modify(|look| *look = Look { ended: look.begun, effects: effects.into(), ..*look });
+                .scans
+                .send_modify(|scan| *scan = Scan { ended: scan.started, effects: effects.into(), ..*scan });
             ctx.run_later(
                 (took * SCAN_PAUSE_FACTOR).clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX),
                 Self::scan_on_request,
@@ -196,7 +198,7 @@ impl ComponentCoordinator {
 
     fn check(&mut self, _: &mut Context<Self>) {
         self.registry.check_sessions();
-        if self.leads {
+        if self.is_leader {
             self.registry.end_sessions_of_silent_nodes();
         }
     }
@@ -207,17 +209,18 @@ impl Actor for ComponentCoordinator {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.add_stream(following(self.registry.state.effects()));
-        self.registry.look.notify_one();
+        self.registry.scan_requested.notify_one();
         self.scan_on_request(ctx);
-        ctx.spawn(self.registry.clone().begin().into_actor(self));
+        ctx.spawn(self.registry.clone().end_previous_sessions().into_actor(self));
         every(ctx, self.registry.options.session_check_interval, Self::check);
     }
 }
 
 impl StreamHandler<Followed<Effects>> for ComponentCoordinator {
-    fn handle(&mut self, heard: Followed<Effects>, _: &mut Self::Context) {
-        match heard {
-            // One log entry often moves several messages of the same component; one delivery is enough.
+    fn handle(&mut self, received: Followed<Effects>, _: &mut Self::Context) {
+        match received {
+            // A log entry that changes several messages of a component repeats the same effect. Consecutive
+            // duplicates are skipped.
             Followed::Next(effects) => {
                 let mut before = None;
                 for effect in effects.iter() {
@@ -228,7 +231,7 @@ impl StreamHandler<Followed<Effects>> for ComponentCoordinator {
             }
             Followed::Missed => {
                 tracing::warn!("effects were missed: reading the outstanding work from the state");
-                self.registry.look.notify_one();
+                self.registry.scan_requested.notify_one();
             }
         }
     }
@@ -238,11 +241,11 @@ impl StreamHandler<Followed<Effects>> for ComponentCoordinator {
     }
 }
 
-impl Handler<Leads> for ComponentCoordinator {
+impl Handler<LeadershipChanged> for ComponentCoordinator {
     type Result = ();
 
-    fn handle(&mut self, Leads(leadership): Leads, _: &mut Self::Context) {
-        self.leads = leadership.is_leader;
+    fn handle(&mut self, LeadershipChanged(leadership): LeadershipChanged, _: &mut Self::Context) {
+        self.is_leader = leadership.is_leader;
     }
 }
 

@@ -6,7 +6,8 @@ use orc_domain::{BadId, Json, NodeId, QueuedMessage, Task, TaskId, Text, Timesta
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// An order to a component. Orders arrive as they were sent, and an attempt at most once per session.
+/// An instruction that a node sends to a component. Orders arrive in the sequence in which they were sent.
+/// Each attempt is delivered at most once per session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Order {
     Task(Delivery),
@@ -37,12 +38,12 @@ pub struct Cancel {
 /// A message that awaits a reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// The reply must carry it.
+    /// The reply must carry this identifier.
     pub id: MessageId,
-    /// Chosen by the sender.
+    /// A message type that the sender chooses.
     pub kind: Text,
     pub payload: Json,
-    /// Later replies are ignored.
+    /// Replies after this time are ignored.
     pub reply_before: Timestamp,
 }
 
@@ -60,7 +61,7 @@ pub enum Goodbye {
 }
 
 impl Goodbye {
-    /// The name in the component protocol.
+    /// The name of this reason in the component protocol.
     pub fn name(self) -> &'static str {
         match self {
             Goodbye::Superseded => "superseded",
@@ -71,8 +72,8 @@ impl Goodbye {
     }
 }
 
-/// Identifies a request that awaits its reply. Written as `msg_`, 32 hexadecimal digits, `-` and the number
-/// of the node that waits, so that any node can forward the reply.
+/// Identifies a request that awaits its reply. The text form is `msg_<32 hex digits>-<node>`. It includes the
+/// waiting node, so that any other node can forward the reply there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageId {
     pub(crate) node: NodeId,

@@ -33,18 +33,18 @@ pub(super) enum Request {
         component: ComponentId,
         max: usize,
         wait: Duration,
-        /// Identifies the poll for `Forgo`. Older nodes do not send it.
+        /// Identifies the poll, so that `Forgo` can cancel it. Older nodes do not send this field.
         #[serde(default = "Uuid::new_v4")]
         id: Uuid,
     },
-    /// The caller has given up the poll and will not read its answer.
+    /// Cancels a poll whose caller has stopped waiting for the answer.
     Forgo {
         component: ComponentId,
         id: Uuid,
     },
     Heartbeat {
         component: ComponentId,
-        /// Older nodes do not send it.
+        /// Older nodes do not send this field.
         #[serde(default)]
         attempt: Option<HeldAttempt>,
     },
@@ -55,7 +55,7 @@ pub(super) enum Response {
     Sent(Result<Json, MessageError>),
     SentToAll(Vec<(ComponentId, Result<Json, MessageError>)>),
     Replied(Result<(), MessageError>),
-    /// None if the component does not poll at this node.
+    /// `None` if the component does not poll at this node.
     Polled(Option<Polled>),
     Forgone,
     Heard(bool),
@@ -63,7 +63,7 @@ pub(super) enum Response {
     NotUnderstood,
 }
 
-/// Added to a request's own timeout, for the way between the nodes.
+/// An allowance for network delay between nodes, which is added to the timeout of a request.
 const NETWORK_DELAY_MAX: Duration = Duration::from_secs(1);
 
 impl SessionRegistry {

@@ -1,6 +1,6 @@
-//! Components that fetch their orders over plain HTTP. One node keeps their session between polls; other
-//! nodes forward polls to it. A poller does not report which attempts it holds, so all attempts delivered to
-//! it count as held.
+//! Serves components that poll for their orders over plain HTTP. One node stores a component's session
+//! between polls, and the other nodes forward polls to that node. A polling component does not report its
+//! running attempts, so it is assumed to hold all attempts that were delivered to it.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -42,12 +42,13 @@ pub struct Polled {
     bytes: usize,
 }
 
-/// The longest wait until another node confirms that a poll was given up.
+/// How long to wait for another node to confirm the cancellation of a poll.
 const CANCEL_POLL_WITHIN: Duration = Duration::from_secs(5);
-/// The most cancels, messages and durable messages that one poll returns, each.
+/// The maximum number of cancellations in one poll. The same limit applies to messages and to durable
+/// messages.
 const OTHERS_MAX: usize = 100;
-/// The size of the payloads in one poll; the last payload may exceed it. Escaped as text within JSON they at
-/// most double, and still fit into one answer between nodes.
+/// A poll stops collecting orders when their payloads reach this size. JSON escaping at most doubles the
+/// size, so the payloads still fit into one response between nodes.
 const BYTES_MAX: usize = 2 << 20;
 
 impl Polled {
@@ -56,7 +57,7 @@ impl Polled {
         self.tasks.is_empty() && others
     }
 
-    /// Adds an order; returns false if it ends the session.
+    /// Adds an order. Returns false if the order ends the session.
     fn take(&mut self, order: Order) -> bool {
         self.bytes += match &order {
             Order::Task(delivery) => delivery.task.payload.as_str().len(),
@@ -86,17 +87,17 @@ type PollSession = Arc<tokio::sync::Mutex<Option<SessionHandle>>>;
 #[derive(Default)]
 pub(super) struct PollSessions {
     poll_sessions: Mutex<BTreeMap<ComponentId, PollSession>>,
-    asked: Mutex<HashMap<Uuid, Asked>>,
+    forwarded: Mutex<HashMap<Uuid, ForwardedPoll>>,
 }
 
 /// A poll that this node serves for another node.
-enum Asked {
+enum ForwardedPoll {
     /// The poll waits for orders. Dropping the sender ends it.
-    Waits { _until: oneshot::Sender<()> },
-    /// The poll returned orders, which may not have arrived.
-    Gave(Instant),
-    /// The notice that the poll was given up arrived before the poll.
-    Forgone(Instant),
+    Waiting { _cancel_on_drop: oneshot::Sender<()> },
+    /// The poll has returned orders, but the component may not have received them.
+    Answered(Instant),
+    /// The cancellation arrived before the poll itself.
+    Cancelled(Instant),
 }
 
 impl PollSessions {
@@ -108,13 +109,16 @@ impl PollSessions {
         self.poll_sessions.lock().get(component).cloned()
     }
 
-    /// Removes ended sessions without a running poll, and polls that can no longer be given up.
+    /// Removes ended sessions that no poll is using. Also removes forwarded polls that are too old to be
+    /// cancelled.
     pub(super) fn remove_ended_polls(&self) {
-        self.asked.lock().retain(|_, asked| match asked {
-            Asked::Waits { .. } => true,
-            Asked::Gave(at) | Asked::Forgone(at) => at.elapsed() < 2 * CANCEL_POLL_WITHIN,
+        self.forwarded.lock().retain(|_, forwarded| match forwarded {
+            ForwardedPoll::Waiting { .. } => true,
+            ForwardedPoll::Answered(at) | ForwardedPoll::Cancelled(at) => {
+                at.elapsed() < 2 * CANCEL_POLL_WITHIN
+            }
         });
-        self.poll_sessions.lock().retain(|_, seat| match seat.try_lock() {
+        self.poll_sessions.lock().retain(|_, slot| match slot.try_lock() {
             Ok(session) => session.as_ref().is_some_and(|session| !session.link().has_ended()),
             Err(_) => true,
         });
@@ -142,17 +146,17 @@ impl SessionRegistry {
             }
         }
         let deadline = Instant::now() + wait;
-        let seat = self.poll_sessions.of(component);
-        let Ok(mut seat) = timeout_at(deadline, seat.lock()).await else { return Ok(Polled::default()) };
-        if seat.as_ref().is_none_or(|session| session.link().has_ended()) {
-            *seat = None;
-            *seat = Some(self.open_poll_session(component).await?);
+        let slot = self.poll_sessions.of(component);
+        let Ok(mut slot) = timeout_at(deadline, slot.lock()).await else { return Ok(Polled::default()) };
+        if slot.as_ref().is_none_or(|session| session.link().has_ended()) {
+            *slot = None;
+            *slot = Some(self.open_poll_session(component).await?);
         }
-        Ok(self.without_requeued(component, collect(&mut seat, max, deadline).await))
+        Ok(self.without_requeued(component, collect(&mut slot, max, deadline).await))
     }
 
-    /// Removes durable messages that have returned to the queue since they were taken; they are delivered
-    /// again.
+    /// Removes durable messages from a poll's result if they have been requeued in the meantime. These
+    /// messages will be delivered again.
     fn without_requeued(&self, component: &ComponentId, mut polled: Polled) -> Polled {
         if !polled.durable.is_empty() {
             let token = |message: &QueuedMessage| message.delivery.as_ref().map(|delivery| delivery.token);
@@ -163,7 +167,7 @@ impl SessionRegistry {
         polled
     }
 
-    /// Polls a session on another node. If the caller goes away first, that node is notified.
+    /// Polls a session on another node. If the caller stops waiting, that node is notified.
     async fn poll_at(
         self: &Arc<Self>,
         node: NodeId,
@@ -173,16 +177,16 @@ impl SessionRegistry {
     ) -> Result<Response, Unavailable> {
         let id = Uuid::new_v4();
         let request = Some(Request::Forgo { component: component.clone(), id });
-        let mut forgoing = PollCancellation { registry: self.clone(), node, request };
+        let mut cancellation = PollCancellation { registry: self.clone(), node, request };
         let answer =
             self.ask(node, &Request::Poll { component: component.clone(), max, wait, id }, wait).await;
         if !matches!(answer, Err(Unavailable::Unknown)) {
-            forgoing.request = None;
+            cancellation.request = None;
         }
         answer
     }
 
-    /// Serves a poll for another node, until that node gives it up.
+    /// Serves a poll that another node has forwarded. The poll ends early if that node cancels it.
     pub(super) async fn poll_for(
         self: &Arc<Self>,
         id: Uuid,
@@ -190,24 +194,24 @@ impl SessionRegistry {
         max: usize,
         wait: Duration,
     ) -> Option<Polled> {
-        let (until, forgone) = oneshot::channel();
+        let (cancel_on_drop, cancelled) = oneshot::channel();
         {
-            let mut asked = self.poll_sessions.asked.lock();
-            if asked.remove(&id).is_some() {
-                return None; // the notice that it was given up came first
+            let mut forwarded = self.poll_sessions.forwarded.lock();
+            if forwarded.remove(&id).is_some() {
+                return None; // the cancellation arrived before the poll
             }
-            asked.insert(id, Asked::Waits { _until: until });
+            forwarded.insert(id, ForwardedPoll::Waiting { _cancel_on_drop: cancel_on_drop });
         }
         let polled = tokio::select! {
             polled = self.poll_here(component, max, wait) => polled,
-            _ = forgone => None,
+            _ = cancelled => None,
         };
-        let mut asked = self.poll_sessions.asked.lock();
-        let was_forgone = asked.remove(&id).is_none();
+        let mut forwarded = self.poll_sessions.forwarded.lock();
+        let was_cancelled = forwarded.remove(&id).is_none();
         if polled.as_ref().is_some_and(|polled| !polled.is_empty()) {
-            match was_forgone {
-                true => self.redeliver_orders(component), // given up while it took the orders
-                false => drop(asked.insert(id, Asked::Gave(Instant::now()))),
+            match was_cancelled {
+                true => self.redeliver_orders(component), // cancelled while collecting the orders
+                false => drop(forwarded.insert(id, ForwardedPoll::Answered(Instant::now()))),
             }
         }
         polled
@@ -216,11 +220,13 @@ impl SessionRegistry {
     /// Ends a waiting poll. If the poll has already returned orders, they are delivered again in the
     /// component's next session.
     pub(super) fn cancel_poll(self: &Arc<Self>, component: &ComponentId, id: Uuid) {
-        let mut asked = self.poll_sessions.asked.lock();
-        match asked.remove(&id) {
-            Some(Asked::Gave(_)) => self.redeliver_orders(component),
-            Some(Asked::Waits { .. }) => {}
-            Some(Asked::Forgone(_)) | None => drop(asked.insert(id, Asked::Forgone(Instant::now()))),
+        let mut forwarded = self.poll_sessions.forwarded.lock();
+        match forwarded.remove(&id) {
+            Some(ForwardedPoll::Answered(_)) => self.redeliver_orders(component),
+            Some(ForwardedPoll::Waiting { .. }) => {}
+            Some(ForwardedPoll::Cancelled(_)) | None => {
+                drop(forwarded.insert(id, ForwardedPoll::Cancelled(Instant::now())))
+            }
         }
     }
 
@@ -235,13 +241,13 @@ impl SessionRegistry {
     /// Polls a session that already exists on this node.
     async fn poll_here(&self, component: &ComponentId, max: usize, wait: Duration) -> Option<Polled> {
         let deadline = Instant::now() + wait;
-        let seat = self.poll_sessions.existing(component)?;
-        let Ok(mut seat) = timeout_at(deadline, seat.lock()).await else { return Some(Polled::default()) };
-        let is_alive = seat.as_ref().is_some_and(|session| !session.link().has_ended());
+        let slot = self.poll_sessions.existing(component)?;
+        let Ok(mut slot) = timeout_at(deadline, slot.lock()).await else { return Some(Polled::default()) };
+        let is_alive = slot.as_ref().is_some_and(|session| !session.link().has_ended());
         if !is_alive {
             return None;
         }
-        Some(self.without_requeued(component, collect(&mut seat, max, deadline).await))
+        Some(self.without_requeued(component, collect(&mut slot, max, deadline).await))
     }
 
     async fn open_poll_session(
@@ -249,7 +255,7 @@ impl SessionRegistry {
         component: &ComponentId,
     ) -> Result<SessionHandle, ConnectError> {
         let handle = self.open(component.clone(), Kind::Poll, self.options.poll_orders_max).await?;
-        let effects = self.look_again().await?;
+        let effects = self.rescan().await?;
         let held = effects.iter().filter_map(|effect| match effect {
             Effect::DeliverTask { component: of, task, token }
             | Effect::CancelAttempt { component: of, task, token, .. } => {
@@ -261,13 +267,17 @@ impl SessionRegistry {
             | Effect::SendMessage { .. }
             | Effect::PlanSchedule { .. } => None,
         });
-        // The attempts count as held but not as delivered: orders that the last session did not return are
-        // delivered again with the same token.
+        // The attempts count as held, but not as delivered. The previous session may not have passed them to
+        // the component, so they are delivered again with the same token.
         self.connect_session(handle, held.collect()).await
     }
 
-    /// Records a sign of life of a polling component, or of one of its attempts.
-    pub(super) async fn hear(&self, component: &ComponentId, attempt: Option<HeldAttempt>) -> bool {
+    /// Records a heartbeat of a polling component, or of one of its attempts.
+    pub(super) async fn record_heartbeat(
+        &self,
+        component: &ComponentId,
+        attempt: Option<HeldAttempt>,
+    ) -> bool {
         let row = self.state.component(component);
         let Some(node) = row.and_then(|row| row.live_session().map(|session| session.node)) else {
             return false;
@@ -287,7 +297,7 @@ impl SessionRegistry {
         let Some(session) = self.session_of(component) else { return false };
         match attempt {
             Some(attempt) => session.record_attempt_heartbeat(attempt),
-            None => session.hear(),
+            None => session.record_heartbeat(),
         }
         true
     }
@@ -297,7 +307,7 @@ impl SessionRegistry {
     }
 }
 
-/// Notifies another node on drop that the answer to a poll is lost, unless `request` was taken out before.
+/// A guard that cancels a forwarded poll when it is dropped. Setting `request` to `None` disarms the guard.
 struct PollCancellation {
     registry: Arc<SessionRegistry>,
     node: NodeId,
@@ -316,11 +326,11 @@ impl Drop for PollCancellation {
     }
 }
 
-/// Returns the queued orders. If there are none, waits for the first one until the deadline, and returns it
-/// with all that are queued by then.
-async fn collect(seat: &mut Option<SessionHandle>, max: usize, deadline: Instant) -> Polled {
+/// Returns the queued orders. If the queue is empty, first waits until an order arrives or the deadline
+/// passes.
+async fn collect(slot: &mut Option<SessionHandle>, max: usize, deadline: Instant) -> Polled {
     let mut polled = Polled::default();
-    let Some(session) = seat.as_mut() else { return polled };
+    let Some(session) = slot.as_mut() else { return polled };
     let link = session.link();
     link.heartbeat();
     while polled.has_room(max.max(1)) {

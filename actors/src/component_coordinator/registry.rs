@@ -1,5 +1,5 @@
 //! The registry of this node's sessions, shared by the coordinator's actor and its callers.
-//! It outlives the actor: connections survive when the actor restarts.
+//! The registry outlives the actor, so connections survive a restart of the actor.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -21,7 +21,7 @@ use super::{
     messages::Pending,
     order::{Cancel, Delivery, Goodbye, Order},
     poll::PollSessions,
-    session::{QueueOrderError, Session, Table},
+    session::{QueueOrderError, Session, SessionTable},
 };
 use crate::{
     Options,
@@ -30,15 +30,16 @@ use crate::{
     seam::{Peers, ReplicatedState},
 };
 
-/// The longest wait for a scan of the state; the actor that runs scans may have to restart first.
+/// How long to wait for a scan of the state. The timeout allows for a restart of the actor that runs the
+/// scans.
 const SCAN_WITHIN: Duration = Duration::from_secs(10);
 
 /// The result of the latest scan for outstanding effects. Callers share scans, because each one walks over
 /// all live data.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Look {
+pub(super) struct Scan {
     /// The number of scans started so far.
-    pub(super) begun: u64,
+    pub(super) started: u64,
     /// The number of the scan that found `effects`.
     pub(super) ended: u64,
     pub(super) effects: Arc<[Effect]>,
@@ -50,21 +51,21 @@ pub(crate) struct SessionRegistry {
     pub(super) proposer: ProposerHandle,
     pub(super) options: Options,
     pub(super) gauges: Arc<Gauges>,
-    pub(super) sessions: Mutex<Table>,
+    pub(super) sessions: Mutex<SessionTable>,
     pub(super) pending: Mutex<HashMap<uuid::Uuid, Pending>>,
     pub(super) poll_sessions: PollSessions,
-    /// True after the sessions from before this node's restart have been ended in the state.
+    /// Whether the sessions that this node had before its restart have been ended in the replicated state.
     pub(super) ready: watch::Sender<bool>,
     /// Requests a scan for outstanding effects.
-    pub(super) look: Notify,
-    pub(super) looks: watch::Sender<Look>,
+    pub(super) scan_requested: Notify,
+    pub(super) scans: watch::Sender<Scan>,
     pub(super) closing: AtomicBool,
     /// Sessions that the last check found in the state but not on this node.
     pub(super) orphans: Mutex<BTreeSet<SessionId>>,
-    /// Requests that timed out, by component, until they are recorded in the log.
+    /// For each component, the number of request timeouts that have not been recorded in the log yet.
     pub(super) timeouts: Mutex<BTreeMap<ComponentId, u32>>,
     /// Nodes whose sessions are being ended.
-    pub(super) giving_up: Mutex<BTreeSet<NodeId>>,
+    pub(super) ending_nodes: Mutex<BTreeSet<NodeId>>,
 }
 
 impl SessionRegistry {
@@ -85,12 +86,12 @@ impl SessionRegistry {
             pending: Mutex::default(),
             poll_sessions: PollSessions::default(),
             ready: watch::Sender::new(false),
-            look: Notify::new(),
-            looks: watch::Sender::default(),
+            scan_requested: Notify::new(),
+            scans: watch::Sender::default(),
             closing: AtomicBool::new(false),
             orphans: Mutex::default(),
             timeouts: Mutex::default(),
-            giving_up: Mutex::default(),
+            ending_nodes: Mutex::default(),
         }
     }
 
@@ -98,15 +99,15 @@ impl SessionRegistry {
         self.closing.load(Ordering::Acquire)
     }
 
-    /// Returns the outstanding effects from a scan that starts after this call. They have been carried out
-    /// when it returns.
-    pub(super) async fn look_again(&self) -> Result<Arc<[Effect]>, Unavailable> {
-        let mut looks = self.looks.subscribe();
-        let begun = looks.borrow().begun;
-        self.look.notify_one();
-        let look = tokio::time::timeout(SCAN_WITHIN, looks.wait_for(|look| look.ended > begun)).await;
-        match look {
-            Ok(Ok(look)) => Ok(look.effects.clone()),
+    /// Requests a new scan and returns the outstanding effects that it finds. The actor has already carried
+    /// out the returned effects.
+    pub(super) async fn rescan(&self) -> Result<Arc<[Effect]>, Unavailable> {
+        let mut scans = self.scans.subscribe();
+        let started = scans.borrow().started;
+        self.scan_requested.notify_one();
+        let scan = tokio::time::timeout(SCAN_WITHIN, scans.wait_for(|scan| scan.ended > started)).await;
+        match scan {
+            Ok(Ok(scan)) => Ok(scan.effects.clone()),
             Ok(Err(_)) | Err(_) => Err(Unavailable::ShuttingDown),
         }
     }
@@ -128,7 +129,7 @@ impl SessionRegistry {
         match effect {
             Effect::DeliverTask { component, task, token } => self.deliver(component, *task, *token),
             Effect::CancelAttempt { component, task, token, reason } => {
-                self.cancel(component, (*task, *token), reason)
+                self.cancel(component, *task, *token, reason)
             }
             Effect::CloseSession { component, session } => {
                 let known = self.sessions.lock().get(*session);
@@ -160,23 +161,22 @@ impl SessionRegistry {
     fn deliver(self: &Arc<Self>, component: &ComponentId, id: TaskId, token: Token) {
         let Some(session) = self.session_of(component) else { return };
         let Some(task) = self.state.task(&id) else { return };
-        if task.is_current(token) && task.cancel.is_none() && session.note_delivery(id, token) {
+        if task.is_current(token) && task.cancel.is_none() && session.record_delivery(id, token) {
             tracing::debug!(task = %id, token = token.0, %component, "delivered");
-            self.give(&session, Order::Task(Delivery { task, token }));
+            self.send_order(&session, Order::Task(Delivery { task, token }));
         }
     }
 
-    fn cancel(self: &Arc<Self>, component: &ComponentId, attempt: (TaskId, Token), reason: &Text) {
+    fn cancel(self: &Arc<Self>, component: &ComponentId, task: TaskId, token: Token, reason: &Text) {
         let Some(session) = self.session_of(component) else { return };
-        let (task, token) = attempt;
-        if session.note_cancel(task, token) {
+        if session.record_cancel(task, token) {
             tracing::debug!(%task, token = token.0, %component, "cancel delivered");
-            self.give(&session, Order::Cancel(Cancel { task, token, reason: reason.clone() }));
+            self.send_order(&session, Order::Cancel(Cancel { task, token, reason: reason.clone() }));
         }
     }
 
-    /// Sends an order. If the session's queue is full, the session is cut.
-    fn give(self: &Arc<Self>, session: &Arc<Session>, order: Order) {
+    /// Sends an order. If the session's queue is full, the session is ended.
+    fn send_order(self: &Arc<Self>, session: &Arc<Session>, order: Order) {
         match session.offer(order) {
             Ok(()) => count(&self.gauges.deliveries),
             Err(QueueOrderError::Ended) => {}
@@ -188,15 +188,16 @@ impl SessionRegistry {
         }
     }
 
-    /// Closes a session that the state has already ended, so nothing is proposed.
+    /// Closes a session locally without proposing a command. The caller ensures that the session also ends in
+    /// the replicated state.
     pub(super) fn dismiss(&self, session: &Arc<Session>, why: Goodbye) {
         tracing::info!(component = %session.component, why = why.name(), "session dismissed");
-        // If the queue has no room for the goodbye, the closed channel tells the component the same.
+        // If the queue is full, the component sees the closed connection instead of the goodbye.
         let _ = session.offer(Order::Bye(why));
         self.forget(session);
     }
 
-    /// Removes a session; returns false if it had been removed before.
+    /// Removes a session. Returns false if the session was already removed.
     fn forget(&self, session: &Arc<Session>) -> bool {
         let was_there = self.sessions.lock().remove(session.id).is_some();
         session.end();
@@ -204,8 +205,8 @@ impl SessionRegistry {
         was_there
     }
 
-    /// Ends a session here and in the state. If the command is not decided in time, the check for orphaned
-    /// sessions repeats it.
+    /// Ends a session on this node and in the replicated state. If the command is not decided in time, the
+    /// check for orphaned sessions proposes it again.
     pub(super) fn end(self: &Arc<Self>, session: &Arc<Session>, end: SessionEnd) {
         if !self.forget(session) {
             return;
@@ -214,7 +215,7 @@ impl SessionRegistry {
         let (registry, component, session) = (self.clone(), session.component.clone(), session.id);
         self.options.runtime.spawn(async move {
             let command = Command::EndSession { component, session, end };
-            // Retries are limited: without a quorum, each attempt to connect could leave such a task behind.
+            // Retries are limited. Otherwise these tasks would pile up while the cluster has no quorum.
             registry.decided(command).await
         });
     }

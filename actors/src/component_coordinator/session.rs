@@ -1,6 +1,6 @@
-//! A session of a component connected to this node: its queue of orders, its delivered attempts, and its last
-//! sign of life.
-//! No method blocks. If the queue is full, the component reads too slowly, and the caller cuts the session.
+//! The session of a component connected to this node. A session stores the queued orders, the delivered
+//! attempts, and the time of the last heartbeat. No method blocks. A full queue means that the component
+//! reads too slowly, and the caller then ends the session.
 
 use std::{
     collections::BTreeMap,
@@ -19,7 +19,7 @@ use super::order::Order;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Orders are pushed as they come; the component sends heartbeats.
+    /// The node pushes orders immediately, and the component sends heartbeats.
     Stream,
     /// The component fetches its orders; each poll counts as a heartbeat.
     Poll,
@@ -30,7 +30,7 @@ struct Delivered {
     token: Token,
     cancelled: bool,
     /// When the attempt was delivered or last sent a heartbeat.
-    heard: Instant,
+    last_heartbeat: Instant,
 }
 
 #[derive(Debug)]
@@ -42,12 +42,12 @@ pub(super) struct Session {
     delivered: Mutex<BTreeMap<TaskId, Delivered>>,
     /// The token of the last durable message that was sent.
     durable: Mutex<Token>,
-    heard: Mutex<Instant>,
+    last_heartbeat: Mutex<Instant>,
     /// The number of messages without a reply.
     pub(super) messages_waiting: AtomicUsize,
-    /// The local state has shown this session, so it no longer lags behind it.
+    /// Whether this session has appeared in the local copy of the replicated state.
     pub(super) confirmed: AtomicBool,
-    /// The session is being reconnected, or checked before it is closed as drained.
+    /// Set while a background task reconnects the session or checks whether it is drained.
     pub(super) busy: AtomicBool,
 }
 
@@ -72,7 +72,7 @@ impl Session {
             orders: Mutex::new(Some(sender)),
             delivered: Mutex::default(),
             durable: Mutex::default(),
-            heard: Mutex::new(Instant::now()),
+            last_heartbeat: Mutex::new(Instant::now()),
             messages_waiting: AtomicUsize::new(0),
             confirmed: AtomicBool::new(false),
             busy: AtomicBool::new(false),
@@ -80,7 +80,8 @@ impl Session {
         (session, receiver)
     }
 
-    /// Queues an order. Messages use at most half of the queue; the rest is reserved for tasks and cancels.
+    /// Queues an order. Messages use at most half of the queue; the rest is reserved for tasks and
+    /// cancellations.
     pub(super) fn offer(&self, order: Order) -> Result<(), QueueOrderError> {
         let orders = self.orders.lock();
         let Some(orders) = orders.as_ref() else { return Err(QueueOrderError::Ended) };
@@ -115,7 +116,8 @@ impl Session {
         given
     }
 
-    /// Closes the queue for new orders; queued ones can still be read. Returns false if it was closed before.
+    /// Closes the queue for new orders. Queued orders can still be read. Returns false if the queue was
+    /// already closed.
     pub(super) fn end(&self) -> bool {
         self.orders.lock().take().is_some()
     }
@@ -124,27 +126,28 @@ impl Session {
         self.orders.lock().is_none()
     }
 
-    pub(super) fn hear(&self) {
-        *self.heard.lock() = Instant::now();
+    pub(super) fn record_heartbeat(&self) {
+        *self.last_heartbeat.lock() = Instant::now();
     }
 
-    /// The time since the last sign of life, limited to the time that this node was awake.
+    /// The time since the last heartbeat. It is capped at `awake_for`, so that a suspension of this node does
+    /// not count against the component.
     pub(super) fn silent_for(&self, awake_for: Duration) -> Duration {
-        self.heard.lock().elapsed().min(awake_for)
+        self.last_heartbeat.lock().elapsed().min(awake_for)
     }
 
-    /// Records a sign of life of an attempt, and thereby of its component.
+    /// Records a heartbeat for an attempt and for its component.
     pub(super) fn record_attempt_heartbeat(&self, attempt: &HeldAttempt) {
-        self.hear();
+        self.record_heartbeat();
         if let Some(known) = self.delivered.lock().get_mut(&attempt.task)
             && known.token == attempt.token
         {
-            known.heard = Instant::now();
+            known.last_heartbeat = Instant::now();
         }
     }
 
-    /// Returns the attempts that were silent for longer than their limit while this node was awake. Each is
-    /// returned again only after the same time.
+    /// Returns the attempts whose heartbeat timeout has passed, and restarts their timeout. Only the time
+    /// since the last suspension of this node counts.
     pub(super) fn silent_attempts(
         &self,
         awake_for: Duration,
@@ -152,17 +155,17 @@ impl Session {
     ) -> Vec<HeldAttempt> {
         let mut silent = Vec::new();
         for (task, known) in &mut *self.delivered.lock() {
-            if limit(task).is_some_and(|limit| known.heard.elapsed().min(awake_for) > limit) {
-                known.heard = Instant::now();
+            if limit(task).is_some_and(|limit| known.last_heartbeat.elapsed().min(awake_for) > limit) {
+                known.last_heartbeat = Instant::now();
                 silent.push(HeldAttempt { task: *task, token: known.token });
             }
         }
         silent
     }
 
-    /// Records a delivery; returns false if the attempt was delivered before.
-    pub(super) fn note_delivery(&self, task: TaskId, token: Token) -> bool {
-        let fresh = Delivered { token, cancelled: false, heard: Instant::now() };
+    /// Records a delivery. Returns false if the attempt was already delivered.
+    pub(super) fn record_delivery(&self, task: TaskId, token: Token) -> bool {
+        let fresh = Delivered { token, cancelled: false, last_heartbeat: Instant::now() };
         let known = self.delivered.lock().insert(task, fresh);
         match known {
             Some(known) if known.token == token => {
@@ -173,15 +176,18 @@ impl Session {
         }
     }
 
-    /// Records a cancel; returns false if the attempt was cancelled before.
-    pub(super) fn note_cancel(&self, task: TaskId, token: Token) -> bool {
-        let fresh = Delivered { token, cancelled: true, heard: Instant::now() };
+    /// Records a cancellation. Returns false if the attempt was already cancelled.
+    pub(super) fn record_cancel(&self, task: TaskId, token: Token) -> bool {
+        let fresh = Delivered { token, cancelled: true, last_heartbeat: Instant::now() };
         let known = self.delivered.lock().insert(task, fresh);
         !known.is_some_and(|known| known.token == token && known.cancelled)
     }
 
-    /// Returns the delivered attempts that are current, and forgets the others.
-    pub(super) fn keep_delivered(&self, is_current: impl Fn(&TaskId, Token) -> bool) -> Vec<(TaskId, Token)> {
+    /// Removes outdated attempts from the delivered attempts and returns the rest.
+    pub(super) fn retain_delivered(
+        &self,
+        is_current: impl Fn(&TaskId, Token) -> bool,
+    ) -> Vec<(TaskId, Token)> {
         let mut delivered = self.delivered.lock();
         delivered.retain(|task, known| is_current(task, known.token));
         delivered.iter().map(|(task, known)| (*task, known.token)).collect()
@@ -194,12 +200,12 @@ impl Session {
 
 /// The sessions of this node, indexed by identifier and by component.
 #[derive(Debug, Default)]
-pub(super) struct Table {
+pub(super) struct SessionTable {
     by_id: BTreeMap<SessionId, Arc<Session>>,
     by_component: BTreeMap<ComponentId, Vec<SessionId>>,
 }
 
-impl Table {
+impl SessionTable {
     pub(super) fn insert(&mut self, session: Arc<Session>) {
         self.by_component.entry(session.component.clone()).or_default().push(session.id);
         self.by_id.insert(session.id, session);

@@ -34,14 +34,14 @@ impl HealthReport {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActorHealth {
     pub name: &'static str,
-    /// The time until the answer; none if there was none within the deadline.
+    /// The actor's response time, or `None` if the actor missed the deadline.
     pub answered_after: Option<Duration>,
     pub restarts: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// Since the start of the actors.
+    /// The time since the actors were started.
     pub uptime: Duration,
     /// The leader as this node knows it.
     pub leadership: Leadership,
@@ -51,7 +51,6 @@ pub struct NodeStatus {
     pub sessions: usize,
     /// Messages without a reply.
     pub messages_waiting: usize,
-    /// Counted since the start.
     pub totals: Totals,
 }
 
@@ -109,10 +108,10 @@ impl Handler<Check> for SystemOrchestrator {
 impl SystemOrchestrator {
     pub(super) fn check(&self) -> impl Future<Output = HealthReport> + use<> {
         let deadline = self.options.health_check_deadline;
-        let roster = self.roster.borrow();
+        let supervised = self.supervised.borrow();
         let asked: Vec<_> =
-            roster.iter().map(|member| (member.name, member.restarts, member.ping())).collect();
-        drop(roster);
+            supervised.iter().map(|member| (member.name, member.restarts, member.ping())).collect();
+        drop(supervised);
         async move {
             let answers = asked.into_iter().map(|(name, restarts, ping)| async move {
                 let asked_at = Instant::now();

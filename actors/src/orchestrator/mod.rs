@@ -18,7 +18,7 @@ use crate::{
     proposer::{Proposer, ProposerHandle, proposer},
     seam::{Leadership, Peers, ReplicatedState},
     state_manager::{StateManager, StateManagerHandle},
-    supervision::{ActorRef, Member, behind, every, leader_only},
+    supervision::{ActorRef, SupervisedActor, every, with_address, with_leadership},
     task_scheduler::TaskScheduler,
     workflow_manager::WorkflowManager,
 };
@@ -91,16 +91,18 @@ impl Orchestrator {
             let (propose, registry, subscriptions) = handles;
             let coordinator = CoordinatorHandle::new(registry.clone());
             let members = vec![
-                leader_only_members((&state, &propose, &coordinator), &gauges),
+                leader_only_members(&state, &propose, &coordinator, &gauges),
                 vec![
-                    leader_only("ComponentCoordinator", move || ComponentCoordinator::new(registry.clone())),
-                    behind("Proposer", ActorRef::new(), move || Proposer::new(submits.clone())),
+                    with_leadership("ComponentCoordinator", move || {
+                        ComponentCoordinator::new(registry.clone())
+                    }),
+                    with_address("Proposer", ActorRef::new(), move || Proposer::new(submits.clone())),
                     state_manager(subscriptions, state.clone(), &options, gauges.clone()),
                 ],
             ];
-            let roster = Rc::new(RefCell::new(members.into_iter().flatten().collect()));
-            let keeper = Keeper { roster, leadership: state.leadership(), checks, options };
-            keeper.keep(stopped)
+            let supervised = Rc::new(RefCell::new(members.into_iter().flatten().collect()));
+            let watchdog = Watchdog { supervised, leadership: state.leadership(), checks, options };
+            watchdog.run(stopped)
         })?;
         let state_manager = StateManagerHandle::new(subscriptions);
         Ok(Handles {
@@ -117,18 +119,20 @@ impl Orchestrator {
 }
 
 fn leader_only_members(
-    (state, propose, coordinator): (&Arc<dyn ReplicatedState>, &ProposerHandle, &CoordinatorHandle),
+    state: &Arc<dyn ReplicatedState>,
+    propose: &ProposerHandle,
+    coordinator: &CoordinatorHandle,
     gauges: &Arc<Gauges>,
-) -> Vec<Member> {
+) -> Vec<SupervisedActor> {
     let coordinator = coordinator.clone();
     let parts = || (state.clone(), propose.clone(), gauges.clone());
     let (manager, scheduler) = (parts(), parts());
     vec![
-        leader_only("WorkflowManager", move || {
+        with_leadership("WorkflowManager", move || {
             let (state, propose, gauges) = manager.clone();
             WorkflowManager::new(state, propose, coordinator.clone(), gauges)
         }),
-        leader_only("TaskScheduler", move || {
+        with_leadership("TaskScheduler", move || {
             let (state, propose, gauges) = scheduler.clone();
             TaskScheduler::new(state, propose, gauges)
         }),
@@ -140,22 +144,22 @@ fn state_manager(
     state: Arc<dyn ReplicatedState>,
     options: &Options,
     gauges: Arc<Gauges>,
-) -> Member {
+) -> SupervisedActor {
     let options = options.clone();
-    behind("StateManager", actor, move || StateManager::new(state.clone(), &options, gauges.clone()))
+    with_address("StateManager", actor, move || StateManager::new(state.clone(), &options, gauges.clone()))
 }
 
-/// Restarts the orchestrator, which can die like any other actor.
-struct Keeper {
-    roster: Rc<RefCell<Vec<Member>>>,
+/// Restarts the [`SystemOrchestrator`], which can panic like any other actor.
+struct Watchdog {
+    supervised: Rc<RefCell<Vec<SupervisedActor>>>,
     leadership: watch::Receiver<Leadership>,
     checks: ActorRef<SystemOrchestrator>,
     options: Options,
 }
 
-impl Keeper {
+impl Watchdog {
     /// Keeps a [`SystemOrchestrator`] running until the node stops, then stops all actors.
-    async fn keep(self, mut stopped: oneshot::Receiver<()>) {
+    async fn run(self, mut stopped: oneshot::Receiver<()>) {
         let mut orchestrator = self.start();
         loop {
             tokio::select! {
@@ -167,8 +171,9 @@ impl Keeper {
                 orchestrator = self.start();
             }
         }
-        // Collected first, because the roster must not be borrowed across an await.
-        let ending: Vec<_> = self.roster.borrow_mut().iter_mut().filter_map(Member::stop).collect();
+        // The futures are collected first, because `supervised` must not be borrowed across an await.
+        let ending: Vec<_> =
+            self.supervised.borrow_mut().iter_mut().filter_map(SupervisedActor::stop).collect();
         let ended = futures::future::join_all(ending);
         if tokio::time::timeout(self.options.shutdown_deadline, ended).await.is_err() {
             tracing::warn!("an actor did not end in time");
@@ -177,7 +182,7 @@ impl Keeper {
 
     fn start(&self) -> Addr<SystemOrchestrator> {
         let orchestrator = SystemOrchestrator {
-            roster: self.roster.clone(),
+            supervised: self.supervised.clone(),
             leadership: self.leadership.clone(),
             options: self.options.clone(),
         };
@@ -189,22 +194,22 @@ impl Keeper {
 
 /// Restarts dead actors and notifies them of leadership changes.
 pub struct SystemOrchestrator {
-    roster: Rc<RefCell<Vec<Member>>>,
+    supervised: Rc<RefCell<Vec<SupervisedActor>>>,
     leadership: watch::Receiver<Leadership>,
     options: Options,
 }
 
 impl SystemOrchestrator {
-    fn keep_members(&mut self) {
+    fn supervise_all(&mut self) {
         let leadership = *self.leadership.borrow_and_update();
-        self.roster.borrow_mut().iter_mut().for_each(|member| member.keep(leadership));
+        self.supervised.borrow_mut().iter_mut().for_each(|member| member.supervise(leadership));
     }
 
     fn follow_leadership(&mut self, ctx: &mut Context<Self>) {
         let mut leadership = self.leadership.clone();
         let changed = async move { leadership.changed().await };
         ctx.spawn(changed.into_actor(self).map(|changed, orchestrator, ctx| {
-            orchestrator.keep_members();
+            orchestrator.supervise_all();
             if changed.is_ok() {
                 orchestrator.follow_leadership(ctx);
             }
@@ -216,8 +221,8 @@ impl Actor for SystemOrchestrator {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
-        self.keep_members();
+        self.supervise_all();
         self.follow_leadership(ctx);
-        every(ctx, self.options.watchdog_interval, |orchestrator, _| orchestrator.keep_members());
+        every(ctx, self.options.watchdog_interval, |orchestrator, _| orchestrator.supervise_all());
     }
 }

@@ -1,5 +1,6 @@
 //! Subscriptions to events, on every node. Each event is checked once against all subscriptions.
-//! A subscription that reads too slowly is cut and reports where to resume; no event is skipped silently.
+//! If a subscriber reads too slowly, its subscription ends with the position to resume from. No event is
+//! skipped silently.
 
 mod subscription;
 
@@ -20,12 +21,11 @@ use crate::{
 use orc_workflow::pattern::Pattern;
 use subscription::Subscriber;
 
-/// The longest wait for a new subscription.
+/// How long to wait for the actor to create a subscription.
 const SUBSCRIBE_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SubscribeError {
-    /// The node has reached its limit.
     #[error("this node has {limit} subscriptions, which is its limit")]
     TooMany { limit: usize },
     /// The caller can try again.
@@ -44,9 +44,8 @@ impl StateManagerHandle {
         StateManagerHandle { actor }
     }
 
-    /// Subscribes to changes of matching state keys, as `state.changed` events. To miss none, subscribe
-    /// first, then read the archive to its end, and then skip events of the subscription that the archive
-    /// already had.
+    /// Subscribes to the `state.changed` events of matching keys. To avoid a gap, subscribe before reading
+    /// past events from the archive. Then skip the events that arrive from both sources.
     pub async fn watch(&self, pattern: Pattern) -> Result<Subscription, SubscribeError> {
         self.subscribe(Filter::keys(pattern)).await
     }
@@ -76,7 +75,7 @@ impl StateManager {
         StateManager { state, options: options.clone(), gauges, subscribers: Vec::new(), seen: 0 }
     }
 
-    fn give(&mut self, event: &Arc<Recorded>) {
+    fn deliver(&mut self, event: &Arc<Recorded>) {
         if event.seq <= self.seen {
             return;
         }
@@ -86,8 +85,8 @@ impl StateManager {
         self.seen = event.seq;
         let gauges = &self.gauges;
         self.subscribers.retain(|subscriber| {
-            let keeps_up = subscriber.give(event);
-            if !keeps_up && subscriber.is_wanted() {
+            let keeps_up = subscriber.deliver(event);
+            if !keeps_up && subscriber.is_open() {
                 count(&gauges.subscriptions_cut);
                 tracing::warn!(
                     resume_after = event.seq - 1,
@@ -115,9 +114,9 @@ impl Actor for StateManager {
 }
 
 impl StreamHandler<Followed<Events>> for StateManager {
-    fn handle(&mut self, heard: Followed<Events>, _: &mut Self::Context) {
-        match heard {
-            Followed::Next(events) => events.iter().for_each(|event| self.give(event)),
+    fn handle(&mut self, received: Followed<Events>, _: &mut Self::Context) {
+        match received {
+            Followed::Next(events) => events.iter().for_each(|event| self.deliver(event)),
             // The next event would also reveal the gap, but it may take long to come.
             Followed::Missed => self.cut_all("events were missed"),
         }
@@ -132,7 +131,7 @@ impl Handler<Subscribe> for StateManager {
     type Result = Result<Subscription, SubscribeError>;
 
     fn handle(&mut self, Subscribe(filter): Subscribe, _: &mut Self::Context) -> Self::Result {
-        self.subscribers.retain(Subscriber::is_wanted);
+        self.subscribers.retain(Subscriber::is_open);
         let limit = self.options.subscriptions_max;
         if self.subscribers.len() >= limit {
             return Err(SubscribeError::TooMany { limit });

@@ -1,4 +1,4 @@
-//! One subscription: its filter, its queue, and the position to resume from after it was cut.
+//! A single subscription with its filter, its queue, and its position in the event stream.
 
 use std::sync::{
     Arc,
@@ -22,31 +22,32 @@ impl Filter {
         Filter::new(|_| true)
     }
 
-    /// Changes of matching state keys.
+    /// Matches changes of the state keys that match `pattern`.
     pub fn keys(pattern: Pattern) -> Self {
         Filter::new(
             move |event| matches!(event, Event::StateChanged(change) if pattern.matches(change.key.as_str())),
         )
     }
 
-    /// Events for which `accepts` is true. It is called for every event of the cluster and must return
-    /// quickly.
+    /// Matches the events for which `accepts` returns true. The function is called for every event of the
+    /// cluster and must return quickly.
     pub fn new(accepts: impl Fn(&Event) -> bool + Send + Sync + 'static) -> Self {
         Filter { accepts: Arc::new(accepts) }
     }
 }
 
-/// The subscription was cut because the subscriber read too slowly or events were missed. Subscribe again,
+/// The subscription has ended because the subscriber read too slowly or events were missed. Subscribe again,
 /// and read the events after `resume_after` from the archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the subscription was cut after event {resume_after}")]
 pub struct Cut {
-    /// Every matching event up to this number was delivered. 0 if there was no event since the start of the
-    /// node.
+    /// Every matching event up to this sequence number was delivered. The number is 0 if there has been no
+    /// event since the node started.
     pub resume_after: u64,
 }
 
-/// A stream of events, in order and without gaps, until it is [`Cut`]. Dropping it unsubscribes.
+/// An ordered stream of events without gaps. The stream ends with a [`Cut`] error. Dropping the stream
+/// unsubscribes.
 #[derive(Debug)]
 pub struct Subscription {
     events: mpsc::Receiver<Arc<Recorded>>,
@@ -59,8 +60,8 @@ impl Subscription {
         self.events.recv().await.ok_or_else(|| Cut { resume_after: self.examined() })
     }
 
-    /// Every matching event up to this number was delivered or is queued. 0 if there was no event since the
-    /// start of the node.
+    /// Every matching event up to this sequence number was delivered or is queued. The number is 0 if there
+    /// has been no event since the node started.
     pub fn examined(&self) -> u64 {
         self.examined.load(Ordering::Acquire)
     }
@@ -79,8 +80,8 @@ pub(super) fn pair(filter: Filter, seen: u64, waiting_max: usize) -> (Subscriber
 }
 
 impl Subscriber {
-    /// Queues an event if it matches; returns false if the subscriber must be removed.
-    pub(super) fn give(&self, event: &Arc<Recorded>) -> bool {
+    /// Queues an event if it matches. Returns false if the subscriber must be removed.
+    pub(super) fn deliver(&self, event: &Arc<Recorded>) -> bool {
         if (self.filter.accepts)(&event.event) && self.events.try_send(event.clone()).is_err() {
             return planted(Bug::WatchSkipOnSlow) && !self.events.is_closed();
         }
@@ -88,7 +89,7 @@ impl Subscriber {
         true
     }
 
-    pub(super) fn is_wanted(&self) -> bool {
+    pub(super) fn is_open(&self) -> bool {
         !self.events.is_closed()
     }
 }

@@ -1,5 +1,5 @@
 //! Tests of the actors over a plain `State` behind a mutex, without Raft and disk.
-//! They share one binary, because linking is the slow part of the build.
+//! The tests share one binary, because linking is the slow part of the build.
 
 mod messages;
 mod polls;

@@ -17,7 +17,7 @@ fn message(timeout: u64) -> Outgoing {
 const LONG: u64 = 20_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_component_answers_here_and_from_another_node() {
+async fn a_reply_reaches_a_caller_on_any_node() {
     let cluster = Cluster::of(2);
     let session = cluster.connect(2, "ann", Vec::new()).await;
     let component = echo(&cluster, session);
@@ -64,7 +64,7 @@ async fn timeouts_errors_and_disconnected_components_are_distinguished() {
     assert_eq!(coordinator.send(&ann, message(LONG)).await, Err(disconnected.clone()));
 
     let session = cluster.connect(2, "ann", Vec::new()).await;
-    cluster.unplug(2);
+    cluster.isolate(2);
     assert_eq!(
         coordinator.send(&ann, message(LONG)).await,
         Err(disconnected),
@@ -75,11 +75,11 @@ async fn timeouts_errors_and_disconnected_components_are_distinguished() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_reply_is_told_once_at_the_node_of_its_component() {
-    let told = Arc::new(Mutex::new(Vec::new()));
+async fn a_reply_notifies_the_listener_once_on_the_node_of_its_component() {
+    let reported = Arc::new(Mutex::new(Vec::new()));
     let replied = ReplyListener::new({
-        let told = told.clone();
-        move |component, _| told.lock().push(component.clone())
+        let reported = reported.clone();
+        move |component, _| reported.lock().push(component.clone())
     });
     let cluster = Cluster::over(World::new(4096), 2, Options { replied, ..options() });
     let session = cluster.connect(2, "ann", Vec::new()).await;
@@ -95,7 +95,7 @@ async fn each_reply_is_told_once_at_the_node_of_its_component() {
     assert_eq!(far.message_queues(), []);
     let component = echo(&cluster, session);
     assert!(asked.await.expect("no panic").is_ok());
-    assert_eq!((near.message_queues(), &*told.lock()), (vec![(ann.clone(), 0)], &vec![ann]));
+    assert_eq!((near.message_queues(), &*reported.lock()), (vec![(ann.clone(), 0)], &vec![ann]));
     cluster.shutdown().await;
     component.await.expect("the component ends with its session");
 }
@@ -133,7 +133,7 @@ async fn a_broadcast_has_one_entry_for_each_connected_component() {
         let session = cluster.connect(node, id, Vec::new()).await;
         components.push(echo(&cluster, session));
     }
-    let deaf = cluster.connect(2, "dan", Vec::new()).await;
+    let unresponsive = cluster.connect(2, "dan", Vec::new()).await;
     cluster.accept(Command::RegisterComponent(Box::new(crate::support::component("eve", 1)))).await;
     let replies = cluster.node(1).coordinator.broadcast(message(200)).await;
     let payload = || Ok(Json::from(r#"{"q":"why"}"#));
@@ -141,7 +141,7 @@ async fn a_broadcast_has_one_entry_for_each_connected_component() {
     let expected = [("ann", payload()), ("bob", payload()), ("cid", payload()), ("dan", timeout)];
     let expected = expected.map(|(id, reply)| (component_id(id), reply));
     assert_eq!(replies.into_iter().collect::<Vec<_>>(), expected);
-    drop(deaf);
+    drop(unresponsive);
     cluster.shutdown().await;
     for component in components {
         component.await.expect("the component ends with its session");

@@ -11,7 +11,7 @@ const NOW: Duration = Duration::ZERO;
 const LONG: Duration = Duration::from_secs(20);
 
 async fn poll(cluster: &Cluster, node: usize, max: usize, wait: Duration) -> Polled {
-    cluster.node(node).coordinator.poll(&component_id("ann"), max, wait).await.expect("it polls")
+    cluster.node(node).coordinator.poll(&component_id("ann"), max, wait).await.expect("the poll succeeds")
 }
 
 async fn registered(nodes: u64) -> Cluster {
@@ -43,7 +43,7 @@ async fn a_poll_returns_queued_orders_or_waits_for_one() {
         tasks.extend(poll(&cluster, 1, 1, LONG).await.tasks);
     }
     for delivery in tasks {
-        cluster.complete(delivery.task.id, delivery.token, "1").await.expect("it counts");
+        cluster.complete(delivery.task.id, delivery.token, "1").await.expect("the result is accepted");
     }
     cluster.shutdown().await;
 }
@@ -60,7 +60,7 @@ async fn a_poller_may_ask_any_node() {
     assert_eq!((cluster.node(1).coordinator.sessions(), cluster.node(2).coordinator.sessions()), (1, 0));
 
     // Node 1 is unreachable: the component continues at node 2 and keeps its attempts.
-    cluster.unplug(1);
+    cluster.isolate(1);
     let attempt = &polled.tasks[0];
     let again = poll(&cluster, 2, 1, LONG).await;
     assert_eq!(
@@ -93,7 +93,7 @@ async fn an_abandoned_poll_loses_no_orders() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_poller_that_stays_away_is_disconnected() {
+async fn a_component_that_stops_polling_is_disconnected() {
     let cluster = registered(1).await;
     let config = ClusterConfig {
         component_timeout: Duration::from_secs(1),
@@ -134,7 +134,7 @@ async fn a_poller_gets_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_poller_that_drains_may_poll_on_and_gets_no_new_task() {
+async fn a_draining_component_can_poll_but_gets_no_new_task() {
     let cluster = registered(1).await;
     poll(&cluster, 1, 1, NOW).await;
     cluster.accept(Command::DrainComponent { component: component_id("ann"), within: None }).await;

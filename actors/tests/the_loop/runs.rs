@@ -58,7 +58,7 @@ async fn a_run_of_three_steps_completes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_false_condition_gates_the_run_and_says_on_what() {
+async fn a_false_condition_gates_the_run_and_records_its_inputs() {
     let steps = vec![
         task_step("train", r#"{"accuracy":0.5}"#),
         condition("good", "accuracy > inputs.threshold"),
@@ -76,7 +76,7 @@ async fn a_false_condition_gates_the_run_and_says_on_what() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_template_is_filled_from_the_inputs_and_steps_before() {
+async fn a_template_is_filled_from_inputs_and_earlier_steps() {
     let steps = vec![
         task_step("train", r#"{"accuracy":0.9,"epochs":"${{ inputs.epochs * 2 }}"}"#),
         condition("good", "accuracy > 0.85 && epochs == 6"),
@@ -88,12 +88,12 @@ async fn a_template_is_filled_from_the_inputs_and_steps_before() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unknown_name_fails_the_run_with_what_there_is() {
+async fn an_unknown_name_fails_the_run_and_lists_the_known_names() {
     let steps =
         vec![task_step("train", r#"{"accuracy":0.9,"loss":0.1}"#), condition("good", "accurcy > 0.85")];
     let (_, _, end) = run_through(steps, "{}").await;
     assert_eq!(end.status, RunStatus::Failed);
-    let failure = end.failure.expect("it failed");
+    let failure = end.failure.expect("the run has failed");
     assert_eq!(&*failure.code, "UNKNOWN_NAME");
     assert_eq!(&*failure.message, "unknown name `accurcy`, have: accuracy, loss");
 }
@@ -132,7 +132,7 @@ async fn timers_fire_and_not_too_early() {
     assert!(again == id && second > token);
     let requeued =
         cluster.world.history().into_iter().find(|event| matches!(event.event, Event::TaskRequeued { .. }));
-    assert!(requeued.expect("the task was queued again").at >= retry_at, "the pause was kept");
+    assert!(requeued.expect("the task was queued again").at >= retry_at, "the retry waited for its delay");
     let alarms = cluster.world.count(|command| *command == Command::AdvanceTime);
     assert!(alarms <= 3, "time was advanced {alarms} times for one deadline");
     cluster.complete(task, second, "2").await.expect("the second attempt counts");
@@ -179,7 +179,7 @@ async fn a_new_leader_continues_outstanding_work() {
     let evaluations = |command: &Command| matches!(command, Command::RecordEvaluation { .. });
     assert_eq!(cluster.world.count(evaluations), 1);
 
-    // Leadership moves. The evaluation requested in between must not be lost.
+    // An evaluation that is requested during a change of leader must not be lost.
     cluster.world.lead(None);
     let (id, create) = run_of(&definition(vec![condition("good", "inputs.n > 1")]), r#"{"n":1}"#);
     cluster.world.apply(create.into());
@@ -192,16 +192,16 @@ async fn a_new_leader_continues_outstanding_work() {
 async fn missed_effects_are_read_from_the_state() {
     let cluster = Cluster::over(World::new(1), 1, options());
     let mut session = cluster.connect(1, "ann", Vec::new()).await;
-    cluster.world.forgets.send_replace(true);
+    cluster.world.drops_effects.send_replace(true);
     let (gated, create) = run_of(&definition(vec![condition("good", "1 > 2")]), "{}");
     cluster.world.apply(create.into());
     let (task, create) = single_task("1");
     cluster.world.apply(create.into());
-    cluster.world.forgets.send_replace(false);
+    cluster.world.drops_effects.send_replace(false);
     let (delivered, token) = next_task(&mut session).await;
     assert_eq!(delivered, task);
     assert_eq!(end_of(&cluster.world, gated).await.conclusion, Conclusion::Gated);
-    cluster.complete(task, token, "1").await.expect("it counts");
+    cluster.complete(task, token, "1").await.expect("the result is accepted");
     cluster.shutdown().await;
 }
 
@@ -235,7 +235,7 @@ async fn an_evaluation_that_is_not_awaited_changes_nothing() {
     cluster.shutdown().await;
 }
 
-/// A `foreach` over this many items, each of which increments a key.
+/// Builds a workflow with a `foreach` step in which every item increments the same key.
 fn counting(items: u32) -> Definition {
     let key = || "app.done".parse().expect("a legal key");
     let state = |value: &str, templated| StepKind::State {

@@ -1,4 +1,4 @@
-//! Tests of schedules: the leader computes their next times, even if it has missed effects.
+//! Tests that the leader computes the next start time of each schedule, even after missing effects.
 
 use std::{sync::Arc, time::Duration};
 
@@ -58,7 +58,7 @@ async fn a_new_leader_plans_missed_schedules() {
 async fn a_leader_recovers_missed_schedule_effects_from_the_state() {
     let cluster = Cluster::of(1);
     cluster.accept(apply()).await;
-    cluster.world.forgets.send_replace(true);
+    cluster.world.drops_effects.send_replace(true);
     cluster.accept(hourly("lost")).await;
     cluster.world.until(|state| next(state, "lost").is_some()).await;
     cluster.shutdown().await;

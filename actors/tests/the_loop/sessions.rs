@@ -1,5 +1,5 @@
-//! Tests of sessions: who keeps or loses an attempt after a reconnect, and the effect of slow and silent
-//! components.
+//! Tests of sessions. They cover what happens to attempts after a reconnect, and how slow and silent
+//! components are handled.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ async fn an_attempt_not_reported_as_held_is_retried() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_component_that_stays_away_loses_its_attempt() {
+async fn a_component_that_does_not_reconnect_loses_its_attempt() {
     let cluster = Cluster::of(1);
     let config = ClusterConfig { disconnect_grace: Duration::from_millis(50), ..Default::default() };
     cluster.accept(Command::Configure(Box::new(config))).await;
@@ -62,7 +62,7 @@ async fn a_component_that_stays_away_loses_its_attempt() {
     drop(session);
     let (again, token) = next_task(&mut other).await;
     assert_eq!(again, task);
-    cluster.complete(task, token, "1").await.expect("it counts");
+    cluster.complete(task, token, "1").await.expect("the result is accepted");
     cluster.shutdown().await;
 }
 
@@ -77,7 +77,7 @@ async fn a_newer_session_takes_over_on_any_node() {
     assert_eq!(next(&mut second).await, Some(Order::Bye(Goodbye::Superseded)));
     drop((first, second));
     let live = cluster.world.read(|state| ann(state).live_session().map(|session| session.id));
-    assert_eq!(live, Some(third.link().id()), "the end of the old ones does not touch the new one");
+    assert_eq!(live, Some(third.link().id()), "dropping old sessions does not end the new session");
     cluster.accept(Command::DeregisterComponent { component: component_id("ann") }).await;
     let mut third = third;
     assert_eq!(next(&mut third).await, Some(Order::Bye(Goodbye::Deregistered)));
@@ -97,7 +97,7 @@ async fn an_attempt_is_delivered_once() {
     let (other, create) = single_task("2");
     cluster.accept(create).await;
     assert_eq!(next_task(&mut session).await.0, other);
-    cluster.complete(task, token, "1").await.expect("it counts");
+    cluster.complete(task, token, "1").await.expect("the result is accepted");
     cluster.world.repeat(Effect::DeliverTask { component: component_id("ann"), task, token });
     let (third, create) = single_task("3");
     cluster.accept(create).await;
@@ -106,10 +106,11 @@ async fn an_attempt_is_delivered_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_reader_is_cut_and_does_not_delay_others() {
+async fn a_slow_reader_is_disconnected_and_does_not_delay_others() {
     let cluster = Cluster::of(1);
     let coordinator = &cluster.node(1).coordinator;
-    let mut slow = coordinator.connect(component("ann", 50), Vec::new(), 2).await.expect("it connects");
+    let mut slow =
+        coordinator.connect(component("ann", 50), Vec::new(), 2).await.expect("the component connects");
     for _ in 0..10 {
         let (_, create) = single_task("1");
         cluster.accept(create).await;
@@ -125,7 +126,7 @@ async fn a_slow_reader_is_cut_and_does_not_delay_others() {
     let (_, create) = single_task("1");
     cluster.accept(create).await;
     let (task, token) = next_task(&mut other).await;
-    cluster.complete(task, token, "1").await.expect("it counts");
+    cluster.complete(task, token, "1").await.expect("the result is accepted");
     cluster.shutdown().await;
 }
 
@@ -159,8 +160,8 @@ async fn a_suspended_node_ends_no_live_session() {
     *cluster.world.awake_for.lock() = Duration::from_millis(120);
     let _session = cluster.connect(1, "ann", Vec::new()).await;
     tokio::time::sleep(Duration::from_millis(500)).await;
-    let heard = cluster.node(1).coordinator.heartbeats();
-    assert_eq!((heard.expected, heard.overdue.len()), (1, 0), "{heard:?}");
+    let heartbeats = cluster.node(1).coordinator.heartbeats();
+    assert_eq!((heartbeats.expected, heartbeats.overdue.len()), (1, 0), "{heartbeats:?}");
     cluster.world.read(|state| assert_eq!(ann(state).status(), ComponentStatus::Connected));
     *cluster.world.awake_for.lock() = Duration::MAX;
     cluster.world.until(|state| ann(state).status() == ComponentStatus::Lost).await;
@@ -177,7 +178,7 @@ async fn a_drained_component_finishes_and_is_disconnected() {
     session.link().drain().await.expect("there is a leader").result.expect("the command is accepted");
     let (later, create) = single_task("2");
     cluster.accept(create).await;
-    cluster.complete(task, token, "1").await.expect("it counts");
+    cluster.complete(task, token, "1").await.expect("the result is accepted");
     assert_eq!(next(&mut session).await, Some(Order::Bye(Goodbye::Drained)));
     cluster.world.until(|state| ann(state).status() == ComponentStatus::Disconnected).await;
     let status = cluster.world.read(|state| state.tasks.get(&later).map(|task| task.status));
@@ -228,7 +229,7 @@ async fn sessions_from_before_a_restart_end_at_startup() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_says_goodbye_and_leaves_the_grace_time() {
+async fn a_component_keeps_its_attempt_when_its_node_shuts_down() {
     let cluster = Cluster::of(2);
     let mut session = cluster.connect(2, "ann", Vec::new()).await;
     let (_, create) = single_task("1");
@@ -272,13 +273,16 @@ async fn an_attempt_without_heartbeats_is_retried() {
     let cancelled = next(&mut session).await;
     assert!(matches!(&cancelled, Some(Order::Cancel(cancel)) if cancel.task == silent), "{cancelled:?}");
     let (task, again) = next_task(&mut session).await;
-    assert!(task == silent && again > token, "tried again");
+    assert!(task == silent && again > token, "the task is retried");
     assert_eq!(cluster.world.count(|command| matches!(command, Command::ExpireHeartbeat { .. })), 1);
     beats.abort();
     drop(session);
     let held = [(alive, kept), (silent, again)].map(|(task, token)| HeldAttempt { task, token });
     let mut session = cluster.connect(2, "ann", held.into()).await;
-    assert!(matches!(next(&mut session).await, Some(Order::Cancel(_))), "the next node watches them, too");
+    assert!(
+        matches!(next(&mut session).await, Some(Order::Cancel(_))),
+        "the new node also checks heartbeats"
+    );
     cluster.shutdown().await;
 }
 

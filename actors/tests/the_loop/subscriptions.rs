@@ -1,9 +1,9 @@
-//! Tests of subscriptions: matching events arrive in order and without gaps, or the subscription is cut.
+//! Tests that a subscription delivers matching events in order, and ends instead of skipping an event.
 
 use orc_actors::{Cut, Filter, Options, Subscription};
 use orc_domain::{Command, Event, Expect, Json, Recorded};
 
-use crate::support::{Cluster, PATIENCE, World, options, until};
+use crate::support::{Cluster, WAIT_MAX, World, options, until};
 
 fn set(key: &str, value: usize) -> Command {
     let value = Some(Json::from(value.to_string()));
@@ -18,12 +18,12 @@ fn key_of(event: &Recorded) -> String {
 }
 
 async fn next(subscription: &mut Subscription) -> Result<String, Cut> {
-    let next = tokio::time::timeout(PATIENCE, subscription.next()).await;
+    let next = tokio::time::timeout(WAIT_MAX, subscription.next()).await;
     next.expect("an event arrives").map(|event| key_of(&event))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_sees_what_matches_in_order() {
+async fn a_watch_delivers_matching_changes_in_order() {
     let cluster = Cluster::of(1);
     let watch = |pattern: &str| cluster.node(1).state_manager.watch(pattern.parse().expect("a pattern"));
     let mut parts = watch("app.*").await.expect("the subscription is accepted");
@@ -44,7 +44,7 @@ async fn a_watch_sees_what_matches_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_subscriber_is_cut_with_the_place_to_resume_from() {
+async fn a_slow_subscription_ends_with_the_position_to_resume_from() {
     let small = Options { subscriber_events_max: 3, ..options() };
     let cluster = Cluster::over(World::new(64), 1, small);
     let manager = cluster.node(1).state_manager.clone();
@@ -57,7 +57,7 @@ async fn a_slow_subscriber_is_cut_with_the_place_to_resume_from() {
     assert_eq!(next(&mut quick).await.as_deref(), Ok("k9@1"), "a slow subscriber does not delay others");
     let mut seen = Vec::new();
     let cut = loop {
-        match tokio::time::timeout(PATIENCE, slow.next())
+        match tokio::time::timeout(WAIT_MAX, slow.next())
             .await
             .expect("an event arrives, or the subscription ends")
         {
@@ -65,7 +65,7 @@ async fn a_slow_subscriber_is_cut_with_the_place_to_resume_from() {
             Err(cut) => break cut,
         }
     };
-    // All events may arrive in one batch that is too large, right after the subscription.
+    // `seen` may be empty if all events arrive in one oversized batch.
     let last = seen.last().copied().unwrap_or(0);
     assert_eq!(last, cut.resume_after, "no event is skipped before the subscription ends");
     assert!(seen.windows(2).all(|pair| pair[1] == pair[0] + 1));

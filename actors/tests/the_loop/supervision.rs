@@ -36,7 +36,7 @@ async fn an_actor_that_panics_is_recreated_and_work_goes_on() {
     assert!(after.is_healthy());
     assert_eq!(coordinator(&after), 1);
 
-    // Repeat it several times while other work continues.
+    // The actor also recovers from repeated panics.
     for _ in 0..5 {
         cluster.world.faults.store(1, Ordering::Release);
         let (task, create) = single_task("1");
@@ -48,7 +48,7 @@ async fn an_actor_that_panics_is_recreated_and_work_goes_on() {
     cluster.shutdown().await;
 }
 
-/// Connects `far` to a node that this test does not run.
+/// Connects the component `far` to a node that this test does not run.
 async fn connect_far(cluster: &Cluster, node: NodeId, session: u128) {
     let component = component_id("far");
     let register = RegisterComponent {
@@ -80,7 +80,7 @@ async fn sessions_of_silent_or_removed_nodes_end() {
         until(|| !live("far")).await;
     }
     let ended = |command: &Command| matches!(command, Command::EndNodeSessions { node: NodeId(12), .. });
-    assert!(cluster.world.count(ended) >= 1, "node 12 is no member");
+    assert!(cluster.world.count(ended) >= 1, "node 12 is not a member");
     assert!(live("ann"), "a component of a healthy node stays connected");
     let component = echo(&cluster, session);
     cluster.shutdown().await;
@@ -121,7 +121,7 @@ async fn a_missed_heartbeat_makes_a_component_overdue() {
     let world = World::new(64);
     let config = ClusterConfig { heartbeat_interval: Duration::from_millis(100), ..Default::default() };
     world.apply(Command::Configure(Box::new(config)).into()).result.expect("the command is accepted");
-    // Sessions are not checked, so the silent one is not ended.
+    // The session check is effectively disabled, so that the silent session stays open.
     let options = Options { session_check_interval: Duration::from_secs(3_600), ..options() };
     let cluster = Cluster::over(world, 1, options);
     let session = cluster.connect(1, "ann", Vec::new()).await;
@@ -151,7 +151,7 @@ async fn stuck_work_is_reported_once_and_when_it_is_resolved() {
     let world = sweeping();
     *world.stuck.lock() = Some(["task 1 sleeps".into()].into());
     let cluster = Cluster::over(world, 2, options());
-    let told = |of: fn(&Event) -> Option<&Text>| {
+    let reported = |of: fn(&Event) -> Option<&Text>| {
         cluster.world.history().iter().filter_map(|recorded| of(&recorded.event).cloned()).collect::<Vec<_>>()
     };
     let detected = |event: &Event| matches!(event, Event::DeadlockDetected { .. }).then_some(());
@@ -160,10 +160,10 @@ async fn stuck_work_is_reported_once_and_when_it_is_resolved() {
     until(|| cluster.world.sweeps.load(Ordering::Acquire) > swept + 1).await;
     *cluster.world.stuck.lock() = None;
     cluster.world.event(|event| matches!(event, Event::DeadlockResolved { .. }).then_some(())).await;
-    let detections = told(|event| match event {
+    let detections = reported(|event| match event {
         Event::DeadlockDetected(work) => Some(work),
         _ => None,
     });
-    assert_eq!(detections, ["task 1 sleeps".into()], "later sweeps, and other nodes, do not repeat it");
+    assert_eq!(detections, ["task 1 sleeps".into()], "the deadlock is reported only once");
     cluster.shutdown().await;
 }

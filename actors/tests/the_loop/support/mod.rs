@@ -1,4 +1,4 @@
-//! A cluster without Raft: several sets of actors share one [`World`], and components are a few lines each.
+//! A test cluster without Raft, in which the actors of all nodes share one [`World`].
 
 mod build;
 mod world;
@@ -16,36 +16,36 @@ use tokio::time::timeout;
 pub(crate) use build::{component, component_id, condition, definition, run_of, single_task, task_step};
 pub(crate) use world::World;
 
-/// Far longer than any of these tests takes; a longer wait is a failure.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+/// The timeout of every wait in these tests. It is far longer than a passing test takes.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// The connections between the nodes.
 #[derive(Default)]
-pub(crate) struct Wires(RwLock<BTreeMap<NodeId, CoordinatorHandle>>);
+pub(crate) struct Network(RwLock<BTreeMap<NodeId, CoordinatorHandle>>);
 
-impl Peers for Wires {
+impl Peers for Network {
     fn ask(
         &self,
         node: NodeId,
         request: Vec<u8>,
-        patience: Duration,
+        within: Duration,
     ) -> BoxFuture<'static, Result<Vec<u8>, Unavailable>> {
         let there = self.0.read().get(&node).cloned();
         Box::pin(async move {
             let there = there.ok_or(Unavailable::NoLeader)?;
             // The other node continues even if the caller stops waiting.
             let answer = tokio::spawn(async move { there.handle_ask(&request).await });
-            let answer = timeout(patience, answer).await.map_err(|_| Unavailable::Unknown)?;
+            let answer = timeout(within, answer).await.map_err(|_| Unavailable::Unknown)?;
             answer.map_err(|_| Unavailable::Unknown)
         })
     }
 }
 
-/// Nodes 1, 2, … over one world; node 1 is the leader.
+/// Nodes that share one [`World`]. They are numbered from 1, and node 1 starts as the leader.
 pub(crate) struct Cluster {
     pub(crate) world: Arc<World>,
     pub(crate) nodes: Vec<Handles>,
-    wires: Arc<Wires>,
+    network: Arc<Network>,
 }
 
 /// Short intervals keep the tests fast.
@@ -63,8 +63,8 @@ impl Cluster {
     }
 
     pub(crate) fn over(world: Arc<World>, nodes: u64, options: Options) -> Cluster {
-        let wires = Arc::new(Wires::default());
-        let mut cluster = Cluster { world, nodes: Vec::new(), wires };
+        let network = Arc::new(Network::default());
+        let mut cluster = Cluster { world, nodes: Vec::new(), network };
         for node in 1..=nodes {
             cluster.add(NodeId(node), options.clone());
         }
@@ -74,14 +74,14 @@ impl Cluster {
 
     fn add(&mut self, node: NodeId, options: Options) {
         let view = Arc::new(self.world.view(node));
-        let handles = Orchestrator::start(view, self.wires.clone(), options).expect("a thread starts");
-        self.wires.0.write().insert(node, handles.coordinator.clone());
+        let handles = Orchestrator::start(view, self.network.clone(), options).expect("a thread starts");
+        self.network.0.write().insert(node, handles.coordinator.clone());
         self.nodes.push(handles);
     }
 
     /// Makes a node unreachable for other nodes.
-    pub(crate) fn unplug(&self, node: u64) {
-        self.wires.0.write().remove(&NodeId(node));
+    pub(crate) fn isolate(&self, node: u64) {
+        self.network.0.write().remove(&NodeId(node));
     }
 
     pub(crate) fn node(&self, number: usize) -> &Handles {
@@ -102,7 +102,7 @@ impl Cluster {
     /// Connects a component for the action `echo` to a node.
     pub(crate) async fn connect(&self, node: usize, id: &str, held: Vec<HeldAttempt>) -> SessionHandle {
         let coordinator = &self.node(node).coordinator;
-        coordinator.connect(component(id, 4), held, 64).await.expect("it connects")
+        coordinator.connect(component(id, 4), held, 64).await.expect("the component connects")
     }
 
     pub(crate) async fn complete(&self, task: TaskId, token: Token, output: &str) -> Result<(), Rejection> {
@@ -117,7 +117,7 @@ impl Cluster {
     }
 }
 
-/// Answers every task and message of a session with its payload until the session ends.
+/// Simulates a component that echoes the payload of every task and message until the session ends.
 pub(crate) fn echo(cluster: &Cluster, mut session: SessionHandle) -> tokio::task::JoinHandle<()> {
     let (proposer, link) = (cluster.node(1).proposer.clone(), session.link());
     tokio::spawn(async move {
@@ -144,7 +144,7 @@ pub(crate) fn echo(cluster: &Cluster, mut session: SessionHandle) -> tokio::task
 }
 
 pub(crate) async fn next(session: &mut SessionHandle) -> Option<Order> {
-    tokio::time::timeout(PATIENCE, session.next()).await.expect("an order arrives, or the session ends")
+    tokio::time::timeout(WAIT_MAX, session.next()).await.expect("an order arrives, or the session ends")
 }
 
 pub(crate) async fn next_task(session: &mut SessionHandle) -> (TaskId, Token) {
@@ -161,5 +161,5 @@ pub(crate) async fn until(mut holds: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.expect("the condition is met in time");
+    tokio::time::timeout(WAIT_MAX, wait).await.expect("the condition is met in time");
 }

@@ -1,5 +1,5 @@
-//! A replicated state made of one `State` behind a mutex: commands are applied at once, and all nodes see the
-//! result immediately. Switches simulate delays, silent nodes, lost effects and panics.
+//! A fake replicated state that consists of one `State` behind a mutex. All nodes see the result of a command
+//! immediately. Switches simulate delays, silent nodes, lost effects and panics.
 
 use std::{
     collections::BTreeSet,
@@ -21,7 +21,7 @@ use orc_workflow::expression::WorkflowCall;
 use parking_lot::Mutex;
 use tokio::sync::{broadcast, watch};
 
-use super::PATIENCE;
+use super::WAIT_MAX;
 
 pub(crate) struct World {
     state: Mutex<State>,
@@ -35,13 +35,13 @@ pub(crate) struct World {
     commands: Mutex<Vec<Command>>,
     /// Answers of `submit` are delayed while this is set.
     pub(crate) held: watch::Sender<bool>,
-    /// Effects are lost: receivers lag instead.
-    pub(crate) forgets: watch::Sender<bool>,
+    /// While this is set, effects are dropped and their receivers get a lag error.
+    pub(crate) drops_effects: watch::Sender<bool>,
     /// The number of upcoming reads of a component that will panic.
     pub(crate) faults: AtomicUsize,
     /// The number of searches for stuck work so far.
     pub(crate) sweeps: AtomicUsize,
-    /// If set, the result of those searches.
+    /// If set, overrides the result of the search for stuck work.
     pub(crate) stuck: Mutex<Option<BTreeSet<Text>>>,
     /// Nodes that do not answer the leader.
     pub(crate) silent: Mutex<Vec<NodeId>>,
@@ -62,7 +62,7 @@ impl World {
             history: Mutex::default(),
             commands: Mutex::default(),
             held: watch::Sender::new(false),
-            forgets: watch::Sender::new(false),
+            drops_effects: watch::Sender::new(false),
             faults: AtomicUsize::new(0),
             sweeps: AtomicUsize::new(0),
             stuck: Mutex::default(),
@@ -95,8 +95,8 @@ impl World {
         let events = std::mem::take(&mut state.journal.events);
         self.history.lock().extend(events.iter().cloned());
         self.due.send_replace(state.next_due());
-        // Sending fails without receivers: before the first node has started and after the last has stopped.
-        if *self.forgets.borrow() {
+        // Send errors are ignored. They occur only while no node is running.
+        if *self.drops_effects.borrow() {
             for _ in 0..20_000 {
                 let _ = self.effects.send(Arc::from([]));
             }
@@ -124,11 +124,11 @@ impl World {
                 applied.changed().await.expect("the test world is running");
             }
         };
-        let waited = tokio::time::timeout(PATIENCE, wait).await;
+        let waited = tokio::time::timeout(WAIT_MAX, wait).await;
         assert!(waited.is_ok(), "the condition was not met; events: {:#?}", self.history.lock());
     }
 
-    /// Waits for an event; past events count.
+    /// Waits for a matching event, or returns at once if such an event was already recorded.
     pub(crate) async fn event<T>(&self, of: impl Fn(&Event) -> Option<T>) -> T {
         let found = || self.history.lock().iter().find_map(|recorded| of(&recorded.event));
         self.until(|_| found().is_some()).await;
@@ -154,7 +154,7 @@ fn now() -> Timestamp {
     Timestamp(u64::try_from(since.as_millis()).expect("the time fits into 64 bits"))
 }
 
-/// The world as one node sees it.
+/// One node's access to the shared [`World`].
 pub(crate) struct View {
     world: Arc<World>,
     node: NodeId,
