@@ -1,6 +1,7 @@
 //! Computes the times of a cron pattern in a time zone, with the semantics of crontab(5).
-//! When clocks change, a fixed time that does not exist fires right after the gap, and one that exists twice
-//! fires once. Patterns with `*` or a step in the minute or hour field follow local time.
+//! Daylight saving time is handled as follows. A fixed time that is skipped fires right after the clock
+//! change. A fixed time that occurs twice fires once. Patterns with `*` or a step in the minute or hour field
+//! follow local time.
 
 use std::str::FromStr;
 
@@ -47,7 +48,8 @@ impl Calendar {
         let cron = parser.parse(standard(pattern)).map_err(|error| wrong(error.to_string()))?;
         let zone = Tz::from_str(zone).map_err(|_| CalendarError::Zone { zone: named(zone) })?;
         let calendar = Calendar { cron, zone };
-        // 1 January 2023, the year before a leap year, so that the 29th of February comes soon.
+        // The search starts on 1 January 2023. The next year is a leap year, so even 29 February is found
+        // quickly.
         match calendar.after(Timestamp(1_672_531_200_000)) {
             Some(_) => Ok(calendar),
             None => Err(CalendarError::Never { pattern: named(pattern) }),
@@ -62,14 +64,15 @@ impl Calendar {
     }
 }
 
-/// Whether a day must match both day fields. As in crontab(5), it must if one of them begins with `*` (also
-/// `*/2`); otherwise one match is enough.
+/// Whether a date must match both the day-of-month and the day-of-week field. crontab(5) requires both if
+/// either field begins with `*`, as in `*/2`. Otherwise one matching field is enough.
 fn both_days_match(pattern: &str) -> bool {
     let fields: Vec<&str> = pattern.split_whitespace().collect();
     [2, 4].iter().any(|place| fields.get(*place).is_some_and(|field| field.starts_with('*')))
 }
 
-/// Returns the spelling that nodes of every version accept. Schedules are stored with it.
+/// Replaces `@midnight` with `@daily`, which nodes of every version accept. Schedules are stored in this
+/// form.
 pub fn standard(pattern: &str) -> &str {
     if pattern.trim().eq_ignore_ascii_case("@midnight") { "@daily" } else { pattern }
 }
@@ -92,7 +95,8 @@ fn other_form(pattern: &str) -> Option<String> {
     }
 }
 
-/// Returns the pattern of an interval such as `5m` or `6h`, if the interval divides an hour or a day.
+/// Converts an interval such as `5m` or `6h` to a cron pattern. The interval must divide an hour or a day
+/// evenly.
 fn pattern_of(distance: &str) -> Option<String> {
     let (number, unit) = distance.split_at_checked(distance.len().checked_sub(1)?)?;
     let number: u32 = number.parse().ok().filter(|number| *number > 0)?;
@@ -124,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn instants_are_those_of_the_zone() {
+    fn patterns_are_evaluated_in_their_time_zone() {
         let berlin = ["2026-07-01T01:00:00Z", "2026-07-02T01:00:00Z"];
         check("0 3 * * *", "Europe/Berlin", "2026-06-30T12:00:00Z", &berlin);
         check("0 3 * * *", "UTC", "2026-06-30T12:00:00Z", &["2026-07-01T03:00:00Z"]);
@@ -153,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_patterns_are_known_and_other_forms_are_explained() {
+    fn aliases_are_accepted_and_unsupported_syntax_is_explained() {
         for (name, next) in [
             ("@midnight", "2026-01-02T00:00:00Z"),
             ("@daily", "2026-01-02T00:00:00Z"),

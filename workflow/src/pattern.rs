@@ -1,11 +1,12 @@
-//! Patterns for state keys. `*` matches one part, `**` any number of parts: `app.*` matches `app.version`;
-//! `app.**` also matches `app.db.url` and `app` itself. `*` can also match within a part: `job-*.state`.
+//! Glob patterns for dotted state keys. `*` matches one segment, so `app.*` matches `app.version`. `**`
+//! matches any number of segments, so `app.**` also matches `app.db.url` and `app`. `*` can also match part
+//! of a segment, as in `job-*.state`.
 
 use std::str::FromStr;
 
-/// The longest pattern, in bytes.
+/// The maximum length of a pattern, in bytes.
 const LENGTH_MAX: usize = 512;
-/// The most `**` in one pattern, because each multiplies the ways in which a key can match.
+/// The maximum number of `**` in a pattern. Each `**` multiplies the cost of matching.
 const ANY_MAX: usize = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,16 +16,16 @@ pub struct Pattern {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Part {
-    /// Any number of parts.
+    /// Matches any number of segments.
     Any,
-    /// One part: these pieces, with any text between them.
+    /// Matches one segment. The strings are the literal text around the `*` wildcards.
     One(Vec<String>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{pattern}` is not a pattern: {reason}")]
 pub struct BadPattern {
-    /// Cut if long.
+    /// The pattern, truncated if it is long.
     pub pattern: String,
     pub reason: &'static str,
 }
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_no_pattern() {
+    fn invalid_patterns_are_rejected() {
         for text in ["", ".", "a..b", "a.", "a**", "**.a.**.b.**.c.**.d.**", &"x".repeat(600)] {
             assert!(text.parse::<Pattern>().is_err(), "{text}");
         }

@@ -10,9 +10,9 @@ use std::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}, column {column}: {detail}")]
 pub struct NotText {
-    /// Counted from 1.
+    /// The line number, starting at 1.
     pub line: u32,
-    /// Counted from 1, in characters.
+    /// The column in characters, starting at 1.
     pub column: u32,
     /// The problem and its solution.
     pub detail: String,
@@ -65,8 +65,8 @@ pub fn stream(mut source: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
     Ok(Box::new(Cursor::new(text)))
 }
 
-/// Detects the encoding by the first bytes, as YAML 1.2 (5.2) and JSON specify, and returns it with the
-/// length of the byte-order mark. Relies on both formats starting with an ASCII character.
+/// Detects the encoding from the first bytes, as section 5.2 of YAML 1.2 specifies. Also returns the length
+/// of the byte-order mark. Without a mark, the text must start with an ASCII character.
 fn encoding_of(bytes: &[u8]) -> (Encoding, usize) {
     match bytes {
         [0, 0, 0xFE, 0xFF, ..] => (Encoding::Utf32(u32::from_be_bytes), 4),

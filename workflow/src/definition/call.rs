@@ -8,7 +8,7 @@ use serde_json::{Map, Value as JsonValue};
 
 use super::{
     error::code,
-    form::{fields_of, made, merge_env, object},
+    form::{fields_of, merge_env, object, task_kind},
     read::Reader,
     step::{Defaults, Options},
     template,
@@ -18,9 +18,9 @@ use super::{
 
 /// Default time limit for the reply to a message.
 const REPLY_WAIT: Duration = Duration::from_secs(30);
-/// In bytes.
+/// The maximum length of a custom event type, in bytes.
 const EVENT_TYPE_MAX: usize = 128;
-/// First segments that are reserved for built-in event types.
+/// The prefixes of built-in event types. Custom events cannot use them.
 const BUILT_IN: [&str; 15] = [
     "workflow",
     "step",
@@ -40,7 +40,7 @@ const BUILT_IN: [&str; 15] = [
 ];
 
 pub(super) fn workflow(reader: &mut Reader<'_>, node: &Node) -> StepKind {
-    let target = reader.needed(node, "workflow", "a workflow step");
+    let target = reader.required(node, "workflow", "a workflow step");
     let (name, version) = target.and_then(|target| workflow_name(reader, target)).unwrap_or_default();
     let mut inputs = Map::new();
     if let Some(given) = node.get("inputs").filter(|given| given.value != Value::Null) {
@@ -50,7 +50,7 @@ pub(super) fn workflow(reader: &mut Reader<'_>, node: &Node) -> StepKind {
         reader.templates(given);
         inputs = object(given);
     }
-    let detach = reader.switch(node, "detach").unwrap_or(false);
+    let detach = reader.boolean(node, "detach").unwrap_or(false);
     if let Some(timeout) = node.get("timeout").filter(|_| detach) {
         let message = "a step does not wait for a detached run: give that workflow its own `timeout`";
         reader.report.at(timeout, code::CONFLICT, message);
@@ -79,7 +79,7 @@ fn workflow_name(reader: &mut Reader<'_>, node: &Node) -> Option<(String, Option
 pub(super) fn state(reader: &mut Reader<'_>, node: &Node) -> StepKind {
     let (mut writes, mut templated, mut if_version, mut snapshot) = (Vec::new(), false, None, None);
     let [mut reads, mut deletes] = [const { Vec::new() }; 2];
-    let of_step = reader.needed(node, "state", "a state step");
+    let of_step = reader.required(node, "state", "a state step");
     let known = ["set", "get", "delete", "snapshot", "ifVersion"];
     if let Some(state) = of_step
         && reader.fields(state, "`state`", &known, &[])
@@ -103,7 +103,7 @@ pub(super) fn state(reader: &mut Reader<'_>, node: &Node) -> StepKind {
             }
         }
         snapshot = state.get("snapshot").and_then(|about| read_snapshot(reader, about));
-        if_version = reader.whole(state, "ifVersion", (0, u32::MAX)).map(u64::from);
+        if_version = reader.integer(state, "ifVersion", 0..=u32::MAX).map(u64::from);
         if let Some(at) = state.get("ifVersion").filter(|_| writes.len() != 1) {
             let message = format!("`ifVersion` goes with one key in `set`, this step sets {}", writes.len());
             reader.report.at(at, code::CONFLICT, message);
@@ -151,12 +151,12 @@ pub(super) fn message(reader: &mut Reader<'_>, node: &Node, options: &mut Option
     let mut request = Map::new();
     let mut templated = false;
     let known = ["component", "broadcast", "type", "payload", "timeout"];
-    if let Some(message) = reader.needed(node, "message", "a message step")
+    if let Some(message) = reader.required(node, "message", "a message step")
         && reader.fields(message, "`message`", &known, &[])
     {
         inner_limit(reader, node, message, options);
         read_receiver(reader, message);
-        if let Some(kind) = reader.needed(message, "type", "`message`") {
+        if let Some(kind) = reader.required(message, "type", "`message`") {
             reader.text(kind, "`type`");
         }
         templated = reader.templates(message);
@@ -171,7 +171,7 @@ pub(super) fn message(reader: &mut Reader<'_>, node: &Node, options: &mut Option
 }
 
 fn read_receiver(reader: &mut Reader<'_>, message: &Node) {
-    let broadcast = reader.switch(message, "broadcast").unwrap_or(false);
+    let broadcast = reader.boolean(message, "broadcast").unwrap_or(false);
     match message.get("component") {
         Some(component) if broadcast => {
             let text = "a message goes to a `component` or is a `broadcast`, not both";
@@ -194,10 +194,10 @@ fn read_receiver(reader: &mut Reader<'_>, message: &Node) {
 /// Reads a step that emits a custom event.
 pub(super) fn emit(reader: &mut Reader<'_>, node: &Node) -> StepKind {
     let (mut kind, mut data, mut templated) = (Text::from(""), JsonValue::Null, false);
-    if let Some(emit) = reader.needed(node, "emit", "an emit step")
+    if let Some(emit) = reader.required(node, "emit", "an emit step")
         && reader.fields(emit, "`emit`", &["type", "data"], &[])
     {
-        let given = reader.needed(emit, "type", "`emit`");
+        let given = reader.required(emit, "type", "`emit`");
         kind = given.and_then(|given| event_type(reader, given)).unwrap_or(kind);
         if let Some(given) = emit.get("data") {
             templated = reader.templates(given);
@@ -212,7 +212,7 @@ fn event_type(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
     own_event_type(text).map_err(|message| reader.report.at(node, code::BAD_VALUE, message)).ok()
 }
 
-/// Validates the type of a custom event; the error says what is wrong.
+/// Validates the type of a custom event. The error says what is wrong.
 pub fn own_event_type(text: &str) -> Result<Text, String> {
     let legal_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'-';
     let legal = text.len() <= EVENT_TYPE_MAX
@@ -231,14 +231,14 @@ pub fn own_event_type(text: &str) -> Result<Text, String> {
 
 pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -> StepKind {
     let known = ["provider", "prompt", "workdir", "allowedTools", "maxTurns", "model", "outputSchema"];
-    let Some(agent) = reader.needed(node, "agent", "an agent step") else {
-        return made("agent", Map::new(), false);
+    let Some(agent) = reader.required(node, "agent", "an agent step") else {
+        return task_kind("agent", Map::new(), false);
     };
     if !reader.fields(agent, "`agent`", &known, &[]) {
-        return made("agent", Map::new(), false);
+        return task_kind("agent", Map::new(), false);
     }
     for key in ["provider", "prompt"] {
-        reader.needed(agent, key, "`agent`");
+        reader.required(agent, key, "`agent`");
     }
     for key in ["provider", "prompt", "workdir", "model"] {
         if let Some(given) = agent.get(key) {
@@ -246,12 +246,12 @@ pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -
         }
     }
     reader.text_list(agent, "allowedTools");
-    reader.whole(agent, "maxTurns", (1, 10_000));
+    reader.integer(agent, "maxTurns", 1..=10_000);
     if let Some(schema) = agent.get("outputSchema").filter(|schema| schema.entries().is_none()) {
         reader.wrong_type(schema, "`outputSchema`", "a JSON Schema, a map");
     }
     let templated = reader.task_templates(agent);
     let mut json = fields_of(agent);
     let with_env = merge_env(reader, node, defaults, &mut json);
-    made("agent", json, templated || with_env)
+    task_kind("agent", json, templated || with_env)
 }

@@ -12,7 +12,7 @@ use super::{
     handlers::{self, HandlerDrafts},
     inputs::InputSchema,
     limits,
-    names::{Ids, View},
+    names::{Ids, NameScope},
     read::Reader,
     step::{Defaults, Draft, read_steps},
     suggest::did_you_mean,
@@ -73,21 +73,22 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     };
     let handlers = HandlerDrafts::read(&mut reader, root, &defaults);
     let concurrency = handlers::concurrency(&mut reader, root);
-    let title = root.get("title").and_then(|title| handlers::early_text(&mut reader, title, "title"));
+    let title =
+        root.get("title").and_then(|title| handlers::template_before_run(&mut reader, title, "title"));
     let outputs = root.get("outputs").map(|node| reader.expressions(node, "`outputs`")).unwrap_or_default();
     let mode = read_mode(&mut reader, root, &drafts);
     let ids = collect_ids(&mut reader, root, &drafts, &handlers)?;
-    let uses = std::mem::take(&mut reader.named);
+    let uses = std::mem::take(&mut reader.uses);
     let mut linker = Linker { reader: &mut reader, ids, blocks: Vec::new() };
     let (steps, ended) = linker.steps(drafts, mode);
     let handlers = handlers.link(&mut linker, &ended);
     let Linker { ids, blocks, .. } = linker;
     limits::warn_of_waits(&mut reader, timeout, [&steps].into_iter().chain(&blocks).flatten());
-    View { before: Vec::new(), around: &ended }.check(&mut reader, &uses, &ids);
+    NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
     let source = root.canonical();
     if source.len() > DOCUMENT_MAX {
-        // The stored definition is compiled again from this JSON, so it has the same size limit as the
-        // document.
+        // The size limit of documents also applies to this JSON, because the JSON is stored and compiled
+        // again later.
         let message = format!("as JSON it has {} bytes, more than the {DOCUMENT_MAX} allowed", source.len());
         reader.report.at(root, code::LIMIT, message);
     }
@@ -146,8 +147,8 @@ fn read_name(reader: &mut Reader<'_>, root: &Node) -> Text {
     }
 }
 
-/// `ML Model Training` → `ml-model-training`. If letters are lost, a hash of the name is appended, because
-/// different names could otherwise lead to the same id.
+/// Derives a workflow id from a name, so that `ML Model Training` becomes `ml-model-training`. If non-ASCII
+/// letters are dropped, a hash of the name is appended to avoid collisions.
 fn id_of(name: &str) -> String {
     let slug = super::step::slug(name).map(|slug| slug.replace('_', "-"));
     let is_lost = |c: char| !c.is_ascii() && c.is_alphanumeric();
@@ -201,7 +202,7 @@ fn read_env(reader: &mut Reader<'_>, parent: &Node) -> Vec<(String, String)> {
     reader.environment(parent)
 }
 
-/// The given `mode`, or else `graph` if any step has `needs` and `sequence` if none has.
+/// Reads `mode`. The default is `graph` if any step has `needs`, and `sequence` otherwise.
 fn read_mode(reader: &mut Reader<'_>, root: &Node, drafts: &[Draft<'_>]) -> Mode {
     let implied = Mode::of(drafts);
     let Some(node) = root.get("mode") else { return implied };
@@ -218,11 +219,11 @@ fn read_mode(reader: &mut Reader<'_>, root: &Node, drafts: &[Draft<'_>]) -> Mode
             implied
         }
         Some(other) => {
-            let meant = did_you_mean(other, ["sequence", "graph"]);
+            let suggestion = did_you_mean(other, ["sequence", "graph"]);
             reader.report.at(
                 node,
                 code::BAD_VALUE,
-                format!("`mode` must be `sequence` or `graph`, not `{other}`{meant}"),
+                format!("`mode` must be `sequence` or `graph`, not `{other}`{suggestion}"),
             );
             implied
         }
@@ -230,8 +231,8 @@ fn read_mode(reader: &mut Reader<'_>, root: &Node, drafts: &[Draft<'_>]) -> Mode
     }
 }
 
-/// Hashes everything that determines the definition: its text, the cluster defaults that fill gaps in the
-/// text, and the revisions that change how the text is interpreted.
+/// Computes the id of a definition. The id is a hash of the document, the cluster's defaults, and
+/// [`Reader::revisions`].
 fn digest(reader: &Reader<'_>, source: &str) -> DefinitionId {
     let config = reader.config;
     let mut hash = Sha256::new();

@@ -21,9 +21,9 @@ pub fn draw(definition: &Definition, how: Drawing) -> String {
     };
     // Names are quoted and node ids are generated, because a step may have any name.
     let inside = usize::from(how != Drawing::Text);
-    block(&mut out, how, &outline::steps(definition), ("s", inside));
+    block(&mut out, how, &outline::steps(definition), "s", inside);
     for (word, steps) in outline::handlers(definition) {
-        part(&mut out, how, word, &steps, (word, inside));
+        part(&mut out, how, word, &steps, word, inside);
     }
     if how == Drawing::Dot {
         out.push_str("}\n");
@@ -32,7 +32,7 @@ pub fn draw(definition: &Definition, how: Drawing) -> String {
 }
 
 /// Draws a list of steps, each followed by the steps inside it.
-fn block(out: &mut String, how: Drawing, steps: &[StepOutline<'_>], (prefix, depth): (&str, usize)) {
+fn block(out: &mut String, how: Drawing, steps: &[StepOutline<'_>], prefix: &str, depth: usize) {
     let indent = "  ".repeat(depth);
     for (place, step) in steps.iter().enumerate() {
         let id = format!("{prefix}{place}");
@@ -55,7 +55,7 @@ fn block(out: &mut String, how: Drawing, steps: &[StepOutline<'_>], (prefix, dep
         }
         for (word, inner) in [("each", &step.each), ("compensate", &step.compensate)] {
             if !inner.is_empty() {
-                part(out, how, word, inner, (&format!("{id}_{word}"), depth));
+                part(out, how, word, inner, &format!("{id}_{word}"), depth);
                 match how {
                     Drawing::Mermaid => writeln!(out, "{indent}{id} -.-> {id}_{word}").ok(),
                     Drawing::Dot => writeln!(out, "{indent}{id} -> {id}_{word}_0 [style=dashed];").ok(),
@@ -85,8 +85,8 @@ fn block(out: &mut String, how: Drawing, steps: &[StepOutline<'_>], (prefix, dep
     }
 }
 
-/// Draws the steps inside another step, or those of a handler, under a heading.
-fn part(out: &mut String, how: Drawing, word: &str, steps: &[StepOutline<'_>], (id, depth): (&str, usize)) {
+/// Draws a list of nested steps or handler steps under a heading.
+fn part(out: &mut String, how: Drawing, word: &str, steps: &[StepOutline<'_>], id: &str, depth: usize) {
     let indent = "  ".repeat(depth);
     let (open, close) = match how {
         Drawing::Mermaid => (format!("subgraph {id}[\"{word}\"]"), "end"),
@@ -95,7 +95,7 @@ fn part(out: &mut String, how: Drawing, word: &str, steps: &[StepOutline<'_>], (
     };
     writeln!(out, "{indent}{open}").ok();
     let deeper = if how == Drawing::Text && id != word { depth + 2 } else { depth + 1 };
-    block(out, how, steps, (&format!("{id}_"), deeper));
+    block(out, how, steps, &format!("{id}_"), deeper);
     if !close.is_empty() {
         writeln!(out, "{indent}{close}").ok();
     }
@@ -140,7 +140,7 @@ mod tests {
     fn an_edge_shows_where_a_false_condition_goes() {
         let text = "name: G\nsteps:\n- { id: a, condition: 'true', onFalse: { goto: c } }\n- { id: b }\n- { id: c }\n";
         let config = orc_domain::ClusterConfig::default();
-        let definition = Compiler::new(&config).text(text).expect("it compiles").definition;
+        let definition = Compiler::new(&config).text(text).expect("the workflow compiles").definition;
         assert!(draw(&definition, Drawing::Mermaid).contains("\n  s0 -->|false| s2\n"));
         assert!(draw(&definition, Drawing::Dot).contains("s0 -> s2 [label=false];"));
         let text = "a  (condition), else to c\nb  (task)  after a\nc  (task)  after b\n";
@@ -153,7 +153,7 @@ mod tests {
                     - { id: c, needs: [a], foreach: { items: '[1]', as: one }, action: x }\n\
                     finally: [{ id: z, action: z }]\n";
         let config = orc_domain::ClusterConfig::default();
-        let definition = Compiler::new(&config).text(text).expect("it compiles").definition;
+        let definition = Compiler::new(&config).text(text).expect("the workflow compiles").definition;
         let mermaid = "flowchart TD\n  s0[\"The #quot;first#quot;\"]\n  s1{\"b\"}\n  s2[[\"c\"]]\n\
                        \x20 subgraph s2_each[\"each\"]\n    s2_each_0[\"c\"]\n  end\n  s2 -.-> s2_each\n\
                        \x20 s0 --> s1\n  s0 --> s2\n  subgraph finally[\"finally\"]\n    finally_0[\"z\"]\n  end\n";

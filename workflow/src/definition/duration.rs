@@ -1,4 +1,4 @@
-//! Parses and formats durations: `250ms`, `30s`, `5m`, `1h30m`, `1d`; a bare number is milliseconds.
+//! Parses and formats durations such as `250ms`, `30s`, `5m`, `1h30m` and `1d`.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ pub const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 const UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
-/// Parses a duration; a bare number is milliseconds.
+/// Parses a duration. A number without a unit means milliseconds.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let trimmed = text.trim();
     if let Ok(millis) = trimmed.parse::<u64>() {

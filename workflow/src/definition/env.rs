@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{error::code, read::Reader, template, tree::Node};
 
-/// The entries by name, and for each the other entries that its expressions use.
+/// The dependency graph of the `env` entries.
 struct Entries<'n> {
     nodes: BTreeMap<&'n str, &'n Node>,
     uses: BTreeMap<&'n str, Vec<String>>,
@@ -56,8 +56,8 @@ fn holds_secret(entry: &Node) -> bool {
 }
 
 impl Entries<'_> {
-    /// The path from an entry back to itself. Returned only for the alphabetically first entry of the cycle,
-    /// so that each cycle is reported once.
+    /// Finds a cycle that leads from `start` back to itself. To avoid duplicate reports, the cycle is
+    /// returned only if `start` is its alphabetically first entry.
     fn cycle(&self, start: &str) -> Option<Vec<String>> {
         let mut from: BTreeMap<&str, &str> = BTreeMap::new();
         let mut open = vec![start];

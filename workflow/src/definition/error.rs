@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::tree::{Entry, Node, Place};
+use super::tree::{Entry, Node, Position};
 
 /// Errors beyond this number are only counted.
 const ERRORS_MAX: usize = 100;
 
-/// Stable error codes for programs.
+/// Stable, machine-readable error codes.
 pub mod code {
     /// The text is neither YAML nor JSON.
     pub const SYNTAX: &str = "syntax";
@@ -25,7 +25,7 @@ pub mod code {
     pub const CONFLICT: &str = "conflict";
     /// Two steps have the same id.
     pub const DUPLICATE_ID: &str = "duplicate-id";
-    /// `needs`, `goto` or an expression refers to a step that does not exist there.
+    /// `needs`, `goto` or an expression refers to a step that does not exist or is out of scope.
     pub const UNKNOWN_STEP: &str = "unknown-step";
     /// An expression refers to a step that does not run before it.
     pub const NOT_BEFORE: &str = "not-before";
@@ -45,15 +45,15 @@ pub mod code {
 pub struct DefinitionError {
     /// JSON pointer to the value.
     pub pointer: String,
-    /// Line in the text, from 1. `None` if the document was not parsed from text.
+    /// The line number, starting at 1. `None` if the document was not parsed from text.
     pub line: Option<u32>,
-    /// Column in the text, from 1.
+    /// The column number, starting at 1.
     pub column: Option<u32>,
     /// One of the constants in [`code`].
     pub code: &'static str,
-    /// One sentence, with a suggestion where there is one.
+    /// One sentence that describes the error and may suggest a correction.
     pub message: String,
-    /// A solution, if the message does not contain it.
+    /// How to fix the error, if the message does not already say so.
     pub hint: Option<String>,
 }
 
@@ -83,7 +83,8 @@ impl DefinitionErrors {
         self
     }
 
-    /// Formats the errors one per line, each with the file name, followed by their number.
+    /// Formats each error on its own line, prefixed with the file name. The last line gives the number of
+    /// errors.
     pub fn render(&self, file: &str) -> String {
         let mut text = String::new();
         for error in &self.0 {
@@ -114,15 +115,15 @@ impl fmt::Display for DefinitionErrors {
 pub(super) struct Report {
     errors: Vec<DefinitionError>,
     warnings: Vec<String>,
-    /// The document is stored: an earlier release accepted it, which may have had fewer checks.
-    pub(super) is_kept: bool,
+    /// Whether the document comes from storage. An earlier release with fewer checks may have accepted it.
+    pub(super) is_stored: bool,
 }
 
 impl Report {
-    /// Reports an error that earlier releases accepted. In a stored workflow it is only a warning, so that
-    /// the workflow stays usable.
+    /// Reports an error that earlier releases did not detect. In a stored workflow, the error becomes a
+    /// warning, so that the workflow stays usable.
     pub(super) fn at_unless_stored(&mut self, node: &Node, code: &'static str, message: impl Into<String>) {
-        if self.is_kept {
+        if self.is_stored {
             self.warn(format!("{}: {}", node.pointer, message.into()));
         } else {
             self.at(node, code, message);
@@ -139,9 +140,14 @@ impl Report {
         self.push(entry.value.pointer.clone(), entry.key_at, code, message.into());
     }
 
-    /// Reports an error at a position in the text that has no node.
-    pub(super) fn at_place(&mut self, place: Option<Place>, code: &'static str, message: impl Into<String>) {
-        self.push(String::new(), place, code, message.into());
+    /// Reports an error by its position in the text, for cases where no [`Node`] is available.
+    pub(super) fn at_position(
+        &mut self,
+        position: Option<Position>,
+        code: &'static str,
+        message: impl Into<String>,
+    ) {
+        self.push(String::new(), position, code, message.into());
     }
 
     /// Adds a hint to the last error.
@@ -158,7 +164,7 @@ impl Report {
 
     /// Reports a warning for a value, unless the same warning was reported for another value.
     pub(super) fn warn_once(&mut self, node: &Node, warning: &str) {
-        if !self.warnings.iter().any(|said| said.ends_with(warning)) {
+        if !self.warnings.iter().any(|existing| existing.ends_with(warning)) {
             self.warn(format!("{}: {warning}", node.pointer));
         }
     }
@@ -182,11 +188,11 @@ impl Report {
         Err(DefinitionErrors(self.errors))
     }
 
-    fn push(&mut self, pointer: String, place: Option<Place>, code: &'static str, message: String) {
+    fn push(&mut self, pointer: String, position: Option<Position>, code: &'static str, message: String) {
         self.errors.push(DefinitionError {
             pointer,
-            line: place.map(|place| place.line),
-            column: place.map(|place| place.column),
+            line: position.map(|position| position.line),
+            column: position.map(|position| position.column),
             code,
             message,
             hint: None,

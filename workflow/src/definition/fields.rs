@@ -26,8 +26,8 @@ pub(super) enum Form {
 }
 
 impl Form {
-    /// Whether a worker executes it.
-    pub(super) fn is_work(self) -> bool {
+    /// Whether a worker executes steps of this form.
+    pub(super) fn runs_on_worker(self) -> bool {
         matches!(self, Form::Task | Form::Run | Form::Http | Form::Agent)
     }
 
@@ -35,7 +35,7 @@ impl Form {
         TYPES.iter().find(|(_, form)| *form == self).map_or("task", |(word, _)| word)
     }
 
-    /// The fields that only this form has, or shares with few others.
+    /// The fields that are specific to this form of step.
     fn fields(self) -> &'static [&'static str] {
         match self {
             Form::Task => &["action", "config", "with", "env"],
@@ -55,7 +55,7 @@ impl Form {
     }
 
     /// Whether the step produces output. The other forms only control the order, wait, or emit events.
-    fn yields(self) -> bool {
+    fn has_output(self) -> bool {
         match self {
             Form::Task
             | Form::Run
@@ -76,7 +76,8 @@ const COMMON: [&str; 7] = ["id", "name", "type", "description", "needs", "if", "
 const WORKER_FIELDS: [&str; 8] =
     ["timeout", "queueTimeout", "heartbeatTimeout", "totalTimeout", "retry", "labels", "priority", "cache"];
 const OUTPUT_FIELDS: [&str; 3] = ["continueOnError", "outputs", "compensate"];
-/// The values of `type`. The first entry of a form is its own name; others are aliases.
+/// The allowed values of `type`. If a form has several entries, the first is its name and the others are
+/// aliases.
 const TYPES: [(&str, Form); 15] = [
     ("task", Form::Task),
     ("run", Form::Run),
@@ -111,7 +112,7 @@ const KIND_KEYS: [(&str, Form); 13] = [
     ("action", Form::Task),
 ];
 
-/// Determines the form of a step. `None` if its `type` is unknown, which is reported.
+/// Determines the form of a step. Reports an error and returns `None` if the step's `type` is invalid.
 pub(super) fn form_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
     let form = match node.get("type") {
         None => {
@@ -135,7 +136,7 @@ pub(super) fn form_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
     }
 }
 
-/// Whether a step has content that describes it, so that it may omit its name.
+/// Whether a step has a field that says what it does, such as `run`. Such a step may omit its name.
 pub(super) fn has_step_content(node: &Node) -> bool {
     let has = |key: &str| node.get(key).is_some();
     KIND_KEYS.iter().any(|(key, _)| has(key))
@@ -147,11 +148,11 @@ fn type_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
     if let Some((_, form)) = TYPES.iter().find(|(name, _)| *name == word) {
         return Some(*form);
     }
-    let meant = did_you_mean(word, TYPES.iter().map(|(name, _)| *name));
-    reader.report.at(node, code::BAD_VALUE, format!("unknown step type `{word}`{meant}"));
+    let suggestion = did_you_mean(word, TYPES.iter().map(|(name, _)| *name));
+    reader.report.at(node, code::BAD_VALUE, format!("unknown step type `{word}`{suggestion}"));
     if word == "foreach" {
         reader.report.hint("any step can have a field `foreach: { items: … }`");
-    } else if meant.is_empty() {
+    } else if suggestion.is_empty() {
         let known: Vec<&str> = TYPES.iter().map(|(word, _)| *word).collect();
         reader.report.hint(format!("known types: {}", known.join(", ")));
     }
@@ -165,8 +166,8 @@ pub(super) fn check_fields(reader: &mut Reader<'_>, node: &Node, form: Form) {
         is_extension(key)
             || COMMON.contains(&key)
             || form.fields().contains(&key)
-            || (form.is_work() && WORKER_FIELDS.contains(&key))
-            || ((form.yields() || foreach) && OUTPUT_FIELDS.contains(&key))
+            || (form.runs_on_worker() && WORKER_FIELDS.contains(&key))
+            || ((form.has_output() || foreach) && OUTPUT_FIELDS.contains(&key))
     };
     let all: Vec<&str> = COMMON
         .into_iter()

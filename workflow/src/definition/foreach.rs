@@ -1,5 +1,4 @@
-//! Reads `foreach`: the items that a step runs for, the number of parallel items, and the variable names of
-//! an item.
+//! Reads the `foreach` field of a step, which defines the items, the parallelism, and the loop variables.
 
 use std::time::Duration;
 
@@ -64,8 +63,8 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> ForEachDraft {
         item,
         index,
         key,
-        parallel_max: reader.whole(node, "maxParallel", (1, 1_000)).unwrap_or(PARALLEL),
-        fail_fast: reader.switch(node, "failFast").unwrap_or(true),
+        parallel_max: reader.integer(node, "maxParallel", 1..=1_000).unwrap_or(PARALLEL),
+        fail_fast: reader.boolean(node, "failFast").unwrap_or(true),
     };
     ForEachDraft { kind, names, limit: reader.time_limit(node, "timeout") }
 }
@@ -79,8 +78,9 @@ pub(super) struct SplitCondition {
     pub(super) item: Option<Text>,
 }
 
-/// Reads an `if`. It is split at `&&`: parts that use the item are evaluated for each item, the others once.
-/// `names` are the variable names of the item and its index, or empty without `foreach`.
+/// Reads an `if` and splits it at `&&`. Parts that use a loop variable are evaluated for each item, and the
+/// other parts are evaluated once. `names` lists the loop variables and is empty if the step has no
+/// `foreach`.
 pub(super) fn read_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> SplitCondition {
     let whole = reader.inside(reader.within, names, |reader| reader.expression(node, "`if`"));
     let Some(whole) = whole else { return SplitCondition::default() };
@@ -96,7 +96,7 @@ pub(super) fn read_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> S
         parts = vec![&whole];
     }
     let (of_item, of_step): (Vec<&str>, Vec<&str>) = parts.into_iter().partition(|part| names_item(part));
-    // Joined with line breaks, because a part may end in a comment.
+    // The parts are joined with line breaks, because a part may end in a comment.
     let joined = |parts: &[&str]| (!parts.is_empty()).then(|| Text::from(parts.join("\n&& ")));
     if of_item.iter().any(|part| uses_status_function(part)) {
         let message = "beside the item, an `if` can ask how the steps before ended only by `&&`, as in \

@@ -1,5 +1,5 @@
-//! Reads the body of a step by its form. Tasks, scripts, HTTP calls, conditions and groups are read here,
-//! other forms in `call` and `wait`.
+//! Reads the body of a step according to its form. This module reads tasks, scripts, HTTP calls, conditions
+//! and groups. The modules `call` and `wait` read the other forms.
 
 use orc_domain::{ActionName, Cache, Json, OnFalse, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
@@ -32,7 +32,8 @@ pub(super) fn read_body<'n>(
             "a step with `compensate` cannot use `cache`: its cached result may have been undone since";
         reader.report.at(cache, code::CONFLICT, message);
     }
-    options.cache = node.get("cache").filter(|_| form.is_work()).and_then(|cache| read_cache(reader, cache));
+    options.cache =
+        node.get("cache").filter(|_| form.runs_on_worker()).and_then(|cache| read_cache(reader, cache));
     match form {
         Form::Task => Body::Single(task(reader, node, defaults, options)),
         Form::Run => Body::Single(run(reader, node, defaults)),
@@ -49,12 +50,12 @@ pub(super) fn read_body<'n>(
     }
 }
 
-/// Reads `cache`: when the output of an earlier run is reused.
+/// Reads `cache`, which lets a step reuse its output from an earlier run.
 fn read_cache(reader: &mut Reader<'_>, node: &Node) -> Option<Cache> {
     if !reader.fields(node, "`cache`", &["key", "maxAge"], &[]) {
         return None;
     }
-    let key = reader.needed(node, "key", "`cache`")?;
+    let key = reader.required(node, "key", "`cache`")?;
     reader.templates(key);
     let key = Text::from(reader.text(key, "`key`")?);
     Some(Cache { key, age_max: reader.time_limit(node, "maxAge") })
@@ -90,12 +91,12 @@ fn task(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults, options: &mut
         check_script(reader, node, script);
         let with_env = merge_env(reader, node, defaults, &mut json);
         script::finish(reader, &mut json);
-        return made(&action, json, templated || with_env);
+        return task_kind(&action, json, templated || with_env);
     }
     if let Some(env) = node.get("env") {
         reader.report.at(env, code::CONFLICT, "`env` applies to scripts only, pass values in `config`");
     }
-    made(&action, json, templated)
+    task_kind(&action, json, templated)
 }
 
 fn run(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -> StepKind {
@@ -120,7 +121,7 @@ fn run(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -> StepKind {
     }
     templated |= merge_env(reader, node, defaults, &mut json);
     script::finish(reader, &mut json);
-    made("run", json, templated)
+    task_kind("run", json, templated)
 }
 
 fn http(reader: &mut Reader<'_>, node: &Node) -> StepKind {
@@ -133,11 +134,11 @@ fn http(reader: &mut Reader<'_>, node: &Node) -> StepKind {
     };
     let Some(request) = request else {
         reader.report.at(node, code::MISSING_FIELD, "an http step needs `http: { url: … }`");
-        return made("http", Map::new(), false);
+        return task_kind("http", Map::new(), false);
     };
     let url = request.get("url").unwrap_or(request);
     if url.text().is_some_and(|url| url.starts_with("https://")) {
-        // Only a warning, because a component may offer its own `http` action that supports HTTPS.
+        // This is only a warning, because a component may offer its own `http` action that supports HTTPS.
         let pointer = &url.pointer;
         reader.report.warn(format!(
             "{pointer}: the built-in action `http` speaks plain http:// only: let a `run` step call curl"
@@ -145,7 +146,7 @@ fn http(reader: &mut Reader<'_>, node: &Node) -> StepKind {
     }
     if let Some(url) = request.text() {
         let json = Map::from_iter([("url".to_owned(), JsonValue::from(url))]);
-        return made("http", json, reader.task_templates(request));
+        return task_kind("http", json, reader.task_templates(request));
     }
     if request.entries().is_none() {
         reader.wrong_type(request, "`http`", "a map or an address");
@@ -155,7 +156,7 @@ fn http(reader: &mut Reader<'_>, node: &Node) -> StepKind {
         reader.report.at(request, code::MISSING_FIELD, "`http` needs a `url`");
     }
     let templated = reader.task_templates(request);
-    made("http", fields_of(request), templated)
+    task_kind("http", fields_of(request), templated)
 }
 
 fn condition(reader: &mut Reader<'_>, node: &Node) -> StepKind {
@@ -170,8 +171,8 @@ fn condition(reader: &mut Reader<'_>, node: &Node) -> StepKind {
     StepKind::Condition { expression: expression.unwrap_or_else(|| Text::from("false")), on_false }
 }
 
-/// Reads `onFalse` if it is a word. A `goto` target is resolved later, when the positions of all steps are
-/// known.
+/// Reads the `skip` and `fail` values of `onFalse`. A `goto` target is resolved later, when the positions of
+/// all steps are known.
 fn on_false_of(reader: &mut Reader<'_>, node: &Node) -> OnFalse {
     if node.entries().is_some() {
         return OnFalse::Skip;
@@ -185,9 +186,9 @@ fn on_false_of(reader: &mut Reader<'_>, node: &Node) -> OnFalse {
             OnFalse::Skip
         }
         Some(other) => {
-            let meant = did_you_mean(other, ["skip", "fail", "goto"]);
+            let suggestion = did_you_mean(other, ["skip", "fail", "goto"]);
             let message =
-                format!("`onFalse` must be `skip`, `fail` or `{{ goto: … }}`, not `{other}`{meant}");
+                format!("`onFalse` must be `skip`, `fail` or `{{ goto: … }}`, not `{other}`{suggestion}");
             reader.report.at(node, code::BAD_VALUE, message);
             OnFalse::Skip
         }
@@ -198,7 +199,7 @@ fn on_false_of(reader: &mut Reader<'_>, node: &Node) -> OnFalse {
 pub(super) fn goto<'n>(reader: &mut Reader<'_>, node: &'n Node) -> Option<(&'n Node, &'n str)> {
     let on_false = node.get("onFalse").filter(|on_false| on_false.entries().is_some())?;
     reader.fields(on_false, "`onFalse`", &["goto"], &[]);
-    let target = reader.needed(on_false, "goto", "`onFalse`")?;
+    let target = reader.required(on_false, "goto", "`onFalse`")?;
     Some((target, reader.text(target, "`goto`")?))
 }
 
@@ -221,7 +222,7 @@ fn parallel<'n>(reader: &mut Reader<'_>, node: &'n Node, defaults: &Defaults) ->
     }
 }
 
-/// The step's `config`; `with` is an alias.
+/// Returns the step's `config`, which may also be spelled `with`.
 pub(super) fn config_of<'n>(reader: &mut Reader<'_>, node: &'n Node) -> Option<&'n Node> {
     let given = |key| node.get(key).filter(|config: &&Node| config.value != Value::Null);
     if let (Some(_), Some(with)) = (given("config"), given("with")) {
@@ -251,8 +252,8 @@ fn check_script(reader: &mut Reader<'_>, step: &Node, script: Option<&Node>) {
     }
 }
 
-/// Merges the environments of the workflow and the step into `config.env`; the step wins. Returns whether the
-/// result contains expressions.
+/// Merges the environments of the workflow and the step into `config.env`. The step's variables take
+/// precedence. Returns whether the result contains expressions.
 pub(super) fn merge_env(
     reader: &mut Reader<'_>,
     node: &Node,
@@ -280,7 +281,7 @@ pub(super) fn object(node: &Node) -> Map<String, JsonValue> {
     if let JsonValue::Object(map) = node.to_json() { map } else { Map::new() }
 }
 
-/// The fields of a map without the author's own `x-…` fields.
+/// Returns the fields of a map, except for `x-…` extension fields.
 pub(super) fn fields_of(node: &Node) -> Map<String, JsonValue> {
     let mut fields = object(node);
     fields.retain(|field, _| !is_extension(field));
@@ -288,7 +289,7 @@ pub(super) fn fields_of(node: &Node) -> Map<String, JsonValue> {
 }
 
 /// Builds a task for a built-in or named action.
-pub(super) fn made(action: &str, config: Map<String, JsonValue>, templated: bool) -> StepKind {
+pub(super) fn task_kind(action: &str, config: Map<String, JsonValue>, templated: bool) -> StepKind {
     let config = Json::from(JsonValue::Object(config).to_string());
     StepKind::Task { action: ActionName::from(action), config, templated }
 }

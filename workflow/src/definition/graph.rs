@@ -8,7 +8,7 @@ use orc_domain::{BlockIx, OnFalse, StepDef, StepIx, StepKind, Text};
 use super::{
     Mode,
     error::{Report, code},
-    names::{Ids, View, VisibleNames},
+    names::{Ids, NameScope, VisibleNames},
     read::Reader,
     step::{Body, Draft, slug},
     suggest::did_you_mean,
@@ -18,8 +18,8 @@ use super::{
 /// The maximum number of steps in a definition, including nested ones.
 pub(super) const STEPS_MAX: usize = 1_000;
 
-/// Converts drafts into steps: one list for the workflow itself, and one block for each nested list and
-/// handler.
+/// Converts drafts into the steps of a definition. Each nested list of steps and each handler becomes a
+/// separate block.
 pub(super) struct Linker<'r, 'c> {
     pub(super) reader: &'r mut Reader<'c>,
     /// The ids of all steps in the document.
@@ -29,22 +29,22 @@ pub(super) struct Linker<'r, 'c> {
 }
 
 impl Linker<'_, '_> {
-    /// Links the workflow's own steps, in order, with the children of a group before the group. Also returns
-    /// the names that are visible after they have all ended.
+    /// Links the top-level steps. The children of a group are placed before the group. Also returns the names
+    /// that are visible after all steps have ended.
     pub(super) fn steps(&mut self, drafts: Vec<Draft<'_>>, mode: Mode) -> (Vec<StepDef>, VisibleNames) {
         let mut list = List::of(&mut self.reader.report, &self.ids, drafts, mode);
-        let around = VisibleNames::default();
+        let outer = VisibleNames::default();
         let all: Vec<&Draft<'_>> = list.nodes.iter().map(|node| &node.draft).collect();
-        let sight = around.with(&all);
-        self.link_nested_lists(&mut list, &around, Some(&sight));
-        (list.assemble(), sight)
+        let visible = outer.with(&all);
+        self.link_nested_lists(&mut list, &outer, Some(&visible));
+        (list.assemble(), visible)
     }
 
-    /// Creates a block of steps whose expressions can also use names from `around`.
-    pub(super) fn block(&mut self, drafts: Vec<Draft<'_>>, around: &VisibleNames) -> BlockIx {
+    /// Creates a block of steps whose expressions can also use names from `outer`.
+    pub(super) fn block(&mut self, drafts: Vec<Draft<'_>>, outer: &VisibleNames) -> BlockIx {
         let mode = Mode::of(&drafts);
         let mut list = List::of(&mut self.reader.report, &self.ids, drafts, mode);
-        self.link_nested_lists(&mut list, around, None);
+        self.link_nested_lists(&mut list, outer, None);
         self.blocks.push(list.assemble());
         BlockIx::try_from(self.blocks.len()).expect("there are fewer blocks than steps")
     }
@@ -53,42 +53,45 @@ impl Linker<'_, '_> {
     fn link_nested_lists(
         &mut self,
         list: &mut List<'_>,
-        around: &VisibleNames,
+        outer: &VisibleNames,
         at_the_end: Option<&VisibleNames>,
     ) {
-        for place in 0..list.nodes.len() {
-            let draft = &list.nodes[place].draft;
-            let before =
-                if draft.uses.is_empty() && draft.each.is_none() { Vec::new() } else { list.before(place) };
-            let view = View { before, around };
+        for position in 0..list.nodes.len() {
+            let draft = &list.nodes[position].draft;
+            let before = if draft.uses.is_empty() && draft.each.is_none() {
+                Vec::new()
+            } else {
+                list.before(position)
+            };
+            let view = NameScope { before, outer };
             view.check(self.reader, &draft.uses, &self.ids);
-            let inner = draft.each.is_some().then(|| around.with(&view.before));
-            let draft = &mut list.nodes[place].draft;
-            if let (Some(each), Some(sight)) = (draft.each.take(), inner) {
-                let made = self.block(vec![*each], &sight);
+            let inner = draft.each.is_some().then(|| outer.with(&view.before));
+            let draft = &mut list.nodes[position].draft;
+            if let (Some(each), Some(visible)) = (draft.each.take(), inner) {
+                let made = self.block(vec![*each], &visible);
                 if let Body::Single(StepKind::ForEach { block, .. }) = &mut draft.body {
                     *block = made;
                 }
             }
-            if let (Some(undo), Some(sight)) = (draft.compensate.take(), at_the_end) {
-                draft.options.compensate = Some(self.block(vec![*undo], sight));
+            if let (Some(undo), Some(visible)) = (draft.compensate.take(), at_the_end) {
+                draft.options.compensate = Some(self.block(vec![*undo], visible));
             }
         }
     }
 }
 
 impl Mode {
-    /// Sequential, unless a step has `needs`.
+    /// Returns `Graph` if any step has `needs`, and `Sequence` otherwise.
     pub(super) fn of(drafts: &[Draft<'_>]) -> Mode {
         if drafts.iter().any(|draft| draft.has_needs) { Mode::Graph } else { Mode::Sequence }
     }
 }
 
-/// The dependencies of a step: by name, as in the file, and by position in the list.
+/// The dependencies of a step. Explicit dependencies are stored by name, and implicit ones by index.
 #[derive(Default, Clone)]
 struct Upstream<'n> {
     named: Vec<(&'n Node, &'n str)>,
-    places: Vec<usize>,
+    positions: Vec<usize>,
     only_if: Option<Text>,
 }
 
@@ -96,11 +99,11 @@ struct FlatStep<'n> {
     draft: Draft<'n>,
     upstream: Upstream<'n>,
     children: Option<Vec<usize>>,
-    /// The position of the step at which the run continues if this step is a false condition.
+    /// For a condition with a `goto`, the index of the target step.
     goes_to: Option<usize>,
 }
 
-/// A flat list of steps; `needs` holds the positions that each step depends on.
+/// A flat list of steps. For each step, `needs` holds the indexes of its dependencies.
 struct List<'n> {
     mode: Mode,
     nodes: Vec<FlatStep<'n>>,
@@ -111,38 +114,47 @@ impl<'n> List<'n> {
     fn of(report: &mut Report, ids: &Ids, drafts: Vec<Draft<'n>>, mode: Mode) -> List<'n> {
         let mut list = List { mode, nodes: Vec::new(), needs: Vec::new() };
         list.add_all(drafts, &Upstream::default());
-        let places: BTreeMap<&str, usize> =
-            list.nodes.iter().enumerate().map(|(place, step)| (step.draft.id.as_str(), place)).collect();
-        list.needs = list.nodes.iter().map(|node| resolve(report, ids, node, &places)).collect();
+        let positions: BTreeMap<&str, usize> = list
+            .nodes
+            .iter()
+            .enumerate()
+            .map(|(position, step)| (step.draft.id.as_str(), position))
+            .collect();
+        list.needs = list.nodes.iter().map(|node| resolve(report, ids, node, &positions)).collect();
         report_cycles(report, &list.nodes, &list.needs);
         let goes_to: Vec<_> =
-            (0..list.nodes.len()).map(|place| list.goes_to(report, place, &places)).collect();
+            (0..list.nodes.len()).map(|position| list.goes_to(report, position, &positions)).collect();
         list.nodes.iter_mut().zip(goes_to).for_each(|(node, goes_to)| node.goes_to = goes_to);
         list
     }
 
-    /// All steps that end before a step starts, without the step's own children.
-    fn before(&self, place: usize) -> Vec<&Draft<'n>> {
+    /// Returns the direct and indirect dependencies of a step, excluding the step's own children.
+    fn before(&self, position: usize) -> Vec<&Draft<'n>> {
         let mut seen = vec![false; self.nodes.len()];
-        let children = self.nodes[place].children.as_deref().unwrap_or_default();
+        let children = self.nodes[position].children.as_deref().unwrap_or_default();
         let mut open: Vec<usize> =
-            self.needs[place].iter().copied().filter(|need| !children.contains(need)).collect();
-        while let Some(place) = open.pop() {
-            if !std::mem::replace(&mut seen[place], true) {
-                open.extend(&self.needs[place]);
+            self.needs[position].iter().copied().filter(|need| !children.contains(need)).collect();
+        while let Some(position) = open.pop() {
+            if !std::mem::replace(&mut seen[position], true) {
+                open.extend(&self.needs[position]);
             }
         }
         self.nodes.iter().zip(seen).filter(|(_, seen)| *seen).map(|(node, _)| &node.draft).collect()
     }
 
     /// Resolves the `goto` of a false condition, which must name a later step in the same list.
-    fn goes_to(&self, report: &mut Report, place: usize, places: &BTreeMap<&str, usize>) -> Option<usize> {
-        let Draft { id, goto, .. } = &self.nodes[place].draft;
+    fn goes_to(
+        &self,
+        report: &mut Report,
+        position: usize,
+        positions: &BTreeMap<&str, usize>,
+    ) -> Option<usize> {
+        let Draft { id, goto, .. } = &self.nodes[position].draft;
         let (node, name) = (*goto)?;
-        let Some(target) = places.get(name).copied() else {
-            let meant = did_you_mean(name, places.keys().copied());
+        let Some(target) = positions.get(name).copied() else {
+            let suggestion = did_you_mean(name, positions.keys().copied());
             let message =
-                format!("step `{id}` goes to `{name}`, which is not in the same list of steps{meant}");
+                format!("step `{id}` goes to `{name}`, which is not in the same list of steps{suggestion}");
             report.at(node, code::UNKNOWN_STEP, message);
             return None;
         };
@@ -163,14 +175,14 @@ impl<'n> List<'n> {
         Some(target)
     }
 
-    /// Adds steps one after another in a sequence, or side by side in a graph.
+    /// Adds steps to the list. In sequence mode, each step depends on the previous one.
     fn add_all(&mut self, drafts: Vec<Draft<'n>>, upstream: &Upstream<'n>) {
         let mut before = None;
         for draft in drafts {
             let mut upstream = upstream.clone();
-            upstream.places.extend(before);
-            let place = self.add(draft, upstream);
-            before = (self.mode == Mode::Sequence).then_some(place);
+            upstream.positions.extend(before);
+            let position = self.add(draft, upstream);
+            before = (self.mode == Mode::Sequence).then_some(position);
         }
     }
 
@@ -185,12 +197,13 @@ impl<'n> List<'n> {
             }
             Body::Group(children) => {
                 let inherited = Upstream { only_if: draft.only_if.clone(), ..upstream.clone() };
-                let places = children.into_iter().map(|child| self.add(child, inherited.clone())).collect();
-                // Status functions such as `success()` refer to the steps before the group. The group itself
-                // depends on its children, so there they would refer to the children; only the children keep
-                // the condition.
+                let positions =
+                    children.into_iter().map(|child| self.add(child, inherited.clone())).collect();
+                // An `if` that calls a status function such as `success()` is kept only on the children. The
+                // group depends on its children, so its own `success()` would test the children instead of
+                // the steps before the group.
                 draft.only_if = draft.only_if.filter(|expression| !uses_status_function(expression));
-                Some(places)
+                Some(positions)
             }
         };
         self.nodes.push(FlatStep { draft, upstream, children, goes_to: None });
@@ -199,10 +212,10 @@ impl<'n> List<'n> {
 
     fn assemble(self) -> Vec<StepDef> {
         let index =
-            |place: &usize| StepIx::try_from(*place).expect("a definition has at most STEPS_MAX steps");
+            |position: &usize| StepIx::try_from(*position).expect("a definition has at most STEPS_MAX steps");
         let mut followers: Vec<Vec<StepIx>> = vec![Vec::new(); self.nodes.len()];
-        for (place, needs) in self.needs.iter().enumerate() {
-            needs.iter().for_each(|need| followers[*need].push(index(&place)));
+        for (position, needs) in self.needs.iter().enumerate() {
+            needs.iter().for_each(|need| followers[*need].push(index(&position)));
         }
         let steps = self.nodes.into_iter().zip(self.needs).zip(followers);
         steps
@@ -260,17 +273,18 @@ fn resolve(
     report: &mut Report,
     ids: &Ids,
     step: &FlatStep<'_>,
-    places: &BTreeMap<&str, usize>,
+    positions: &BTreeMap<&str, usize>,
 ) -> BTreeSet<usize> {
-    let mut needs: BTreeSet<usize> = step.upstream.places.iter().copied().collect();
+    let mut needs: BTreeSet<usize> = step.upstream.positions.iter().copied().collect();
     needs.extend(step.children.iter().flatten().copied());
     let own = step.draft.node.get("needs").map(|needs| needs.pointer.as_str());
     for (node, name) in &step.upstream.named {
-        if let Some(place) = places.get(name) {
-            needs.insert(*place);
+        if let Some(position) = positions.get(name) {
+            needs.insert(*position);
             continue;
         }
-        // Children inherit the dependencies of their group; report an error in them once.
+        // Children inherit the `needs` of their group. An error in these `needs` is reported only for the
+        // group.
         if !own.is_some_and(|own| node.pointer.starts_with(own)) {
             continue;
         }
@@ -280,20 +294,20 @@ fn resolve(
             report.at(node, code::UNKNOWN_STEP, message);
             continue;
         }
-        let by_name = slug(name).filter(|id| places.contains_key(id.as_str()));
-        let meant = match &by_name {
+        let by_name = slug(name).filter(|id| positions.contains_key(id.as_str()));
+        let suggestion = match &by_name {
             Some(id) => format!(" (did you mean its id, `{id}`?)"),
-            None => match did_you_mean(name, places.keys().copied()) {
-                meant if meant.is_empty() => String::new(),
-                meant => format!(" ({})", meant.trim_start_matches(", ")),
+            None => match did_you_mean(name, positions.keys().copied()) {
+                suggestion if suggestion.is_empty() => String::new(),
+                suggestion => format!(" ({})", suggestion.trim_start_matches(", ")),
             },
         };
-        report.at(node, code::UNKNOWN_STEP, format!("step `{id}` needs unknown step `{name}`{meant}"));
+        report.at(node, code::UNKNOWN_STEP, format!("step `{id}` needs unknown step `{name}`{suggestion}"));
     }
     needs
 }
 
-/// Reports each cycle once, with its path, at a `needs` that closes it.
+/// Reports each dependency cycle once. The error points to a `needs` field in the cycle.
 fn report_cycles(report: &mut Report, nodes: &[FlatStep<'_>], needs: &[BTreeSet<usize>]) {
     let mut stuck = stuck_steps(needs);
     while let Some(start) = stuck.iter().next().copied() {
@@ -306,30 +320,30 @@ fn report_cycles(report: &mut Report, nodes: &[FlatStep<'_>], needs: &[BTreeSet<
                 None => break,
             }
         }
-        let begin = path.iter().position(|place| *place == at).unwrap_or(0);
+        let begin = path.iter().position(|position| *position == at).unwrap_or(0);
         let cycle = &path[begin..];
         if needs[*cycle.last().unwrap_or(&at)].contains(&at) {
             report_cycle(report, nodes, cycle);
         }
-        path.iter().for_each(|place| {
-            stuck.remove(place);
+        path.iter().for_each(|position| {
+            stuck.remove(position);
         });
     }
 }
 
-/// The steps that are part of a cycle or depend on one: those that remain when steps without open
-/// dependencies are removed repeatedly.
+/// Returns the steps that are part of a cycle or depend on a cycle. These steps are left over after a
+/// topological sort.
 fn stuck_steps(needs: &[BTreeSet<usize>]) -> BTreeSet<usize> {
     let mut followers: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     let mut missing: Vec<usize> = needs.iter().map(BTreeSet::len).collect();
-    for (place, needs) in needs.iter().enumerate() {
-        needs.iter().for_each(|need| followers.entry(*need).or_default().push(place));
+    for (position, needs) in needs.iter().enumerate() {
+        needs.iter().for_each(|need| followers.entry(*need).or_default().push(position));
     }
     let mut stuck: BTreeSet<usize> = (0..needs.len()).collect();
-    let mut free: Vec<usize> = stuck.iter().copied().filter(|place| missing[*place] == 0).collect();
-    while let Some(place) = free.pop() {
-        stuck.remove(&place);
-        for follower in followers.get(&place).into_iter().flatten() {
+    let mut free: Vec<usize> = stuck.iter().copied().filter(|position| missing[*position] == 0).collect();
+    while let Some(position) = free.pop() {
+        stuck.remove(&position);
+        for follower in followers.get(&position).into_iter().flatten() {
             missing[*follower] -= 1;
             if missing[*follower] == 0 {
                 free.push(*follower);
@@ -341,9 +355,9 @@ fn stuck_steps(needs: &[BTreeSet<usize>]) -> BTreeSet<usize> {
 
 fn report_cycle(report: &mut Report, nodes: &[FlatStep<'_>], cycle: &[usize]) {
     let ids: Vec<&str> =
-        cycle.iter().chain(cycle.first()).map(|place| nodes[*place].draft.id.as_str()).collect();
+        cycle.iter().chain(cycle.first()).map(|position| nodes[*position].draft.id.as_str()).collect();
     let path = ids.join(" → ");
-    let with_needs = cycle.iter().find_map(|place| nodes[*place].draft.node.get("needs"));
+    let with_needs = cycle.iter().find_map(|position| nodes[*position].draft.node.get("needs"));
     let node = with_needs.unwrap_or(nodes[cycle[0]].draft.node);
     let message = match cycle {
         [only] => format!("step `{}` needs itself", nodes[*only].draft.id),

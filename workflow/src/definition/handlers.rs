@@ -1,11 +1,11 @@
-//! Reads the parts of a workflow beside its steps: the handlers that run after it ends, and `concurrency`.
+//! Reads the `concurrency` settings of a workflow and its handlers (`onFailure`, `onCancel` and `finally`).
 
 use orc_domain::{BlockIx, Concurrency, Handlers, OnConflict, Text};
 
 use super::{
     error::code,
     graph::Linker,
-    names::{Ids, ROOTS, View, VisibleNames},
+    names::{Ids, NameScope, ROOTS, VisibleNames},
     read::Reader,
     step::{Defaults, Draft, GeneratedId, read_list, read_step},
     tree::Node,
@@ -25,9 +25,9 @@ pub(super) struct HandlerDrafts<'n> {
 impl<'n> HandlerDrafts<'n> {
     pub(super) fn read(reader: &mut Reader<'_>, root: &'n Node, defaults: &Defaults) -> Self {
         HandlerDrafts {
-            on_failure: read_handler(reader, root, ("onFailure", "on_failure"), defaults),
-            on_cancel: read_handler(reader, root, ("onCancel", "on_cancel"), defaults),
-            finally: read_handler(reader, root, ("finally", "finally"), defaults),
+            on_failure: read_handler(reader, root, "onFailure", "on_failure", defaults),
+            on_cancel: read_handler(reader, root, "onCancel", "on_cancel", defaults),
+            finally: read_handler(reader, root, "finally", "finally", defaults),
         }
     }
 
@@ -35,7 +35,7 @@ impl<'n> HandlerDrafts<'n> {
         self.on_failure.iter().chain(&self.on_cancel).chain(&self.finally)
     }
 
-    /// Creates a block for each handler. Handler steps can use the results of the workflow's own steps.
+    /// Creates a block for each handler. Handler steps can use the results of the workflow's top-level steps.
     pub(super) fn link(self, linker: &mut Linker<'_, '_>, ended: &VisibleNames) -> Handlers {
         let mut block = |drafts: Vec<Draft<'n>>| -> Option<BlockIx> {
             (!drafts.is_empty()).then(|| linker.block(drafts, ended))
@@ -48,11 +48,12 @@ impl<'n> HandlerDrafts<'n> {
     }
 }
 
-/// Reads the steps of one handler. They may omit their names.
+/// Reads the steps of one handler. Handler steps may omit their names.
 fn read_handler<'n>(
     reader: &mut Reader<'_>,
     root: &'n Node,
-    (field, id): (&'static str, &str),
+    field: &'static str,
+    id: &str,
     defaults: &Defaults,
 ) -> Vec<Draft<'n>> {
     let Some(node) = root.get(field) else { return Vec::new() };
@@ -69,8 +70,8 @@ pub(super) fn concurrency(reader: &mut Reader<'_>, root: &Node) -> Option<Concur
     if !reader.fields(node, "`concurrency`", &["group", "limit", "onConflict"], &[]) {
         return None;
     }
-    let group = node.get("group").and_then(|group| early_text(reader, group, "group"));
-    let limit = reader.whole(node, "limit", (1, LIMIT_MAX)).unwrap_or(1);
+    let group = node.get("group").and_then(|group| template_before_run(reader, group, "group"));
+    let limit = reader.integer(node, "limit", 1..=LIMIT_MAX).unwrap_or(1);
     let on_conflict = reader.choice(
         node,
         "onConflict",
@@ -83,18 +84,18 @@ pub(super) fn concurrency(reader: &mut Reader<'_>, root: &Node) -> Option<Concur
     Some(Concurrency { group, limit, on_conflict: on_conflict.unwrap_or_default() })
 }
 
-/// Reads a text whose expressions are evaluated before the run starts, so they can use only `inputs` and
+/// Reads a template that is evaluated before the run starts. Such a template can use only `inputs` and
 /// `trigger`.
-pub(super) fn early_text(reader: &mut Reader<'_>, node: &Node, field: &str) -> Option<Text> {
+pub(super) fn template_before_run(reader: &mut Reader<'_>, node: &Node, field: &str) -> Option<Text> {
     let text = reader.text(node, &format!("`{field}`"))?;
-    let around = std::mem::take(&mut reader.named);
+    let outer = std::mem::take(&mut reader.uses);
     reader.templates(node);
-    let uses = std::mem::replace(&mut reader.named, around);
+    let uses = std::mem::replace(&mut reader.uses, outer);
     let (early, late): (Vec<_>, Vec<_>) = uses.into_iter().partition(|of| {
         let root = of.path[0].as_str();
         EARLY_ROOTS.contains(&root) || !ROOTS.contains(&root)
     });
-    View { before: Vec::new(), around: &VisibleNames::default() }.check(reader, &early, &Ids::default());
+    NameScope { before: Vec::new(), outer: &VisibleNames::default() }.check(reader, &early, &Ids::default());
     for of in late {
         let message = format!(
             "the {field} of a run is found before it starts: there is no `{}` yet, name `inputs` or `trigger`",

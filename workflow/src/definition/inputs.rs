@@ -10,7 +10,7 @@ use super::{
     tree::{Node, Value},
 };
 
-/// `None` if the workflow has no `inputs` field; it then accepts any input.
+/// The declared inputs of a workflow. A workflow without an `inputs` field accepts any input.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InputSchema {
     inputs: Option<Vec<Input>>,
@@ -29,23 +29,23 @@ struct Input {
 enum InputKind {
     Any,
     Text,
-    Whole,
+    Integer,
     Number,
-    Switch,
+    Boolean,
     Map,
     List,
 }
 
 const KINDS: [(&str, InputKind); 10] = [
     ("string", InputKind::Text),
-    ("integer", InputKind::Whole),
+    ("integer", InputKind::Integer),
     ("number", InputKind::Number),
-    ("boolean", InputKind::Switch),
+    ("boolean", InputKind::Boolean),
     ("object", InputKind::Map),
     ("array", InputKind::List),
     ("any", InputKind::Any),
-    ("int", InputKind::Whole),
-    ("bool", InputKind::Switch),
+    ("int", InputKind::Integer),
+    ("bool", InputKind::Boolean),
     ("list", InputKind::List),
 ];
 
@@ -58,9 +58,9 @@ impl InputKind {
         match self {
             InputKind::Any => true,
             InputKind::Text => value.is_string(),
-            InputKind::Whole => value.is_i64() || value.is_u64(),
+            InputKind::Integer => value.is_i64() || value.is_u64(),
             InputKind::Number => value.is_number(),
-            InputKind::Switch => value.is_boolean(),
+            InputKind::Boolean => value.is_boolean(),
             InputKind::Map => value.is_object(),
             InputKind::List => value.is_array(),
         }
@@ -72,9 +72,9 @@ impl InputKind {
             _ if self.accepts(value) => None,
             InputKind::Any => None,
             InputKind::Text => Some(Json::String(expression::text_of(value))),
-            InputKind::Whole => expression::whole_number_of(value).map(Json::Number),
+            InputKind::Integer => expression::whole_number_of(value).map(Json::Number),
             InputKind::Number => expression::number_of(value).map(Json::Number),
-            InputKind::Switch => expression::boolean_of(value).map(Json::Bool),
+            InputKind::Boolean => expression::boolean_of(value).map(Json::Bool),
             InputKind::Map | InputKind::List => {
                 value.as_str().and_then(|text| serde_json::from_str(text).ok())
             }
@@ -102,8 +102,9 @@ impl InputSchema {
         Some(self.inputs.as_ref()?.iter().map(|input| input.name.as_str()).collect())
     }
 
-    /// Validates the inputs that a `workflow` step passes on, and fills in defaults. The values come from
-    /// scripts and expressions, so each is converted to the declared type, and null counts as missing.
+    /// Validates the inputs that a `workflow` step passes to its child run, and fills in defaults. Each value
+    /// is converted to the declared type, because it may come from untyped script output. Null counts as
+    /// missing.
     pub fn resolve_passed(&self, passed: &Json) -> Result<orc_domain::Json, DefinitionErrors> {
         let (Json::Object(passed), Some(inputs)) = (passed, &self.inputs) else {
             return self.resolve(passed);
@@ -116,7 +117,7 @@ impl InputSchema {
         self.resolve(&passed.iter().filter(|(name, value)| is_given(name, value)).map(read).collect())
     }
 
-    /// The declared type of an input, `any` if it has none. `None` for an unknown input.
+    /// Returns the declared type of an input, which defaults to `any`. Returns `None` for an unknown input.
     pub fn type_of(&self, name: &str) -> Option<&'static str> {
         Some(self.inputs.as_ref()?.iter().find(|input| input.name == name)?.kind.word())
     }
@@ -128,7 +129,7 @@ impl InputSchema {
             Json::Null => &empty,
             Json::Object(map) => map,
             Json::Bool(_) | Json::Number(_) | Json::String(_) | Json::Array(_) => {
-                return Err(DefinitionErrors(vec![mistake(
+                return Err(DefinitionErrors(vec![input_error(
                     "",
                     code::WRONG_TYPE,
                     "inputs must be an object".to_owned(),
@@ -140,8 +141,12 @@ impl InputSchema {
         };
         let mut errors = Vec::new();
         for name in given.keys().filter(|name| !inputs.iter().any(|input| input.name == **name)) {
-            let meant = did_you_mean(name, inputs.iter().map(|input| input.name.as_str()));
-            errors.push(mistake(name, code::UNKNOWN_INPUT, format!("unknown input `{name}`{meant}")));
+            let suggestion = did_you_mean(name, inputs.iter().map(|input| input.name.as_str()));
+            errors.push(input_error(
+                name,
+                code::UNKNOWN_INPUT,
+                format!("unknown input `{name}`{suggestion}"),
+            ));
         }
         let mut resolved = Map::new();
         for input in inputs {
@@ -150,13 +155,13 @@ impl InputSchema {
                     Ok(()) => {
                         resolved.insert(input.name.clone(), value.clone());
                     }
-                    Err(message) => errors.push(mistake(&input.name, code::WRONG_TYPE, message)),
+                    Err(message) => errors.push(input_error(&input.name, code::WRONG_TYPE, message)),
                 },
                 (None, Some(default)) => {
                     resolved.insert(input.name.clone(), default.clone());
                 }
                 (None, None) if input.required => {
-                    errors.push(mistake(
+                    errors.push(input_error(
                         &input.name,
                         code::MISSING_FIELD,
                         format!("input `{}` is required", input.name),
@@ -208,7 +213,7 @@ fn read_input(reader: &mut Reader<'_>, name: &str, node: &Node) -> Option<Input>
     let kind = node.get("type").map_or(InputKind::Any, |node| read_kind(reader, node));
     let choices = node.get("enum").map(|node| read_choices(reader, node)).unwrap_or_default();
     let default = node.get("default").filter(|node| node.value != Value::Null);
-    let required = reader.switch(node, "required").unwrap_or(false);
+    let required = reader.boolean(node, "required").unwrap_or(false);
     let input = Input { default: default.map(Node::to_json), required, choices, ..plain(kind) };
     if let (Some(node), Some(value)) = (default, &input.default)
         && let Err(message) = input.check(value)
@@ -223,8 +228,8 @@ fn read_kind(reader: &mut Reader<'_>, node: &Node) -> InputKind {
     if let Some((_, kind)) = KINDS.iter().find(|(name, _)| *name == word) {
         return *kind;
     }
-    let meant = did_you_mean(word, KINDS.iter().map(|(name, _)| *name));
-    reader.report.at(node, code::BAD_VALUE, format!("unknown input type `{word}`{meant}"));
+    let suggestion = did_you_mean(word, KINDS.iter().map(|(name, _)| *name));
+    reader.report.at(node, code::BAD_VALUE, format!("unknown input type `{word}`{suggestion}"));
     reader.report.hint("known types: string, integer, number, boolean, object, array, any");
     InputKind::Any
 }
@@ -237,7 +242,7 @@ fn read_choices(reader: &mut Reader<'_>, node: &Node) -> Vec<Json> {
     Vec::new()
 }
 
-fn mistake(name: &str, code: &'static str, message: String) -> DefinitionError {
+fn input_error(name: &str, code: &'static str, message: String) -> DefinitionError {
     let pointer = if name.is_empty() {
         String::new()
     } else {

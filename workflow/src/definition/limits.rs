@@ -1,4 +1,4 @@
-//! The time limit of a workflow's runs, and warnings about steps that may wait longer than that.
+//! Reads the time limit of a run, and warns about steps that may exceed it while waiting.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> Duration {
     }
 }
 
-/// Warns about steps that may wait longer than the run's time limit. Applies only to a limit given in the
-/// file, which counts waiting time.
+/// Warns about steps that may wait longer than the run's time limit. The default limit needs no warning,
+/// because it does not count waiting time.
 pub(super) fn warn_of_waits<'s>(
     reader: &mut Reader<'_>,
     timeout: Duration,

@@ -1,6 +1,7 @@
 //! The compiler of workflow documents. It turns YAML or JSON into an [`orc_domain::Definition`], or reports
 //! all errors of the document.
 
+mod cache;
 mod call;
 mod document;
 pub mod drawing;
@@ -13,13 +14,11 @@ mod form;
 mod graph;
 mod handlers;
 mod inputs;
-mod kept;
 mod limits;
 mod names;
 mod normalize;
 pub mod outline;
 mod read;
-mod read_expressions;
 mod script;
 mod step;
 pub mod suggest;
@@ -38,19 +37,19 @@ use std::{collections::BTreeSet, sync::Arc};
 use crate::expression;
 use orc_domain::{ClusterConfig, Definition, Labels, Text};
 
+pub use cache::Definitions;
 pub use call::own_event_type;
 use error::Report;
 pub use error::{DefinitionError, DefinitionErrors, code};
 pub use inputs::InputSchema;
-pub use kept::Definitions;
 use read::Reader;
 pub use title::TITLE_LABEL;
-use tree::Place;
+use tree::Position;
 use triggers::Triggers;
 
 use crate::text::{self, NotText};
 
-/// In bytes.
+/// The maximum size of a workflow document, in bytes.
 pub const DOCUMENT_MAX: usize = 256 * 1024;
 /// The JSON Schema of workflow files, for editors.
 pub const SCHEMA: &str = include_str!("workflow.schema.json");
@@ -60,7 +59,7 @@ pub const DEPTH_MAX: usize = 64;
 /// Parses an expression and returns the paths of the data that it uses, or an error message.
 pub type CheckExpression<'c> = &'c dyn Fn(&str) -> Result<Vec<Vec<String>>, String>;
 
-/// Checks an expression with the language that runs use.
+/// Checks a CEL expression and returns the paths of the data that it uses.
 pub fn check_expression(text: &str) -> Result<Vec<Vec<String>>, String> {
     expression::names(text).map_err(|error| error.to_string())
 }
@@ -71,13 +70,13 @@ pub struct Compiled {
     pub definition: Arc<Definition>,
     /// The workflow's id in lists and URLs: the `id` field, or an id derived from the name.
     pub workflow: String,
-    /// Whether the document sets `id` itself. Derived ids are not unique: several names can lead to the same
-    /// one.
+    /// Whether the document has an explicit `id`. An id derived from the name may collide with the id of
+    /// another workflow.
     pub has_id: bool,
     pub mode: Mode,
     /// Labels for the workflow's runs.
     pub labels: Labels,
-    /// Template for the title of each run, with expressions over its inputs and trigger.
+    /// The template for the title of each run. It can use the run's inputs and trigger.
     pub title: Option<Text>,
     pub inputs: InputSchema,
     /// Warnings about things that are valid but probably unintended.
@@ -90,9 +89,9 @@ pub struct Compiled {
 /// How the order of steps is determined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// One after another, as written.
+    /// Steps run one after another, in the order of the file.
     Sequence,
-    /// By `needs`.
+    /// Steps are ordered only by their `needs`.
     Graph,
 }
 
@@ -114,7 +113,7 @@ pub struct Compiler<'c> {
 }
 
 impl<'c> Compiler<'c> {
-    /// Creates a compiler that checks expressions with the language that runs use.
+    /// Creates a compiler with the standard expression checker.
     pub fn new(config: &'c ClusterConfig) -> Self {
         Compiler { config, check_expression: &check_expression }
     }
@@ -123,7 +122,7 @@ impl<'c> Compiler<'c> {
     pub fn bytes(&self, bytes: &[u8]) -> Result<Compiled, DefinitionErrors> {
         let text = text::decode(bytes).map_err(|NotText { line, column, detail }| {
             let mut report = Report::default();
-            report.at_place(Some(Place { line, column }), code::SYNTAX, detail);
+            report.at_position(Some(Position { line, column }), code::SYNTAX, detail);
             report.finish().err().unwrap_or_default()
         })?;
         self.text(&text)
@@ -136,17 +135,17 @@ impl<'c> Compiler<'c> {
 
     /// Compiles a stored document, which an earlier release may have accepted. Errors that only newer
     /// releases detect become warnings.
-    pub fn kept(&self, text: &str) -> Result<Compiled, DefinitionErrors> {
+    pub fn stored(&self, text: &str) -> Result<Compiled, DefinitionErrors> {
         self.read(text, true)
     }
 
-    fn read(&self, text: &str, is_kept: bool) -> Result<Compiled, DefinitionErrors> {
+    fn read(&self, text: &str, is_stored: bool) -> Result<Compiled, DefinitionErrors> {
         let mut reader = self.reader();
-        reader.report.is_kept = is_kept;
+        reader.report.is_stored = is_stored;
         if text.len() > DOCUMENT_MAX {
             let message =
                 format!("the document has {} bytes, more than the {DOCUMENT_MAX} allowed", text.len());
-            reader.report.at_place(None, code::LIMIT, message);
+            reader.report.at_position(None, code::LIMIT, message);
         } else if let Some(mut root) = yaml::parse(text, DEPTH_MAX, &mut reader.report) {
             normalize::normalize(&mut root);
             return document::compile(reader, &root);
@@ -160,7 +159,7 @@ impl<'c> Compiler<'c> {
             config: self.config,
             check: self.check_expression,
             inputs: InputSchema::default(),
-            named: Vec::new(),
+            uses: Vec::new(),
             bound: Vec::new(),
             env: Vec::new(),
             secrets: Vec::new(),

@@ -1,5 +1,5 @@
-//! Checks the names in expressions: inputs, earlier steps and their outputs. A name is accepted if the
-//! outputs of an earlier step are not known in advance.
+//! Checks that the names in expressions refer to inputs, earlier steps or their outputs. If the outputs of an
+//! earlier step are not known at compile time, any unqualified name is accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::{
     read::Reader,
     step::{Body, Draft},
     suggest::did_you_mean,
-    tree::{Node, Place},
+    tree::{Node, Position},
 };
 
 /// Names that are defined in every expression.
@@ -19,7 +19,7 @@ pub(super) const ROOTS: [&str; 6] = ["inputs", "steps", "run", "trigger", "env",
 
 /// Data that an expression refers to.
 pub(super) struct Use {
-    /// Such as `["steps", "train", "outputs"]`.
+    /// The parts of the name, such as `["steps", "train", "outputs"]`.
     pub(super) path: Vec<String>,
     /// The node that contains the expression, for error messages.
     pub(super) node: Node,
@@ -28,8 +28,9 @@ pub(super) struct Use {
 /// The ids of all steps in a workflow, with the position of the first step that has each id.
 #[derive(Default)]
 pub(super) struct Ids {
-    places: BTreeMap<String, Option<Place>>,
-    /// The number of steps. The body of a `foreach` counts as its own step, although it has the same id.
+    positions: BTreeMap<String, Option<Position>>,
+    /// The number of steps. The body of a `foreach` counts as a separate step, although it shares the id of
+    /// the `foreach`.
     pub(super) count: usize,
 }
 
@@ -46,13 +47,13 @@ impl Ids {
     }
 
     pub(super) fn contains(&self, id: &str) -> bool {
-        self.places.contains_key(id)
+        self.positions.contains_key(id)
     }
 
     fn add(&mut self, report: &mut Report, draft: &Draft<'_>) {
-        match self.places.get(&draft.id) {
+        match self.positions.get(&draft.id) {
             None => {
-                self.places.insert(draft.id.clone(), draft.node.at);
+                self.positions.insert(draft.id.clone(), draft.node.at);
             }
             Some(first) => {
                 let earlier = first.map(|at| format!(" (the first one is in line {})", at.line));
@@ -82,7 +83,7 @@ impl Ids {
 /// The fields of `steps.ID`.
 const STEP_FIELDS: [&str; 5] = ["outputs", "status", "conclusion", "error", "attempts"];
 
-/// The names that nested steps can use from the steps around them.
+/// The names that nested steps inherit from the enclosing lists of steps.
 #[derive(Debug, Clone, Default)]
 pub(super) struct VisibleNames {
     /// Steps by id, with the outputs that they declare.
@@ -94,15 +95,15 @@ pub(super) struct VisibleNames {
 impl VisibleNames {
     /// Returns a copy that also contains these steps.
     pub(super) fn with(&self, steps: &[&Draft<'_>]) -> VisibleNames {
-        let mut sight = self.clone();
+        let mut visible = self.clone();
         for step in steps {
-            sight.steps.insert(step.id.clone(), declared_outputs(step));
-            match yields(step) {
-                OutputNames::Anything => sight.any_name = true,
-                OutputNames::Names(names) => sight.names.extend(names.into_iter().map(str::to_owned)),
+            visible.steps.insert(step.id.clone(), declared_outputs(step));
+            match output_names(step) {
+                OutputNames::Anything => visible.any_name = true,
+                OutputNames::Names(names) => visible.names.extend(names.into_iter().map(str::to_owned)),
             }
         }
-        sight
+        visible
     }
 }
 
@@ -116,7 +117,7 @@ enum OutputNames<'d> {
     Names(Vec<&'d str>),
 }
 
-fn yields<'d>(step: &'d Draft<'_>) -> OutputNames<'d> {
+fn output_names<'d>(step: &'d Draft<'_>) -> OutputNames<'d> {
     if !step.outputs.is_empty() {
         return OutputNames::Names(step.outputs.iter().map(|(name, _)| &**name).collect());
     }
@@ -142,14 +143,14 @@ fn yields<'d>(step: &'d Draft<'_>) -> OutputNames<'d> {
 }
 
 /// The names that are visible to an expression.
-pub(super) struct View<'v> {
-    /// Steps that end before it, in its own list.
+pub(super) struct NameScope<'v> {
+    /// The steps in the same list that end before the expression is evaluated.
     pub(super) before: Vec<&'v Draft<'v>>,
     /// Names from the enclosing lists.
-    pub(super) around: &'v VisibleNames,
+    pub(super) outer: &'v VisibleNames,
 }
 
-impl View<'_> {
+impl NameScope<'_> {
     /// Reports names that cannot be resolved.
     pub(super) fn check(&self, reader: &mut Reader<'_>, uses: &[Use], ids: &Ids) {
         for Use { path, node } in uses {
@@ -162,8 +163,8 @@ impl View<'_> {
                 }
                 ("env", Some(name)) => check_env(reader, node, name),
                 ("trigger", Some(field)) if !TRIGGER_FIELDS.contains(&field.as_str()) => {
-                    let meant = did_you_mean(field, TRIGGER_FIELDS);
-                    let message = format!("no `trigger` has `{field}`{meant}");
+                    let suggestion = did_you_mean(field, TRIGGER_FIELDS);
+                    let message = format!("no `trigger` has `{field}`{suggestion}");
                     reader.report.at_unless_stored(node, code::UNKNOWN_NAME, message);
                 }
                 (root, _) if ROOTS.contains(&root) => {}
@@ -172,9 +173,10 @@ impl View<'_> {
         }
     }
 
-    /// Whether the step runs before the expression is evaluated; reports an error if not.
+    /// Checks that step `id` runs before the expression is evaluated. Otherwise reports an error and returns
+    /// false.
     fn check_step(&self, report: &mut Report, node: &Node, id: &str, ids: &Ids) -> bool {
-        if self.around.steps.contains_key(id) || self.before.iter().any(|step| step.id == id) {
+        if self.outer.steps.contains_key(id) || self.before.iter().any(|step| step.id == id) {
             return true;
         }
         if ids.contains(id) {
@@ -183,26 +185,26 @@ impl View<'_> {
             report.hint("a step is before another that `needs` it, directly or through others");
             return false;
         }
-        let meant = did_you_mean(id, ids.places.keys().map(String::as_str));
-        report.at(node, code::UNKNOWN_STEP, format!("the expression names unknown step `{id}`{meant}"));
+        let suggestion = did_you_mean(id, ids.positions.keys().map(String::as_str));
+        report.at(node, code::UNKNOWN_STEP, format!("the expression names unknown step `{id}`{suggestion}"));
         false
     }
 
-    /// Reports unknown fields such as `steps.ID.output`, and outputs that a step with `outputs` does not
-    /// declare.
+    /// Reports unknown step fields, such as `steps.ID.output`. If the step declares its outputs, also reports
+    /// undeclared outputs.
     fn check_field(&self, report: &mut Report, node: &Node, path: &[String]) {
         let (id, Some(field)) = (&path[1], path.get(2)) else { return };
         if !STEP_FIELDS.contains(&field.as_str()) {
-            let meant = did_you_mean(field, STEP_FIELDS);
-            let message = format!("a step has no `{field}`{meant}");
+            let suggestion = did_you_mean(field, STEP_FIELDS);
+            let message = format!("a step has no `{field}`{suggestion}");
             return report.at_unless_stored(node, code::UNKNOWN_NAME, message);
         }
         let own = self.before.iter().find(|step| step.id == *id).map(|step| declared_outputs(step));
-        let declared = own.or_else(|| self.around.steps.get(id).cloned()).unwrap_or_default();
+        let declared = own.or_else(|| self.outer.steps.get(id).cloned()).unwrap_or_default();
         let Some(name) = path.get(3).filter(|_| field == "outputs" && !declared.is_empty()) else { return };
         if !declared.contains(name) {
-            let meant = did_you_mean(name, declared.iter().map(String::as_str));
-            let message = format!("step `{id}` declares no output `{name}`{meant}");
+            let suggestion = did_you_mean(name, declared.iter().map(String::as_str));
+            let message = format!("step `{id}` declares no output `{name}`{suggestion}");
             report.at_unless_stored(node, code::UNKNOWN_NAME, message);
         }
     }
@@ -211,18 +213,18 @@ impl View<'_> {
     fn check_bare(&self, reader: &mut Reader<'_>, node: &Node, name: &str) {
         let Some(inputs) = reader.inputs.names() else { return };
         let mut known: BTreeSet<&str> = inputs.into_iter().collect();
-        known.extend(self.around.names.iter().map(String::as_str));
+        known.extend(self.outer.names.iter().map(String::as_str));
         for step in &self.before {
-            match yields(step) {
+            match output_names(step) {
                 OutputNames::Anything => return,
                 OutputNames::Names(names) => known.extend(names),
             }
         }
-        if self.around.any_name || known.contains(name) {
+        if self.outer.any_name || known.contains(name) {
             return;
         }
-        let meant = did_you_mean(name, known.into_iter().chain(ROOTS));
-        let message = format!("the expression names unknown `{name}`{meant}");
+        let suggestion = did_you_mean(name, known.into_iter().chain(ROOTS));
+        let message = format!("the expression names unknown `{name}`{suggestion}");
         reader.report.at(node, code::UNKNOWN_NAME, message);
         reader.report.hint("a name alone is an output of a step before, or an input");
     }
@@ -232,9 +234,9 @@ fn check_env(reader: &mut Reader<'_>, node: &Node, name: &str) {
     if reader.env.iter().any(|known| known == name) {
         return;
     }
-    let meant = did_you_mean(name, reader.env.iter().map(String::as_str));
+    let suggestion = did_you_mean(name, reader.env.iter().map(String::as_str));
     let message =
-        format!("the expression names `env.{name}`, which the workflow's `env` does not have{meant}");
+        format!("the expression names `env.{name}`, which the workflow's `env` does not have{suggestion}");
     reader.report.at_unless_stored(node, code::UNKNOWN_NAME, message);
 }
 
@@ -244,8 +246,8 @@ fn check_input(reader: &mut Reader<'_>, node: &Node, name: &str) {
         return reader.report.warn_once(node, &message);
     };
     if !inputs.contains(&name) {
-        let meant = did_you_mean(name, inputs);
-        let message = format!("the expression names unknown input `{name}`{meant}");
+        let suggestion = did_you_mean(name, inputs);
+        let message = format!("the expression names unknown input `{name}`{suggestion}");
         reader.report.at(node, code::UNKNOWN_INPUT, message);
     }
 }

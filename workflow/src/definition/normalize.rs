@@ -1,5 +1,5 @@
-//! Normalizes alternative spellings: texts without quotes, Windows line ends, and steps without a name.
-//! Definitions are stored and compared in normalized form.
+//! Normalizes a document. This converts unquoted values to strings where needed, replaces Windows line
+//! endings, and names unnamed steps. Definitions are stored and compared in normalized form.
 
 use std::collections::BTreeSet;
 
@@ -25,22 +25,22 @@ pub(super) fn normalize(root: &mut Node) {
         inputs.iter_mut().for_each(|input| normalize_string_input(&mut input.value));
     }
     let mut taken = BTreeSet::new();
-    each_step(root, &mut |step, place| {
+    each_step(root, &mut |step, position| {
         normalize_step_texts(step);
-        taken.insert(chosen_id(step, place));
+        taken.insert(chosen_id(step, position));
     });
-    each_step(root, &mut |step, place| {
-        if place.needs_name
+    each_step(root, &mut |step, position| {
+        if position.needs_name
             && step.get("id").is_none()
             && step.get("name").is_none()
             && has_step_content(step)
         {
-            name_step(step, place, &mut taken);
+            name_step(step, position, &mut taken);
         }
     });
 }
 
-/// Converts the values in these maps to text, as they were written.
+/// Preserves the original spelling of the values in the maps named by `fields`.
 fn texts(parent: &mut Node, fields: &[&str]) {
     for field in fields {
         if let Some(Value::Map(entries)) = parent.get_mut(field).map(|map| &mut map.value) {
@@ -49,16 +49,16 @@ fn texts(parent: &mut Node, fields: &[&str]) {
     }
 }
 
-/// Keeps `3.10`, `007` and `1e3` as text where a text is expected. A value that formats back to the same
-/// characters stays as it is.
+/// Converts an unquoted value to a string if parsing would change its spelling, as with `3.10`, `007` or
+/// `1e3`.
 fn as_written(node: &mut Node) {
     let Some(written) = &node.written else { return };
-    let told = match &node.value {
+    let formatted = match &node.value {
         Value::Number(number) => number.to_string(),
         Value::Bool(on) => on.to_string(),
         Value::Null | Value::Text(_) | Value::List(_) | Value::Map(_) => return,
     };
-    if **written != *told {
+    if **written != *formatted {
         node.value = Value::Text(written.to_string());
     }
 }
@@ -83,29 +83,29 @@ fn normalize_string_input(input: &mut Node) {
 
 fn normalize_step_texts(step: &mut Node) {
     texts(step, &["env", "labels"]);
-    lines(step, "run");
+    normalize_line_endings(step, "run");
     if let Some(request) = step.get_mut("http") {
         texts(request, &["headers"]);
     }
     // The config of other actions is passed on unchanged.
-    let is_built_in = BUILT_IN.iter().any(|action| step.get(action).is_some() || names(step, action));
+    let is_built_in = BUILT_IN.iter().any(|action| step.get(action).is_some() || uses_action(step, action));
     for field in ["config", "with"] {
         if let Some(config) = step.get_mut(field).filter(|_| is_built_in) {
             texts(config, &["env", "headers"]);
-            lines(config, "script");
+            normalize_line_endings(config, "script");
         }
     }
 }
 
 /// Whether the step's `type` or `action` names this action.
-fn names(step: &Node, action: &str) -> bool {
+fn uses_action(step: &Node, action: &str) -> bool {
     let config = step.get("config").or_else(|| step.get("with"));
     let words = [step.get("type"), step.get("action"), config.and_then(|config| config.get("action"))];
     words.into_iter().flatten().any(|word| word.text() == Some(action))
 }
 
-/// Converts the line ends of a script to Unix.
-fn lines(parent: &mut Node, field: &str) {
+/// Replaces Windows line endings in a script with Unix line endings.
+fn normalize_line_endings(parent: &mut Node, field: &str) {
     if let Some(Value::Text(script)) = parent.get_mut(field).map(|script| &mut script.value)
         && script.contains("\r\n")
     {
@@ -114,17 +114,17 @@ fn lines(parent: &mut Node, field: &str) {
 }
 
 /// The position of a step in the document.
-struct Place<'p> {
-    /// The step's number, after the numbers of the steps around it: `step_2_1`.
+struct StepPosition<'p> {
+    /// The position including the enclosing steps, such as `step_2_1` for the first child of the second step.
     path: &'p str,
-    /// Position in its own list, from 1.
+    /// The step's position in its list, starting at 1.
     number: usize,
-    /// False where the id is derived from the parent instead.
+    /// False for handler and compensation steps, whose ids are generated later.
     needs_name: bool,
 }
 
-/// Visits all steps, each before the steps inside it.
-fn each_step(root: &mut Node, visit: &mut dyn FnMut(&mut Node, &Place<'_>)) {
+/// Visits all steps, parents before their children.
+fn each_step(root: &mut Node, visit: &mut dyn FnMut(&mut Node, &StepPosition<'_>)) {
     for (field, prefix) in LISTS {
         if let Some(list) = root.get_mut(field) {
             each_of_list(list, prefix, field == "steps", visit);
@@ -136,50 +136,54 @@ fn each_of_list(
     list: &mut Node,
     prefix: &str,
     needs_name: bool,
-    visit: &mut dyn FnMut(&mut Node, &Place<'_>),
+    visit: &mut dyn FnMut(&mut Node, &StepPosition<'_>),
 ) {
     let Value::List(steps) = &mut list.value else { return };
     for (number, step) in (1..).zip(steps) {
         let path = format!("{prefix}_{number}");
-        each_inside(step, &Place { path: &path, number, needs_name }, visit);
+        each_inside(step, &StepPosition { path: &path, number, needs_name }, visit);
     }
 }
 
-fn each_inside(step: &mut Node, place: &Place<'_>, visit: &mut dyn FnMut(&mut Node, &Place<'_>)) {
-    visit(step, place);
+fn each_inside(
+    step: &mut Node,
+    position: &StepPosition<'_>,
+    visit: &mut dyn FnMut(&mut Node, &StepPosition<'_>),
+) {
+    visit(step, position);
     for field in ["parallel", "steps"] {
         if let Some(children) = step.get_mut(field) {
-            each_of_list(children, place.path, true, visit);
+            each_of_list(children, position.path, true, visit);
         }
     }
     if let Some(undo) = step.get_mut("compensate") {
-        let path = format!("compensate_{}", place.path);
-        each_inside(undo, &Place { path: &path, number: 1, needs_name: false }, visit);
+        let path = format!("compensate_{}", position.path);
+        each_inside(undo, &StepPosition { path: &path, number: 1, needs_name: false }, visit);
     }
 }
 
 /// The id given by the author, or the id derived from the step's name.
-fn chosen_id(step: &Node, place: &Place<'_>) -> String {
+fn chosen_id(step: &Node, position: &StepPosition<'_>) -> String {
     let id = step.get("id").and_then(Node::text).map(str::to_owned);
     let named = || {
         let name = step.get("name")?.text()?;
-        // A name without letters or digits leads to an id with the step's number.
-        Some(slug(name).unwrap_or_else(|| format!("step_{}", place.number)))
+        // If the name has no letters or digits, the id is derived from the step's position.
+        Some(slug(name).unwrap_or_else(|| format!("step_{}", position.number)))
     };
     id.or_else(named).unwrap_or_default()
 }
 
-/// Adds a generated id and name: the second step is `step_2` / `Step 2`, the first step inside it `step_2_1`
-/// / `Step 2.1`.
-fn name_step(step: &mut Node, place: &Place<'_>, taken: &mut BTreeSet<String>) {
-    let mut id = place.path.to_owned();
+/// Gives a step a generated id and name. For example, the second step gets the id `step_2` and the name
+/// `Step 2`. Its first child gets `step_2_1` and `Step 2.1`.
+fn name_step(step: &mut Node, position: &StepPosition<'_>, taken: &mut BTreeSet<String>) {
+    let mut id = position.path.to_owned();
     for further in 2.. {
         if taken.insert(id.clone()) {
             break;
         }
-        id = format!("{}_{further}", place.path);
+        id = format!("{}_{further}", position.path);
     }
-    let numbers = place.path.split('_').filter(|part| part.bytes().all(|byte| byte.is_ascii_digit()));
+    let numbers = position.path.split('_').filter(|part| part.bytes().all(|byte| byte.is_ascii_digit()));
     let name = format!("Step {}", numbers.collect::<Vec<_>>().join("."));
     let (at, pointer) = (step.at, step.pointer.clone());
     let Value::Map(entries) = &mut step.value else { return };

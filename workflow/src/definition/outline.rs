@@ -7,14 +7,14 @@ use serde::Serialize;
 
 #[derive(Debug, Serialize)]
 pub struct StepOutline<'d> {
-    /// The name in expressions.
+    /// The name by which expressions refer to the step.
     pub id: &'d str,
     /// The display name.
     pub name: &'d str,
     /// The value of `type` in the workflow file.
     #[serde(rename = "type")]
     pub kind: &'static str,
-    /// Ids of the steps that it depends on.
+    /// The ids of the steps that this step depends on.
     pub needs: Vec<&'d str>,
     /// Id of the step at which a run continues after a false condition.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,7 @@
-//! Reads typed values from the document tree and reports values that do not fit.
+//! Reads typed values from the document tree and reports invalid values.
+//! For expressions, the reader also collects the names that they use. The module `names` checks those names.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 
 use orc_domain::{ClusterConfig, Labels, Priority, Retry, Text};
 
@@ -14,12 +15,23 @@ use super::{
     tree::{Entry, Node, Value},
 };
 
-/// In bytes.
+/// The maximum length of an action, signal or event name, in bytes.
 const WORD_MAX: usize = 128;
-/// In bytes.
+/// The maximum length of a display name, in bytes.
 const NAME_MAX: usize = 256;
 
-/// Whether a field is reserved for the author, for example to define anchors: `x-common`.
+/// The maximum length of an expression, in bytes.
+const EXPRESSION_MAX: usize = 4 * 1024;
+
+/// Whether an expression may refer to a secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Secrets {
+    Allowed,
+    Refused,
+}
+
+/// Whether a field is an extension such as `x-common`. Authors can use extension fields freely, for example
+/// for YAML anchors.
 pub(super) fn is_extension(field: &str) -> bool {
     field.starts_with("x-")
 }
@@ -31,7 +43,8 @@ fn is_variable(name: &str) -> bool {
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-/// The shared state of reading a document: the errors so far, the defaults, and the names that are defined.
+/// The state of the compiler while it reads a document. It holds the errors, the defaults, and the names in
+/// scope.
 pub(super) struct Reader<'c> {
     pub(super) report: Report,
     /// Defaults for values that the document omits.
@@ -39,21 +52,21 @@ pub(super) struct Reader<'c> {
     pub(super) check: CheckExpression<'c>,
     /// The declared inputs of the workflow.
     pub(super) inputs: InputSchema,
-    /// The names used by the expressions read so far. Callers take the list to get the names of one step.
-    pub(super) named: Vec<Use>,
-    /// Names that are defined only at this place, such as the item of a `foreach` or the output of a step.
+    /// The names used by the expressions read so far. The list is emptied for each step.
+    pub(super) uses: Vec<Use>,
+    /// The local variables in scope, such as the item of a `foreach` or the `output` of a step.
     pub(super) bound: Vec<Text>,
     /// Names of the entries in the workflow's `env`.
     pub(super) env: Vec<String>,
     /// The declared secrets.
     pub(super) secrets: Vec<String>,
-    /// The value being read is passed to a task, so it may contain secrets.
+    /// Whether the current value is passed to a task. Only such values may contain secrets.
     pub(super) for_task: bool,
-    /// The field that contains the steps being read. `None` for the workflow's own steps.
+    /// The field that contains the steps being read. `None` for top-level steps.
     pub(super) within: Option<&'static str>,
-    /// Changes to the interpretation of workflow files that affect this text. They are part of the
-    /// definition's identity: a workflow that was stored with the old meaning gets a new version when it is
-    /// applied again.
+    /// Tags for the changes in compiler behaviour that affect this document. The tags are hashed into the
+    /// definition's id, so they must never be reworded. As a result, a workflow stored by an older release
+    /// gets a new version when it is applied again.
     pub(super) revisions: BTreeSet<&'static str>,
 }
 
@@ -75,8 +88,12 @@ impl Reader<'_> {
                 );
                 continue;
             }
-            let meant = did_you_mean(&entry.key, known.iter().copied());
-            self.report.at_key(entry, code::UNKNOWN_FIELD, format!("unknown field `{}`{meant}", entry.key));
+            let suggestion = did_you_mean(&entry.key, known.iter().copied());
+            self.report.at_key(
+                entry,
+                code::UNKNOWN_FIELD,
+                format!("unknown field `{}`{suggestion}", entry.key),
+            );
         }
         true
     }
@@ -85,7 +102,7 @@ impl Reader<'_> {
         self.report.at(node, code::WRONG_TYPE, format!("{what} must be {expected}, this is {}", node.kind()));
     }
 
-    /// Returns a non-empty text.
+    /// Returns a non-empty string.
     pub(super) fn text<'n>(&mut self, node: &'n Node, what: &str) -> Option<&'n str> {
         match node.text() {
             Some(text) if !text.trim().is_empty() => return Some(text),
@@ -96,7 +113,7 @@ impl Reader<'_> {
     }
 
     /// Returns a required field.
-    pub(super) fn needed<'n>(&mut self, parent: &'n Node, key: &str, what: &str) -> Option<&'n Node> {
+    pub(super) fn required<'n>(&mut self, parent: &'n Node, key: &str, what: &str) -> Option<&'n Node> {
         let node = parent.get(key);
         if node.is_none() {
             self.report.at(parent, code::MISSING_FIELD, format!("{what} needs `{key}`"));
@@ -104,7 +121,7 @@ impl Reader<'_> {
         node
     }
 
-    /// Returns one word, without expressions.
+    /// Returns a string that contains neither whitespace nor expressions.
     pub(super) fn word<'n>(&mut self, node: &'n Node, what: &str) -> Option<&'n str> {
         let text = self.text(node, what)?;
         let legal = text.chars().all(|c| !c.is_whitespace() && !c.is_control() && c != '`');
@@ -126,7 +143,7 @@ impl Reader<'_> {
         Some(Text::from(text))
     }
 
-    /// Checks an optional text.
+    /// Checks that an optional field is a string.
     pub(super) fn optional_text(&mut self, parent: &Node, key: &str) {
         if let Some(node) = parent.get(key).filter(|node| node.text().is_none() && node.value != Value::Null)
         {
@@ -134,7 +151,7 @@ impl Reader<'_> {
         }
     }
 
-    pub(super) fn switch(&mut self, parent: &Node, key: &str) -> Option<bool> {
+    pub(super) fn boolean(&mut self, parent: &Node, key: &str) -> Option<bool> {
         let node = parent.get(key)?;
         if let Value::Bool(on) = node.value {
             return Some(on);
@@ -143,32 +160,36 @@ impl Reader<'_> {
         None
     }
 
-    /// Returns the meaning of one of three words.
+    /// Reads a field that must be one of three keywords, and returns the value paired with that keyword.
     pub(super) fn choice<T: Copy>(&mut self, parent: &Node, key: &str, words: [(&str, T); 3]) -> Option<T> {
         let node = parent.get(key)?;
         let word = self.text(node, &format!("`{key}`"))?;
         let found = words.iter().find(|(known, _)| *known == word).map(|(_, meaning)| *meaning);
         if found.is_none() {
             let [first, second, third] = words.map(|(known, _)| known);
-            let meant = did_you_mean(word, [first, second, third]);
-            let message = format!("`{key}` must be `{first}`, `{second}` or `{third}`, not `{word}`{meant}");
+            let suggestion = did_you_mean(word, [first, second, third]);
+            let message =
+                format!("`{key}` must be `{first}`, `{second}` or `{third}`, not `{word}`{suggestion}");
             self.report.at(node, code::BAD_VALUE, message);
         }
         found
     }
 
-    /// Returns a whole number within inclusive bounds.
-    pub(super) fn whole(&mut self, parent: &Node, key: &str, bounds: (u32, u32)) -> Option<u32> {
+    /// Returns an integer within `bounds`.
+    pub(super) fn integer(&mut self, parent: &Node, key: &str, bounds: RangeInclusive<u32>) -> Option<u32> {
         let node = parent.get(key)?;
         let Value::Number(number) = &node.value else {
             self.wrong_type(node, &format!("`{key}`"), "a whole number");
             return None;
         };
         let fits = number.as_u64().and_then(|whole| u32::try_from(whole).ok());
-        let fits = fits.filter(|whole| (bounds.0..=bounds.1).contains(whole));
+        let fits = fits.filter(|whole| bounds.contains(whole));
         if fits.is_none() {
-            let message =
-                format!("`{key}` must be a whole number from {} to {}, not {number}", bounds.0, bounds.1);
+            let message = format!(
+                "`{key}` must be a whole number from {} to {}, not {number}",
+                bounds.start(),
+                bounds.end()
+            );
             self.report.at(node, code::BAD_VALUE, message);
         }
         fits
@@ -210,7 +231,7 @@ impl Reader<'_> {
         labels
     }
 
-    /// Returns a map of texts. Numbers and booleans are converted to text.
+    /// Returns a map of strings. Numbers and booleans are converted to strings.
     pub(super) fn text_map(&mut self, parent: &Node, key: &str) -> Vec<(String, String)> {
         let Some(node) = parent.get(key) else { return Vec::new() };
         let Some(entries) = node.entries() else {
@@ -246,7 +267,7 @@ impl Reader<'_> {
         env
     }
 
-    /// Returns a list of texts; a single text counts as a list of one.
+    /// Returns a list of strings. A single string is treated as a list with one item.
     pub(super) fn text_list<'n>(&mut self, parent: &'n Node, key: &str) -> Vec<(&'n Node, &'n str)> {
         let Some(node) = parent.get(key) else { return Vec::new() };
         let items = match &node.value {
@@ -279,11 +300,11 @@ impl Reader<'_> {
         found
     }
 
-    /// Returns a retry policy, with defaults from `base`. A number alone sets the limit.
+    /// Returns a retry policy, with defaults from `base`. A plain number is shorthand for `limit`.
     pub(super) fn retry(&mut self, parent: &Node, base: &Retry) -> Retry {
         let Some(node) = parent.get("retry") else { return base.clone() };
         if matches!(node.value, Value::Number(_)) {
-            let limit = self.whole(parent, "retry", (1, 1_000));
+            let limit = self.integer(parent, "retry", 1..=1_000);
             return Retry { limit: limit.unwrap_or(base.limit), ..base.clone() };
         }
         let known = ["limit", "delay", "backoff", "maxDelay", "jitter", "nonRetryable", "maxLost", "on"];
@@ -291,13 +312,13 @@ impl Reader<'_> {
             return base.clone();
         }
         Retry {
-            limit: self.whole(node, "limit", (1, 1_000)).unwrap_or(base.limit),
+            limit: self.integer(node, "limit", 1..=1_000).unwrap_or(base.limit),
             delay: self.duration(node, "delay").unwrap_or(base.delay),
             backoff_percent: self.backoff(node).unwrap_or(base.backoff_percent),
             delay_max: self.duration(node, "maxDelay").unwrap_or(base.delay_max),
-            jitter: self.switch(node, "jitter").unwrap_or(base.jitter),
+            jitter: self.boolean(node, "jitter").unwrap_or(base.jitter),
             non_retryable: self.codes(node, "nonRetryable").unwrap_or_else(|| base.non_retryable.clone()),
-            lost_max: self.whole(node, "maxLost", (0, 1_000)).unwrap_or(base.lost_max),
+            lost_max: self.integer(node, "maxLost", 0..=1_000).unwrap_or(base.lost_max),
             on: self.codes(node, "on").unwrap_or_else(|| base.on.clone()),
         }
     }
@@ -325,6 +346,125 @@ impl Reader<'_> {
                 );
                 None
             }
+        }
+    }
+
+    /// Reads an expression. An enclosing `${{ … }}` is optional.
+    pub(super) fn expression(&mut self, node: &Node, what: &str) -> Option<Text> {
+        if let Value::Bool(on) = node.value {
+            return Some(Text::from(if on { "true" } else { "false" }));
+        }
+        let text = self.text(node, what)?.trim();
+        let bare = template::unwrap_whole(text).unwrap_or(text);
+        self.check_expression(node, what, bare).then(|| Text::from(bare))
+    }
+
+    /// Reads a map from names to expressions.
+    pub(super) fn expressions(&mut self, node: &Node, what: &str) -> Vec<(Text, Text)> {
+        let Some(entries) = node.entries() else {
+            self.wrong_type(node, what, "a map of names and expressions");
+            return Vec::new();
+        };
+        let read = |entry: &Entry| {
+            let expression = self.expression(&entry.value, &format!("output `{}`", entry.key))?;
+            Some((Text::from(entry.key.as_str()), expression))
+        };
+        entries.iter().filter_map(read).collect()
+    }
+
+    /// Calls `read` with `field` as the enclosing field and with `names` as additional local variables.
+    pub(super) fn inside<T>(
+        &mut self,
+        field: Option<&'static str>,
+        names: &[Text],
+        read: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let (within, bound) = (std::mem::replace(&mut self.within, field), self.bound.len());
+        self.bound.extend_from_slice(names);
+        let value = read(self);
+        self.bound.truncate(bound);
+        self.within = within;
+        value
+    }
+
+    /// Checks the templates in a value that is passed to a task. Only these templates may contain secrets.
+    pub(super) fn task_templates(&mut self, node: &Node) -> bool {
+        self.for_task = true;
+        let any = self.templates(node);
+        self.for_task = false;
+        any
+    }
+
+    /// Checks every `${{ … }}` in the strings of a value. Returns true if the value contains any.
+    pub(super) fn templates(&mut self, node: &Node) -> bool {
+        let (mut found, mut any) = (Vec::new(), false);
+        node.texts(&mut |node, text| {
+            any |= template::has_any(text);
+            // Secrets are filled in when the task is delivered. Nothing is evaluated at that point, so a
+            // string with a secret must not contain other expressions.
+            let fixed = template::expressions(text).flatten().all(|text| text.starts_with("secrets."));
+            found.extend(template::expressions(text).map(|found| (node, fixed, found)));
+        });
+        for (node, fixed, expression) in found {
+            match expression {
+                Ok(expression) => {
+                    let place = if fixed && self.for_task { Secrets::Allowed } else { Secrets::Refused };
+                    self.check_named(node, "the expression", expression, place);
+                }
+                Err(message) => self.report.at(node, code::BAD_EXPRESSION, message),
+            }
+        }
+        any
+    }
+
+    /// Checks an expression and collects the names that it uses. Returns whether it is valid.
+    pub(super) fn check_expression(&mut self, node: &Node, what: &str, text: &str) -> bool {
+        self.check_named(node, what, text, Secrets::Refused)
+    }
+
+    fn check_named(&mut self, node: &Node, what: &str, text: &str, secrets: Secrets) -> bool {
+        if text.len() > EXPRESSION_MAX {
+            self.report.at(node, code::LIMIT, format!("{what} is longer than {EXPRESSION_MAX} bytes"));
+            return false;
+        }
+        let checked = (self.check)(text);
+        match checked {
+            Ok(paths) => {
+                if let Some(path) = paths.iter().find(|path| path[0] == "secrets") {
+                    self.check_secret(node, text, path.get(1), secrets);
+                }
+                let free = paths.into_iter().filter(|path| !self.bound.iter().any(|name| **name == *path[0]));
+                let place = || Node { pointer: node.pointer.clone(), ..Node::new(Value::Null, node.at) };
+                self.uses.extend(free.map(|path| Use { path, node: place() }));
+                true
+            }
+            Err(message) => {
+                let shown: String = text.chars().take(60).collect();
+                let message = message.trim().replace('\n', " ");
+                self.report.at(
+                    node,
+                    code::BAD_EXPRESSION,
+                    format!("{what} `{shown}` is not a valid expression: {message}"),
+                );
+                false
+            }
+        }
+    }
+
+    /// Checks that a secret is declared and is not part of a larger expression.
+    fn check_secret(&mut self, node: &Node, text: &str, name: Option<&String>, secrets: Secrets) {
+        let Some(name) = name.filter(|name| secrets == Secrets::Allowed && text == format!("secrets.{name}"))
+        else {
+            let message = "a secret reaches tasks only, alone or between fixed text";
+            self.report.at(node, code::BAD_EXPRESSION, message);
+            return self.report.hint("write `${{ secrets.NAME }}` in `config`, `env` or `http` of a task");
+        };
+        if !self.secrets.contains(name) {
+            let suggestion = did_you_mean(name, self.secrets.iter().map(String::as_str));
+            let message =
+                format!("the expression names the secret `{name}`, which is not declared{suggestion}");
+            self.report.at(node, code::UNKNOWN_NAME, message);
+            self.report.hint(format!("declare it at the top: secrets: [{name}]"));
         }
     }
 }

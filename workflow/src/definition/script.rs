@@ -1,5 +1,5 @@
 //! Determines the program that runs a step's script, and makes scripts stop at the first command that fails.
-//! `orc_executors` runs them.
+//! `orc_executors` runs the scripts.
 
 use serde_json::{Map, Value as JsonValue};
 
@@ -7,14 +7,14 @@ use super::read::Reader;
 
 /// The programs that workers of every version know by name.
 const KNOWN: [&str; 3] = ["sh", "bash", "python3"];
-/// Shell options that `set` accepts as well.
+/// The command-line options of a shell that the `set` command also accepts.
 const SET: &str = "aefuvx";
 
 /// Makes a script stop at the first command that fails. Unless `shell` is given, the script's first line may
 /// name its program.
 ///
-/// This is written into the compiled task, so workflows stored before this rule existed keep their behaviour.
-/// For `sh` and `bash` it is a `set` command in the script itself, which works with workers of every version.
+/// The behaviour is compiled into the task, so workflows stored by older releases are not affected. For `sh`
+/// and `bash`, a `set` command is prepended to the script, which works with workers of every version.
 pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue>) {
     let text = |key: &str| config.get(key).and_then(JsonValue::as_str);
     let Some(script) = text("script") else { return };
@@ -26,10 +26,12 @@ pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue
         Some((_, "")) | None => String::new(),
         Some((_, options)) => format!("set {options}; "),
     };
-    // On the same line as the first command, so that line numbers in shell messages match the file.
+    // The `set` command shares the script's first line, so that line numbers in shell messages match the
+    // file.
     let script = JsonValue::from(format!("{options}{script}"));
     let shell = program.map(|program| known.map_or(program, |(name, _)| name).into());
-    // For other programs, or one that an expression selects, the worker applies this flag.
+    // If the program is unknown or is chosen by an expression, the `errexit` flag leaves this job to the
+    // worker.
     let errexit = known.is_none().then(|| true.into());
     for (key, value) in [("script", Some(script)), ("shell", shell), ("errexit", errexit)] {
         config.extend(value.map(|value| (key.to_owned(), value)));
@@ -43,8 +45,8 @@ fn first_line(script: &str) -> Option<&str> {
     (!program.is_empty()).then_some(program)
 }
 
-/// Splits a program into one of the known names and its options. `None` for unknown programs, and for options
-/// that `set` does not accept.
+/// Splits a command into a program from [`KNOWN`] and its options. Returns `None` if the program is unknown
+/// or if `set` does not accept the options.
 fn known(program: &str) -> Option<(&'static str, &str)> {
     let called = ["/usr/bin/env ", "/usr/bin/", "/bin/"].iter().find_map(|path| program.strip_prefix(path));
     let called = called.unwrap_or(program).trim_start();

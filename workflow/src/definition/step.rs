@@ -1,5 +1,5 @@
 //! Reads a single step: its id, the fields that all forms share, and the steps inside it. Dependencies are
-//! resolved in [`super::graph`], the forms are read in [`super::form`].
+//! resolved in [`super::graph`], and the body is read in [`super::form`].
 
 use std::time::Duration;
 
@@ -30,16 +30,16 @@ pub(super) struct Draft<'n> {
     pub(super) each: Option<Box<Draft<'n>>>,
     /// The step that undoes this one.
     pub(super) compensate: Option<Box<Draft<'n>>>,
-    /// The names that its expressions use.
+    /// The names that the step's expressions use.
     pub(super) uses: Vec<Use>,
-    /// The step at which the run continues if this step is a false condition.
+    /// For a condition with a `goto`, the target step.
     pub(super) goto: Option<(&'n Node, &'n str)>,
 }
 
 impl<'n> Draft<'n> {
-    /// Wraps this step in a `foreach`: its work moves into a step that runs for each item, while its
-    /// dependencies and outputs stay outside.
-    fn for_each(self, fan: ForEachDraft, uses: Vec<Use>, only_if: Option<Text>) -> Draft<'n> {
+    /// Wraps this step in a `foreach`. The body moves into an inner step that runs for each item. The outer
+    /// step keeps the dependencies and outputs.
+    fn for_each(self, for_each: ForEachDraft, uses: Vec<Use>, only_if: Option<Text>) -> Draft<'n> {
         let each = Draft {
             node: self.node,
             id: self.id.clone(),
@@ -55,8 +55,8 @@ impl<'n> Draft<'n> {
             uses,
             goto: self.goto,
         };
-        let options = Options { limit: fan.limit, cache: None, ..self.options };
-        Draft { body: Body::Single(fan.kind), options, each: Some(Box::new(each)), goto: None, ..self }
+        let options = Options { limit: for_each.limit, cache: None, ..self.options };
+        Draft { body: Body::Single(for_each.kind), options, each: Some(Box::new(each)), goto: None, ..self }
     }
 }
 
@@ -81,7 +81,7 @@ pub(super) struct Options {
     pub(super) limit: Option<Duration>,
     /// The block that undoes the step.
     pub(super) compensate: Option<BlockIx>,
-    /// When the output of an earlier run is reused.
+    /// The settings for reusing the step's output from an earlier run.
     pub(super) cache: Option<Cache>,
 }
 
@@ -96,7 +96,7 @@ pub(super) struct Defaults {
 /// The generated id for a step that has neither `id` nor `name`.
 pub(super) struct GeneratedId {
     pub(super) id: String,
-    /// Whether the step may omit both.
+    /// Whether the step may omit both `id` and `name`.
     pub(super) allowed: bool,
 }
 
@@ -137,7 +137,7 @@ pub(super) fn read_steps<'n>(
     })
 }
 
-/// Reads a list of steps, passing each item's number from 1 to `read`.
+/// Reads a list of steps. `read` receives each item and its position, starting at 1.
 pub(super) fn read_list<'n>(
     reader: &mut Reader<'_>,
     node: &'n Node,
@@ -165,7 +165,7 @@ pub(super) fn read_step<'n>(
         reader.wrong_type(node, "a step", "a map");
         return None;
     }
-    let around = std::mem::take(&mut reader.named);
+    let around = std::mem::take(&mut reader.uses);
     let form = form_of(reader, node);
     if let Some(form) = form {
         check_fields(reader, node, form);
@@ -174,17 +174,17 @@ pub(super) fn read_step<'n>(
     let (id, name) = read_id(reader, node, unnamed);
     reader.optional_text(node, "description");
     let needs = reader.text_list(node, "needs");
-    let fan = node.get("foreach").map(|fan| foreach::read(reader, fan));
-    let names = fan.as_ref().map_or(&[][..], |fan| &fan.names);
+    let for_each = node.get("foreach").map(|for_each| foreach::read(reader, for_each));
+    let names = for_each.as_ref().map_or(&[][..], |for_each| &for_each.names);
     let only_if = node.get("if").map(|node| foreach::read_if(reader, node, names)).unwrap_or_default();
     let mut options = read_options(reader, node, form, defaults);
     let outputs = read_outputs(reader, node);
     let compensate = read_compensate(reader, node, &id, defaults);
-    let uses = std::mem::take(&mut reader.named);
-    let within = fan.as_ref().map_or(reader.within, |_| Some("foreach"));
+    let uses = std::mem::take(&mut reader.uses);
+    let within = for_each.as_ref().map_or(reader.within, |_| Some("foreach"));
     let body =
         reader.inside(within, names, |reader| form::read_body(reader, node, form, defaults, &mut options));
-    let inside = std::mem::replace(&mut reader.named, around);
+    let inside = std::mem::replace(&mut reader.uses, around);
     let mut draft = Draft {
         node,
         id,
@@ -200,8 +200,8 @@ pub(super) fn read_step<'n>(
         uses,
         goto: form::goto(reader, node),
     };
-    Some(match fan {
-        Some(fan) => draft.for_each(fan, inside, only_if.item),
+    Some(match for_each {
+        Some(for_each) => draft.for_each(for_each, inside, only_if.item),
         None => {
             draft.uses.extend(inside);
             draft
@@ -214,7 +214,7 @@ fn read_outputs(reader: &mut Reader<'_>, node: &Node) -> Vec<(Text, Text)> {
     reader.inside(reader.within, &[Text::from("output")], |reader| reader.expressions(outputs, "`outputs`"))
 }
 
-/// Reads the step that undoes this one. It may omit its name.
+/// Reads the `compensate` step that undoes a step. The compensating step may omit its name.
 fn read_compensate<'n>(
     reader: &mut Reader<'_>,
     node: &'n Node,
@@ -275,7 +275,7 @@ fn is_identifier(id: &str) -> bool {
         && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-/// `Model Training` → `model_training`: a valid name in expressions.
+/// Derives an identifier from a name, so that `Model Training` becomes `model_training`.
 pub(super) fn slug(name: &str) -> Option<String> {
     let mut slug = String::new();
     for c in name.chars() {
@@ -305,10 +305,10 @@ fn read_options(reader: &mut Reader<'_>, node: &Node, form: Form, defaults: &Def
         heartbeat_timeout: reader.time_limit(node, "heartbeatTimeout"),
         total_timeout: reader.time_limit(node, "totalTimeout"),
         retry: reader.retry(node, &defaults.retry),
-        continue_on_error: reader.switch(node, "continueOnError").unwrap_or(false),
+        continue_on_error: reader.boolean(node, "continueOnError").unwrap_or(false),
         labels,
         priority: reader.priority(node),
-        limit: timeout.filter(|_| !form.is_work()),
+        limit: timeout.filter(|_| !form.runs_on_worker()),
         compensate: None,
         cache: None,
     }

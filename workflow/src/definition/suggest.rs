@@ -19,7 +19,7 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
         .map(|(_, candidate)| candidate)
 }
 
-/// `, did you mean `x`?` to end a sentence with, or an empty text.
+/// Returns a "did you mean" suffix for an error message, or an empty string if no known word is similar.
 pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     nearest(word, known).map(|candidate| format!(", did you mean `{candidate}`?")).unwrap_or_default()
 }

@@ -1,6 +1,6 @@
-//! Finds `${{ expression }}` in texts. `$${{` stands for a literal `${{`.
+//! Finds `${{ expression }}` in strings. `$${{` stands for a literal `${{`.
 
-/// The expressions in a text, trimmed. An unclosed one is an error.
+/// Returns the trimmed expressions in a string. An unclosed or empty expression yields an error.
 pub(super) fn expressions(text: &str) -> impl Iterator<Item = Result<&str, String>> {
     let mut rest = Some(text);
     std::iter::from_fn(move || {
@@ -26,12 +26,12 @@ pub(super) fn expressions(text: &str) -> impl Iterator<Item = Result<&str, Strin
     })
 }
 
-/// Whether a text must be evaluated.
+/// Whether a string contains template syntax.
 pub(super) fn has_any(text: &str) -> bool {
     text.contains("${{")
 }
 
-/// The expression of a text that consists of a single `${{ … }}`.
+/// If a string consists of a single `${{ … }}`, returns the expression inside.
 pub(super) fn unwrap_whole(text: &str) -> Option<&str> {
     let inside = text.strip_prefix("${{")?;
     let end = end_of(inside)?;
@@ -61,7 +61,8 @@ fn end_of(text: &str) -> Option<usize> {
     None
 }
 
-/// The operands of the top-level `&&` of an expression, or the expression itself if it has another form.
+/// Splits an expression at its top-level `&&` operators. If the outermost operator is not `&&`, returns the
+/// whole expression.
 pub(super) fn conjuncts(expression: &str) -> Vec<&str> {
     let bytes = expression.as_bytes();
     let (mut parts, mut from, mut at) = (Vec::new(), 0, 0);
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn conjuncts_are_what_all_must_be_true() {
+    fn an_expression_is_split_at_top_level_and_operators() {
         let check = |text: &str, expected: &[&str]| assert_eq!(conjuncts(text), expected, "of {text}");
         check("a", &["a"]);
         check("always() && n != 2&&x", &["always()", "n != 2", "x"]);

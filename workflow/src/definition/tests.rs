@@ -1,5 +1,5 @@
-//! Table tests over whole documents: the definitions that valid ones lead to, and the position and text of
-//! each error.
+//! Table tests that compile whole documents. They check the resulting definition, or the position and message
+//! of each error.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ mod examples;
 mod forms;
 mod mistakes;
 mod names;
-mod noise;
+mod random;
 mod reference;
 mod schema;
 mod scripts;
@@ -103,7 +103,7 @@ fn equal_documents_have_one_id_and_others_do_not() {
     assert_ne!(one, id("name: W\nsteps: [{name: B, type: task}]"));
     let config = ClusterConfig { step_timeout: Duration::from_secs(1), ..ClusterConfig::default() };
     let compiler = Compiler { config: &config, check_expression: &check_expression };
-    let other = compiler.text("name: W\nsteps: [{name: A, type: task}]").expect("it compiles");
+    let other = compiler.text("name: W\nsteps: [{name: A, type: task}]").expect("the workflow compiles");
     assert_ne!(one, other.definition.id, "other defaults make another definition");
 }
 
@@ -153,7 +153,7 @@ fn a_false_condition_goes_to_a_later_step() {
 }
 
 #[test]
-fn a_task_says_when_an_earlier_output_counts() {
+fn cache_settings_compile() {
     let all = steps(
         "- { id: a, run: make, cache: { key: 'v1-${{ inputs.sha }}', maxAge: 7d } }\n\
          - { id: b, foreach: { items: inputs.rows, as: row }, cache: { key: '${{ row }}' } }\n",
@@ -170,7 +170,7 @@ fn a_task_says_when_an_earlier_output_counts() {
 }
 
 #[test]
-fn with_is_another_word_for_config() {
+fn with_is_an_alias_of_config() {
     let all = steps(
         "- { id: a, action: work, with: { x: 1 } }\n- { id: b, type: http, with: { url: 'http://x/' } }",
     );
@@ -179,7 +179,7 @@ fn with_is_another_word_for_config() {
 }
 
 #[test]
-fn a_workflow_has_a_priority_and_says_how_long_its_runs_are_kept() {
+fn priority_and_retention_compile() {
     let made = compiled("name: W\npriority: high\nretention: 30d\nsteps: [{ id: a }]").definition;
     assert_eq!((made.priority, made.retention), (Priority::High, Some(Duration::from_secs(30 * 86_400))));
     let made = compiled("name: W\nsteps: [{ id: a }]").definition;
@@ -199,7 +199,7 @@ fn an_agent_has_the_environment_of_a_script() {
 }
 
 #[test]
-fn names_in_other_scripts_have_ids_of_their_own() {
+fn non_ascii_names_get_distinct_ids() {
     let id = |name: &str| compiled(&format!("name: {name}\nsteps: [{{ id: a }}]")).workflow;
     assert_eq!(id("ML Training (new)"), "ml-training-new");
     assert_ne!(id("Größe"), id("Grüße"));
@@ -209,7 +209,7 @@ fn names_in_other_scripts_have_ids_of_their_own() {
 }
 
 #[test]
-fn needs_inside_a_group_leave_the_steps_around_it_one_after_another() {
+fn needs_inside_a_group_keep_the_outer_steps_sequential() {
     let all =
         steps("- { id: a }\n- { id: both, parallel: [{ id: x }, { id: y, needs: [x] }] }\n- { id: z }\n");
     let needs: Vec<_> = all.iter().map(|step| step.needs.as_slice()).collect();

@@ -1,5 +1,5 @@
-//! The title of a run: a template in the workflow file that is evaluated when the run starts and stored as a
-//! label. A title that cannot be evaluated is omitted, and the run starts without it.
+//! Evaluates the `title` template when a run starts. The result is stored as a label of the run. A title that
+//! cannot be evaluated is omitted, and the run starts without it.
 
 use crate::expression::text_before_run;
 use orc_domain::{Json, Labels, Text};
@@ -10,7 +10,7 @@ use super::Compiled;
 
 /// The label that stores the title of a run.
 pub const TITLE_LABEL: &str = "orc.title";
-/// In characters.
+/// The maximum length of a title, in characters.
 const LENGTH_MAX: usize = 200;
 
 impl Compiled {
@@ -56,7 +56,8 @@ mod tests {
 
     fn check(title: &str, expected: Option<&str>) {
         let text = json!({"name": "W", "title": title, "labels": {"team": "ml"}, "steps": [{"id": "a"}]});
-        let compiled = Compiler::new(&Default::default()).text(&text.to_string()).expect("it compiles");
+        let compiled =
+            Compiler::new(&Default::default()).text(&text.to_string()).expect("the workflow compiles");
         let inputs = Json::from(r#"{"sha":"6063e25","notes":"two\nlines"}"#);
         let trigger = Json::from(r#"{"body":{"number":7}}"#);
         let labels = compiled.labels_of_run(&inputs, Some(&trigger));
@@ -65,14 +66,14 @@ mod tests {
     }
 
     #[test]
-    fn a_run_has_the_title_that_its_workflow_says() {
+    fn a_title_is_filled_in_from_inputs_and_trigger() {
         check("App CI ${{ inputs.sha }}", Some("App CI 6063e25"));
         check("PR ${{ trigger.body.number }}: ${{ inputs.notes }}", Some("PR 7: two lines"));
         check("plain", Some("plain"));
     }
 
     #[test]
-    fn a_title_is_bounded_and_one_that_cannot_be_filled_in_is_left_out() {
+    fn long_titles_are_truncated_and_failing_titles_are_omitted() {
         check("${{ trigger.body.title }}", None);
         check("${{ has(trigger.body.title) ? trigger.body.title : '' }}", None);
         check(&"é".repeat(250), Some(&("é".repeat(199) + "…")));

@@ -1,14 +1,14 @@
 //! A document as a tree, in which every value has its position in the text and its JSON pointer.
-//! [`super::yaml`] builds it from text.
+//! [`super::yaml`] builds the tree from text.
 
 use serde_json::{Number, Value as Json};
 
 /// A position in a text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
-    /// From 1.
+pub(super) struct Position {
+    /// The line number, starting at 1.
     pub(super) line: u32,
-    /// From 1, in characters.
+    /// The column in characters, starting at 1.
     pub(super) column: u32,
 }
 
@@ -16,10 +16,11 @@ pub(super) struct Place {
 pub(super) struct Node {
     pub(super) value: Value,
     /// `None` if the tree was not parsed from text.
-    pub(super) at: Option<Place>,
+    pub(super) at: Option<Position>,
     /// JSON pointer from the root.
     pub(super) pointer: String,
-    /// The characters of a value without quotes. `3.10` as a text differs from `3.10` as a number.
+    /// The source text of an unquoted value. It preserves spellings such as `3.10`, which would parse as
+    /// `3.1`.
     pub(super) written: Option<Box<str>>,
 }
 
@@ -38,13 +39,13 @@ pub(super) enum Value {
 pub(super) struct Entry {
     pub(super) key: String,
     /// Position of the field's name.
-    pub(super) key_at: Option<Place>,
+    pub(super) key_at: Option<Position>,
     pub(super) value: Node,
 }
 
 impl Node {
-    /// Creates a value without a pointer, which [`Node::point`] sets.
-    pub(super) fn new(value: Value, at: Option<Place>) -> Node {
+    /// Creates a node with an empty JSON pointer. [`Node::set_pointers`] sets the pointer later.
+    pub(super) fn new(value: Value, at: Option<Position>) -> Node {
         Node { value, at, pointer: String::new(), written: None }
     }
 
@@ -67,38 +68,38 @@ impl Node {
     }
 
     /// Sets the pointers of this node and everything below it.
-    pub(super) fn point(&mut self, pointer: String) {
+    pub(super) fn set_pointers(&mut self, pointer: String) {
         self.pointer = pointer;
         match &mut self.value {
             Value::List(items) => {
                 for (index, item) in items.iter_mut().enumerate() {
-                    item.point(format!("{}/{index}", self.pointer));
+                    item.set_pointers(format!("{}/{index}", self.pointer));
                 }
             }
             Value::Map(entries) => {
                 for entry in entries {
                     let part = entry.key.replace('~', "~0").replace('/', "~1");
-                    entry.value.point(format!("{}/{part}", self.pointer));
+                    entry.value.set_pointers(format!("{}/{part}", self.pointer));
                 }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::Text(_) => {}
         }
     }
 
-    /// The number of bytes that the pointers of this node and everything below it need, if its own has `own`
-    /// bytes. Each pointer contains the names of all fields above it, so long names add up.
-    pub(super) fn pointers(&self, own: usize) -> usize {
+    /// Estimates the total size of the JSON pointers in this subtree. `own` is the length of this node's
+    /// pointer. Each pointer repeats the names of all enclosing fields, so long names add up.
+    pub(super) fn pointer_bytes(&self, own: usize) -> usize {
         let below = match &self.value {
-            Value::List(items) => items.iter().map(|item| item.pointers(own + 2)).sum(),
+            Value::List(items) => items.iter().map(|item| item.pointer_bytes(own + 2)).sum(),
             Value::Map(entries) => {
-                entries.iter().map(|entry| entry.value.pointers(own + 1 + entry.key.len())).sum()
+                entries.iter().map(|entry| entry.value.pointer_bytes(own + 1 + entry.key.len())).sum()
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::Text(_) => 0,
         };
         own + below
     }
 
-    /// The fields; `None` if it is not a map.
+    /// Returns the fields of a map, or `None` for any other value.
     pub(super) fn entries(&self) -> Option<&[Entry]> {
         if let Value::Map(entries) = &self.value { Some(entries) } else { None }
     }
@@ -116,7 +117,7 @@ impl Node {
         if let Value::Text(text) = &self.value { Some(text) } else { None }
     }
 
-    /// The type, as error messages name it.
+    /// The name of the value's type in error messages.
     pub(super) fn kind(&self) -> &'static str {
         match &self.value {
             Value::Null => "nothing",
@@ -137,7 +138,7 @@ impl Node {
         }
     }
 
-    /// Visits every text in the tree, including this node.
+    /// Visits every string in the tree, including this node.
     pub(super) fn texts<'n>(&'n self, visit: &mut dyn FnMut(&'n Node, &'n str)) {
         match &self.value {
             Value::Text(text) => visit(self, text),
@@ -160,7 +161,7 @@ impl Node {
         }
     }
 
-    /// Compact JSON with sorted fields. Equal documents lead to equal bytes.
+    /// Compact JSON with sorted fields. Equal documents produce equal bytes.
     pub(super) fn canonical(&self) -> String {
         let mut out = String::new();
         self.write_canonical(&mut out);
@@ -215,7 +216,7 @@ mod tests {
     #[test]
     fn pointers_escape_their_parts() {
         let mut node = Node::of_json(&serde_json::json!({"a/b": [{"~": 1}]}));
-        node.point(String::new());
+        node.set_pointers(String::new());
         let inner = node.get("a/b").expect("the field exists");
         assert_eq!(inner.pointer, "/a~1b");
         let mut seen = Vec::new();

@@ -25,10 +25,10 @@ pub const CATCH_UP: Duration = Duration::from_secs(600);
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Triggers {
     pub cron: Vec<CronTrigger>,
-    /// Signed HTTP requests from outside.
+    /// Triggers that fire on signed HTTP requests.
     pub webhooks: Vec<WebhookTrigger>,
     pub events: Vec<EventTrigger>,
-    /// Runs of other workflows that end.
+    /// Triggers that fire when a run of another workflow ends.
     pub ends: Vec<EndTrigger>,
 }
 
@@ -41,19 +41,19 @@ impl Triggers {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct CronTrigger {
-    /// `cron-1` for the first trigger if the file gives no id.
+    /// The id defaults to `cron-1`, `cron-2` and so on.
     pub id: String,
     /// A cron expression with five fields.
     pub cron: Text,
     /// The timezone in which `cron` is evaluated.
     pub timezone: Text,
-    /// What happens if a run of this trigger is still active.
+    /// What to do if the schedule is due while its previous run is still active.
     pub overlap: Overlap,
     /// How late a scheduled run may still start.
     pub catch_up: Duration,
-    /// Upper limit of the delay that spreads scheduled runs.
+    /// The maximum delay that is added to each start time to spread the load.
     pub jitter: Duration,
-    /// The inputs as given, a JSON object.
+    /// The inputs from the workflow file, as a JSON object.
     pub given: Json,
     /// The given inputs with the workflow's defaults filled in.
     pub inputs: Json,
@@ -61,7 +61,7 @@ pub struct CronTrigger {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct WebhookTrigger {
-    /// The last segment of its path.
+    /// The last segment of the webhook's URL path.
     pub id: String,
     /// The name of the secret that callers sign with.
     pub secret: String,
@@ -71,7 +71,7 @@ pub struct WebhookTrigger {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct EventTrigger {
-    /// `event-1` for the first trigger if the file gives no id.
+    /// The id defaults to `event-1`, `event-2` and so on.
     pub id: String,
     /// The event type or pattern, as written.
     pub kind: Text,
@@ -84,10 +84,10 @@ pub struct EventTrigger {
 /// Starts runs when runs of another workflow end.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EndTrigger {
-    /// `workflow-1` for the first trigger if the file gives no id.
+    /// The id defaults to `workflow-1`, `workflow-2` and so on.
     pub id: String,
     pub workflow: WorkflowName,
-    /// The conclusions that start a run.
+    /// The trigger fires if the other run ends with one of these conclusions.
     pub on: Vec<Conclusion>,
 }
 
@@ -130,7 +130,7 @@ pub(super) fn secrets(reader: &mut Reader<'_>, root: &Node) -> Vec<String> {
     named.into_iter().filter_map(|(node, name)| secret_name(reader, node, name)).collect()
 }
 
-/// Reads a list of triggers; a single trigger counts as a list of one.
+/// Reads a list of triggers. A single trigger is treated as a list with one item.
 fn items<'n>(reader: &mut Reader<'_>, triggers: &'n Node, key: &str) -> &'n [Node] {
     let Some(node) = triggers.get(key) else { return &[] };
     let items = match &node.value {
@@ -213,8 +213,8 @@ fn overlap(reader: &mut Reader<'_>, node: &Node) -> Overlap {
 pub fn overlap_of(word: &str) -> Result<Overlap, String> {
     let found = Overlap::ALL.iter().find(|(_, known)| *known == word).map(|(overlap, _)| *overlap);
     found.ok_or_else(|| {
-        let meant = did_you_mean(word, Overlap::ALL.map(|(_, word)| word));
-        format!("`overlap` must be skip, queue, allow or cancelRunning, not `{word}`{meant}")
+        let suggestion = did_you_mean(word, Overlap::ALL.map(|(_, word)| word));
+        format!("`overlap` must be skip, queue, allow or cancelRunning, not `{word}`{suggestion}")
     })
 }
 
@@ -259,9 +259,9 @@ fn event(reader: &mut Reader<'_>, node: &Node, place: usize) -> Option<EventTrig
 
 /// Reads a filter. It is evaluated before the run exists, so it can use only `trigger`.
 fn filter(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
-    let around = std::mem::take(&mut reader.named);
+    let around = std::mem::take(&mut reader.uses);
     let filter = reader.expression(node, "`filter`");
-    let named = std::mem::replace(&mut reader.named, around);
+    let named = std::mem::replace(&mut reader.uses, around);
     if let Some(other) = named.iter().find(|named| named.path[0] != "trigger") {
         let message = format!("`filter` names `{}`, it sees `trigger` only", other.path[0]);
         reader.report.at(node, code::UNKNOWN_NAME, message);
@@ -270,7 +270,7 @@ fn filter(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
     filter
 }
 
-/// Reads an event type or a pattern that matches several.
+/// Reads an event type or a pattern that matches several event types.
 pub(super) fn event_pattern(reader: &mut Reader<'_>, node: &Node, what: &str) -> Option<(Text, Pattern)> {
     let text = reader.word(node, what)?;
     match text.parse() {
@@ -311,8 +311,8 @@ fn end(reader: &mut Reader<'_>, node: &Node, place: usize, own: &str) -> Option<
     }
 }
 
-/// Reads `on`, by default only success. A run that was stopped by a false condition does not count as a
-/// success.
+/// Reads `on`, which defaults to successful runs only. A run that was stopped by a false condition does not
+/// count as a success.
 fn ends(reader: &mut Reader<'_>, node: &Node) -> Vec<Conclusion> {
     let known = [
         ("completed", Conclusion::Success),
@@ -325,9 +325,10 @@ fn ends(reader: &mut Reader<'_>, node: &Node) -> Vec<Conclusion> {
     for (at, word) in reader.text_list(node, "on") {
         let found = known.iter().find(|(name, _)| *name == word).map(|(_, end)| *end);
         if found.is_none() {
-            let meant = did_you_mean(word, known.map(|(name, _)| name));
-            let message =
-                format!("`on` has completed, gated, failed, cancelled or timed_out, not `{word}`{meant}");
+            let suggestion = did_you_mean(word, known.map(|(name, _)| name));
+            let message = format!(
+                "`on` has completed, gated, failed, cancelled or timed_out, not `{word}`{suggestion}"
+            );
             reader.report.at(at, code::BAD_VALUE, message);
         }
         if let Some(end) = found.filter(|end| !on.contains(end)) {

@@ -65,8 +65,7 @@ pub(super) fn wait(reader: &mut Reader<'_>, node: &Node, options: &mut Options) 
     StepKind::Delay { duration: reader.duration(given, "duration").unwrap_or_default() }
 }
 
-/// Reads a wait for an event. Its filter can use `event` besides the names that all expressions of the step
-/// can use.
+/// Reads a wait for an event. The filter can use `event` in addition to the step's usual variables.
 fn event(reader: &mut Reader<'_>, wait: &Node, kind: &Node) -> StepKind {
     let pattern = event_pattern(reader, kind, "`event`");
     let filter = wait.get("filter").and_then(|filter| {
@@ -106,10 +105,10 @@ pub(super) fn approval(reader: &mut Reader<'_>, node: &Node, options: &mut Optio
     let (mut request, mut templated) = (Map::new(), false);
     let (mut approvers, mut on_timeout) = (Vec::new(), OnTimeout::default());
     let known = ["prompt", "approvers", "form", "timeout", "onTimeout"];
-    if let Some(approval) = reader.needed(node, "approval", "an approval step")
+    if let Some(approval) = reader.required(node, "approval", "an approval step")
         && reader.fields(approval, "`approval`", &known, &[])
     {
-        if let Some(prompt) = reader.needed(approval, "prompt", "`approval`") {
+        if let Some(prompt) = reader.required(approval, "prompt", "`approval`") {
             reader.text(prompt, "`prompt`");
         }
         if let Some(form) = approval.get("form").filter(|form| form.entries().is_none()) {
@@ -132,7 +131,7 @@ pub(super) fn approval(reader: &mut Reader<'_>, node: &Node, options: &mut Optio
     StepKind::Approval { request, templated, approvers, on_timeout }
 }
 
-/// Reads the names of the people who may decide. They cannot contain expressions.
+/// Reads the names of the approvers. The names cannot contain expressions.
 fn read_approvers(reader: &mut Reader<'_>, approval: &Node) -> Vec<Text> {
     let mut approvers = Vec::new();
     for (node, name) in reader.text_list(approval, "approvers") {
@@ -152,7 +151,8 @@ fn read_on_timeout(reader: &mut Reader<'_>, approval: &Node, options: &Options) 
     reader.choice(approval, "onTimeout", words).unwrap_or_default()
 }
 
-/// Reads a `timeout` inside the form's own field, which replaces the `timeout` of the step.
+/// Reads a `timeout` inside `wait`, `approval` or `message`. It is an alternative to the `timeout` of the
+/// step.
 pub(super) fn inner_limit(reader: &mut Reader<'_>, step: &Node, inner: &Node, options: &mut Options) {
     let Some(given) = inner.get("timeout") else { return };
     if step.get("timeout").is_some() {

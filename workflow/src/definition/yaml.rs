@@ -9,19 +9,19 @@ use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, ScanError, Span, T
 
 use super::{
     error::{Report, code},
-    tree::{Entry, Node, Place, Value},
+    tree::{Entry, Node, Position, Value},
     yaml_hints::hint,
 };
 
-/// The maximum number of values in a document. The values behind an alias count each time it is used.
+/// The maximum number of values in a document. Aliased values count once for each use.
 const NODES_MAX: usize = 100_000;
-/// An alias that repeats a text counts one more value for each this many bytes.
+/// In an aliased string, this many bytes count as one additional value towards [`NODES_MAX`].
 const TEXT_BYTES_PER_NODE: usize = 64;
 /// The maximum size of the JSON pointers of all values, in bytes.
 const POINTERS_MAX: usize = 32 << 20;
 
-/// Parses a document. If it fails, the report contains the reason. A document that is returned may still have
-/// duplicate fields in the report.
+/// Parses a document and adds any errors to `report`. Some errors, such as duplicate fields, do not stop the
+/// parser, so a returned document may still be invalid.
 pub(super) fn parse(text: &str, depth_max: usize, report: &mut Report) -> Option<Node> {
     let mut built = build(text, depth_max);
     // Some valid JSON is not valid YAML, mostly because of tabs between values.
@@ -36,10 +36,12 @@ pub(super) fn parse(text: &str, depth_max: usize, report: &mut Report) -> Option
     let (root, found) = built;
     report.extend(found);
     match root {
-        Ok(root) => pointed(root, report),
-        Err((place, kind, message)) => {
-            report.at_place(place, kind, message);
-            if let Some(hint) = place.filter(|_| kind == code::SYNTAX).and_then(|place| hint(text, place)) {
+        Ok(root) => with_pointers(root, report),
+        Err((position, kind, message)) => {
+            report.at_position(position, kind, message);
+            if let Some(hint) =
+                position.filter(|_| kind == code::SYNTAX).and_then(|position| hint(text, position))
+            {
                 report.hint(hint);
             }
             None
@@ -47,7 +49,7 @@ pub(super) fn parse(text: &str, depth_max: usize, report: &mut Report) -> Option
     }
 }
 
-type Built = (Result<Node, Stop>, Report);
+type Built = (Result<Node, ParseError>, Report);
 
 fn build(text: &str, depth_max: usize) -> Built {
     let mut report = Report::default();
@@ -68,12 +70,12 @@ fn build(text: &str, depth_max: usize) -> Built {
             return (Err(stop), report);
         }
     }
-    let empty = || (Some(Place { line: 1, column: 1 }), code::SYNTAX, "the document is empty".to_owned());
+    let empty = || (Some(Position { line: 1, column: 1 }), code::SYNTAX, "the document is empty".to_owned());
     let root = builder.root.take().ok_or_else(empty);
     (root, report)
 }
 
-fn is_syntax(built: &Result<Node, Stop>) -> bool {
+fn is_syntax(built: &Result<Node, ParseError>) -> bool {
     matches!(built, Err((_, code::SYNTAX, _)))
 }
 
@@ -82,26 +84,26 @@ fn without_tabs(json: &str) -> String {
     json.replace('\t', " ")
 }
 
-fn not_too_deep(root: Node, depth_max: usize) -> Result<Node, Stop> {
+fn not_too_deep(root: Node, depth_max: usize) -> Result<Node, ParseError> {
     if root.depth() > depth_max { Err((None, code::LIMIT, too_deep(depth_max))) } else { Ok(root) }
 }
 
 /// Sets the pointers of all values, unless they would exceed [`POINTERS_MAX`].
-fn pointed(mut root: Node, report: &mut Report) -> Option<Node> {
-    if root.pointers(0) > POINTERS_MAX {
+fn with_pointers(mut root: Node, report: &mut Report) -> Option<Node> {
+    if root.pointer_bytes(0) > POINTERS_MAX {
         let message = "the names of its fields are too long for so many values below them";
-        report.at_place(None, code::LIMIT, message);
+        report.at_position(None, code::LIMIT, message);
         return None;
     }
-    root.point(String::new());
+    root.set_pointers(String::new());
     Some(root)
 }
 
-type Stop = (Option<Place>, &'static str, String);
+type ParseError = (Option<Position>, &'static str, String);
 
-fn of_scan(error: &ScanError) -> Stop {
-    let place = Place { line: narrow(error.marker().line()), column: narrow(error.marker().col() + 1) };
-    (Some(place), code::SYNTAX, format!("this is not valid YAML: {}", error.info()))
+fn of_scan(error: &ScanError) -> ParseError {
+    let position = Position { line: narrow(error.marker().line()), column: narrow(error.marker().col() + 1) };
+    (Some(position), code::SYNTAX, format!("this is not valid YAML: {}", error.info()))
 }
 
 fn too_deep(depth_max: usize) -> String {
@@ -113,25 +115,25 @@ fn narrow(number: usize) -> u32 {
 }
 
 /// A list or map that is not complete yet.
-struct Open {
+struct OpenCollection {
     node: Node,
     anchor: usize,
     key: Option<Key>,
     keys: HashSet<String>,
-    /// The fields added by `<<`, once that key has occurred.
+    /// The fields that the merge key `<<` adds. `None` until the parser sees that key.
     merged: Option<Vec<Entry>>,
 }
 
 /// The key of a field whose value has not been read yet.
 enum Key {
-    Named(String, Option<Place>),
+    Named(String, Option<Position>),
     /// `<<`, which adds the fields of another map.
     Merge,
 }
 
-impl Open {
-    fn new(node: Node, anchor: usize) -> Open {
-        Open { node, anchor, key: None, keys: HashSet::new(), merged: None }
+impl OpenCollection {
+    fn new(node: Node, anchor: usize) -> OpenCollection {
+        OpenCollection { node, anchor, key: None, keys: HashSet::new(), merged: None }
     }
 
     /// Adds merged fields that the map does not define itself. If several merged maps have a field, the first
@@ -147,7 +149,7 @@ impl Open {
 
 struct Builder<'r> {
     report: &'r mut Report,
-    stack: Vec<Open>,
+    stack: Vec<OpenCollection>,
     root: Option<Node>,
     anchors: HashMap<usize, (Node, usize)>,
     nodes: usize,
@@ -155,23 +157,24 @@ struct Builder<'r> {
 }
 
 impl Builder<'_> {
-    fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), Stop> {
-        let place = Some(Place { line: narrow(span.start.line()), column: narrow(span.start.col() + 1) });
+    fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), ParseError> {
+        let position =
+            Some(Position { line: narrow(span.start.line()), column: narrow(span.start.col() + 1) });
         match event {
             Event::DocumentStart(..) if self.root.is_some() => Err((
-                place,
+                position,
                 code::SYNTAX,
                 "one file holds one workflow: a second document begins here".to_owned(),
             )),
             Event::Scalar(text, style, anchor, tag) => {
-                if style == ScalarStyle::Plain && text == "<<" && self.begins_merge(place) {
+                if style == ScalarStyle::Plain && text == "<<" && self.begins_merge(position) {
                     return Ok(());
                 }
-                let node = self.scalar(&text, style, tag.as_deref(), place)?;
+                let node = self.scalar(&text, style, tag.as_deref(), position)?;
                 self.remember_and_add(node, anchor)
             }
-            Event::SequenceStart(_, anchor, _) => self.open(Value::List(Vec::new()), place, anchor),
-            Event::MappingStart(_, anchor, _) => self.open(Value::Map(Vec::new()), place, anchor),
+            Event::SequenceStart(_, anchor, _) => self.open(Value::List(Vec::new()), position, anchor),
+            Event::MappingStart(_, anchor, _) => self.open(Value::Map(Vec::new()), position, anchor),
             Event::SequenceEnd | Event::MappingEnd => match self.stack.pop() {
                 Some(open) => {
                     let anchor = open.anchor;
@@ -179,17 +182,17 @@ impl Builder<'_> {
                 }
                 None => Ok(()),
             },
-            Event::Alias(anchor) => self.alias(anchor, place),
+            Event::Alias(anchor) => self.alias(anchor, position),
             // The enum is non-exhaustive; other events do not affect the tree.
             _ => Ok(()),
         }
     }
 
-    fn open(&mut self, value: Value, place: Option<Place>, anchor: usize) -> Result<(), Stop> {
+    fn open(&mut self, value: Value, position: Option<Position>, anchor: usize) -> Result<(), ParseError> {
         if self.stack.len() >= self.depth_max {
-            return Err((place, code::LIMIT, too_deep(self.depth_max)));
+            return Err((position, code::LIMIT, too_deep(self.depth_max)));
         }
-        self.stack.push(Open::new(Node::new(value, place), anchor));
+        self.stack.push(OpenCollection::new(Node::new(value, position), anchor));
         Ok(())
     }
 
@@ -199,23 +202,23 @@ impl Builder<'_> {
         text: &str,
         style: ScalarStyle,
         tag: Option<&Tag>,
-        place: Option<Place>,
-    ) -> Result<Node, Stop> {
+        position: Option<Position>,
+    ) -> Result<Node, ParseError> {
         if let Some(tag) = tag.filter(|tag| style == ScalarStyle::Plain && is_expression(tag, text)) {
             // YAML also reads a `!` followed by a space as a tag.
             let tag = if tag.original() == "!" { format!("! {text}") } else { tag.original() };
             let message = format!("YAML takes `{tag}` for a tag: put the value in quotes, such as \"{tag}\"");
-            return Err((place, code::SYNTAX, message));
+            return Err((position, code::SYNTAX, message));
         }
         if style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str")) {
-            return Ok(Node::new(Value::Text(text.to_owned()), place));
+            return Ok(Node::new(Value::Text(text.to_owned()), position));
         }
-        let value = plain(text).map_err(|message| (place, code::BAD_VALUE, message))?;
-        Ok(Node { written: Some(text.into()), ..Node::new(value, place) })
+        let value = plain(text).map_err(|message| (position, code::BAD_VALUE, message))?;
+        Ok(Node { written: Some(text.into()), ..Node::new(value, position) })
     }
 
     /// Whether `<<` is a merge key at this position. If so, its value comes next.
-    fn begins_merge(&mut self, place: Option<Place>) -> bool {
+    fn begins_merge(&mut self, position: Option<Position>) -> bool {
         let Some(open) = self.stack.last_mut().filter(|open| open.node.entries().is_some()) else {
             return false;
         };
@@ -226,13 +229,13 @@ impl Builder<'_> {
         let is_second = open.merged.is_some();
         open.merged.get_or_insert_default();
         if is_second {
-            self.report.at_place(place, code::DUPLICATE_FIELD, "field `<<` is there twice");
+            self.report.at_position(position, code::DUPLICATE_FIELD, "field `<<` is there twice");
             self.report.hint("one takes a list: `<<: [*first, *second]`");
         }
         true
     }
 
-    fn remember_and_add(&mut self, node: Node, anchor: usize) -> Result<(), Stop> {
+    fn remember_and_add(&mut self, node: Node, anchor: usize) -> Result<(), ParseError> {
         if anchor > 0 {
             self.anchors.insert(anchor, (node.clone(), count(&node)));
         }
@@ -240,10 +243,10 @@ impl Builder<'_> {
         self.add(node)
     }
 
-    fn alias(&mut self, anchor: usize, place: Option<Place>) -> Result<(), Stop> {
+    fn alias(&mut self, anchor: usize, position: Option<Position>) -> Result<(), ParseError> {
         let Some((node, size)) = self.anchors.get(&anchor) else {
             return Err((
-                place,
+                position,
                 code::SYNTAX,
                 "an alias cannot be inside the value that it refers to".to_owned(),
             ));
@@ -251,19 +254,19 @@ impl Builder<'_> {
         self.nodes += size;
         if self.nodes > NODES_MAX {
             return Err((
-                place,
+                position,
                 code::LIMIT,
                 format!("aliases make more than {NODES_MAX} values of this document"),
             ));
         }
         let node = node.clone();
         if self.stack.len() + node.depth() > self.depth_max {
-            return Err((place, code::LIMIT, too_deep(self.depth_max)));
+            return Err((position, code::LIMIT, too_deep(self.depth_max)));
         }
         self.add(node)
     }
 
-    fn add(&mut self, node: Node) -> Result<(), Stop> {
+    fn add(&mut self, node: Node) -> Result<(), ParseError> {
         let Some(open) = self.stack.last_mut() else {
             self.root = Some(node);
             return Ok(());
@@ -272,10 +275,10 @@ impl Builder<'_> {
             (Value::List(items), _) => items.push(node),
             (Value::Map(_), Some(Key::Merge)) => {
                 let merged = open.merged.get_or_insert_default();
-                let place = node.at;
+                let position = node.at;
                 if !take_fields(node, merged) {
                     let message = "`<<` takes the fields of a map, or of a list of maps";
-                    self.report.at_place(place, code::WRONG_TYPE, message);
+                    self.report.at_position(position, code::WRONG_TYPE, message);
                     self.report
                         .hint("name a map with an anchor: `x-common: &common { ... }`, then `<<: *common`");
                 }
@@ -285,7 +288,7 @@ impl Builder<'_> {
                     entries.push(Entry { key, key_at, value: node });
                 } else {
                     let message = format!("field `{key}` is there twice");
-                    self.report.at_place(key_at, code::DUPLICATE_FIELD, message);
+                    self.report.at_position(key_at, code::DUPLICATE_FIELD, message);
                 }
             }
             (Value::Map(_), None) => {
@@ -326,7 +329,7 @@ fn is_expression(tag: &Tag, text: &str) -> bool {
     is_own && (text.is_empty() || name == "!" || name.contains(['(', '.']))
 }
 
-/// The number of values that a node counts towards [`NODES_MAX`].
+/// Returns the size of a node for the purpose of [`NODES_MAX`].
 fn count(node: &Node) -> usize {
     let text = |text: &String| text.len() / TEXT_BYTES_PER_NODE;
     match &node.value {
@@ -348,7 +351,7 @@ fn key_text(value: &Value) -> Option<String> {
     }
 }
 
-/// Interprets a value without quotes by the YAML 1.2 core schema, in which `on` and `NO` are texts.
+/// Interprets an unquoted value according to the YAML 1.2 core schema, in which `on` and `NO` are strings.
 fn plain(text: &str) -> Result<Value, String> {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Ok(Value::Null),

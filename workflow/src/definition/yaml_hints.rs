@@ -1,21 +1,21 @@
 //! Hints for YAML syntax errors, derived from the line of the error and the line before it. Only common
-//! mistakes are covered: no hint is better than a wrong one.
+//! mistakes are covered, because a wrong hint would mislead the author.
 
-use super::tree::Place;
+use super::tree::Position;
 
 /// Characters with a special meaning at the start of a value.
 const MARKS: [char; 6] = ['*', '&', '!', '%', '@', '`'];
-/// Markers of block texts, whose content follows on the lines below.
+/// The indicators that start a YAML block scalar.
 const BLOCKS: [&str; 6] = ["|", ">", "|-", ">-", "|+", ">+"];
 
 /// Returns a hint for a syntax error at this position.
-pub(super) fn hint(text: &str, place: Place) -> Option<String> {
+pub(super) fn hint(text: &str, position: Position) -> Option<String> {
     let lines: Vec<(usize, &str)> = (1..).zip(text.lines()).collect();
     let filled = |(_, line): &&(usize, &str)| !line.trim().is_empty();
     if lines.iter().find(filled)?.1.starts_with("```") {
         return Some("take out the lines with ``` around the workflow".to_owned());
     }
-    let at = usize::try_from(place.line).ok()?;
+    let at = usize::try_from(position.line).ok()?;
     let (_, line) = *lines.get(at.checked_sub(1)?)?;
     let before = lines[..at - 1].iter().rev().find(filled).copied();
     for (number, line) in before.into_iter().chain([(at, line)]) {
@@ -27,16 +27,18 @@ pub(super) fn hint(text: &str, place: Place) -> Option<String> {
             return Some(format!("line {number} needs a space after the colon: `{key}: {value}`"));
         }
     }
-    // The parser may report a tab at the end of the line before it.
+    // For a tab in the indentation, the parser may report the end of the previous line.
     if lines[at - 1..].iter().take(2).any(|(_, line)| line.trim_start_matches(' ').starts_with('\t')) {
         return Some("indent lines with spaces".to_owned());
     }
-    let until = line.char_indices().nth(place.column as usize).map_or(line, |(end, _)| &line[..end]);
-    about_value(until, line).or_else(|| about_indent(line, before?))
+    let until = line.char_indices().nth(position.column as usize).map_or(line, |(end, _)| &line[..end]);
+    about_value(until, line).or_else(|| {
+        let (number, before) = before?;
+        about_indent(line, number, before)
+    })
 }
 
-/// Checks the value that was being parsed when the error occurred: the last one that starts before the
-/// position.
+/// Returns a hint about the last value that starts before the error's position.
 fn about_value(until: &str, line: &str) -> Option<String> {
     let start = until.rfind(": ")? + 2;
     let value = line[start..].trim_start();
@@ -57,7 +59,7 @@ fn about_value(until: &str, line: &str) -> Option<String> {
         .then(|| "a text with a colon and a space in it needs quotes, or stands below a `|`".to_owned())
 }
 
-fn about_indent(line: &str, (number, before): (usize, &str)) -> Option<String> {
+fn about_indent(line: &str, number: usize, before: &str) -> Option<String> {
     let (key, value) = field(before);
     if BLOCKS.contains(&value.trim()) && indent(line) <= indent(before) {
         return Some(format!("the text of `{key}` must be indented deeper than line {number}"));
@@ -76,7 +78,7 @@ fn field(line: &str) -> (&str, &str) {
     item(line).split_once(':').unwrap_or((item(line), ""))
 }
 
-/// The column at which the fields of a line start. In a list item, that is after the `- `.
+/// The column at which the fields of a line start. In a list item, the fields start after the `- `.
 fn indent(line: &str) -> usize {
     let fields = line.trim_start_matches([' ', '-']);
     line.len() - fields.len()
@@ -102,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn common_mistakes_in_yaml_are_told_with_what_to_do() {
+    fn common_yaml_errors_have_hints() {
         check(
             "  run: echo foo: bar",
             "a text with a colon and a space in it needs quotes, or stands below a `|`",

@@ -1,5 +1,5 @@
-//! Finds the data and functions that an expression names. This runs before the evaluation, so that an unknown
-//! name is an error even where an operator would hide it (`accurcy > 1 || true`).
+//! Finds the variables and functions that an expression uses. Because this analysis runs before evaluation,
+//! it finds unknown names that short-circuiting would hide, as in `accurcy > 1 || true`.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,8 @@ use cel::common::ast::{CallExpr, EntryExpr, Expr, IdedEntryExpr, IdedExpr, Liter
 
 use super::functions::KNOWN;
 
-/// Functions about the result of earlier steps. Each is bound as a variable with the second name.
+/// The functions that test the status of earlier steps. Each is paired with the variable that holds its
+/// result.
 pub(super) const STATUS: [(&str, &str); 3] =
     [("success", "success()"), ("failure", "failure()"), ("always", "always()")];
 
@@ -24,7 +25,7 @@ pub(super) struct Path {
     /// The root name and the fields selected on it.
     pub(super) names: Vec<String>,
     /// The path is the argument of `has(…)`, so its last name may be missing.
-    pub(super) asked: bool,
+    pub(super) in_has: bool,
 }
 
 impl Path {
@@ -32,33 +33,34 @@ impl Path {
         &self.names[0]
     }
 
-    /// The name of the variable that holds the path's value or, for `has(…)`, whether it exists. Names of
-    /// several parts contain a NUL, which no source can contain.
+    /// The name of the variable that replaces this path in a rewritten expression. For `has(…)`, the variable
+    /// says whether the path exists. Parts are joined with NUL, so the name cannot collide with a user's
+    /// identifier.
     pub(super) fn variable(&self) -> String {
-        let asked = if self.asked { "has\u{0}" } else { "" };
-        format!("{asked}{}", self.names.join("\u{0}"))
+        let in_has = if self.in_has { "has\u{0}" } else { "" };
+        format!("{in_has}{}", self.names.join("\u{0}"))
     }
 
     /// Whether the path may refer to an input, whose type the workflow file can declare.
     pub(super) fn may_be_typed(&self) -> bool {
-        !self.asked && (self.names.len() == 1 || (self.names.len() == 2 && self.root() == "inputs"))
+        !self.in_has && (self.names.len() == 1 || (self.names.len() == 2 && self.root() == "inputs"))
     }
 
-    /// The name of the variable that says whether the workflow file declares a type for the path. If so, a
-    /// text is converted to that type before a comparison.
+    /// The name of a boolean variable that is true if this path has a declared type. A string is converted to
+    /// the declared type before it is compared with the path's value.
     pub(super) fn typed_variable(&self) -> String {
         format!("typed\u{0}{}", self.names.join("\u{0}"))
     }
 
-    /// Whether the path can be the name of a type if no data has that name.
+    /// Whether the path could be a type name such as `int`. Data with the same name takes precedence.
     pub(super) fn may_be_type(&self) -> bool {
         self.names.len() == 1 && TYPES.contains(&self.root())
     }
 }
 
-/// An error in an expression that parses.
+/// An error in a syntactically valid expression.
 #[derive(Debug)]
-pub(super) enum Fault {
+pub(super) enum AnalysisError {
     Deep,
     UnknownFunction {
         name: String,
@@ -84,15 +86,15 @@ pub(super) struct Names {
 }
 
 impl Names {
-    pub(super) fn of(expression: &IdedExpr) -> Result<Names, Fault> {
+    pub(super) fn of(expression: &IdedExpr) -> Result<Names, AnalysisError> {
         let mut names = Names::default();
         names.visit(expression, 0)?;
         Ok(names)
     }
 
-    fn visit(&mut self, expression: &IdedExpr, depth: usize) -> Result<(), Fault> {
+    fn visit(&mut self, expression: &IdedExpr, depth: usize) -> Result<(), AnalysisError> {
         if depth > DEPTH_MAX {
-            return Err(Fault::Deep);
+            return Err(AnalysisError::Deep);
         }
         let depth = depth + 1;
         if let Some(path) = path_of(expression) {
@@ -106,7 +108,9 @@ impl Names {
             Expr::Select(select) => self.visit(&select.operand, depth),
             Expr::List(list) => list.elements.iter().try_for_each(|element| self.visit(element, depth)),
             Expr::Map(map) => self.visit_entries(&map.entries, depth),
-            Expr::Struct(of) => Err(Fault::UnknownType { name: of.type_name.clone(), id: expression.id }),
+            Expr::Struct(of) => {
+                Err(AnalysisError::UnknownType { name: of.type_name.clone(), id: expression.id })
+            }
             Expr::Call(call) => self.visit_call(call, expression.id, depth),
             Expr::Comprehension(comprehension) => {
                 self.visit(&comprehension.iter_range, depth)?;
@@ -123,8 +127,8 @@ impl Names {
         }
     }
 
-    /// Below a path there are only parts of the same path; only their depth has to be checked.
-    fn visit_indexes(&self, expression: &IdedExpr, depth: usize) -> Result<(), Fault> {
+    /// Checks the nesting depth of a path. Its subexpressions contain no further names to collect.
+    fn visit_indexes(&self, expression: &IdedExpr, depth: usize) -> Result<(), AnalysisError> {
         let (mut at, mut depth) = (expression, depth);
         loop {
             at = match &at.expr {
@@ -134,12 +138,12 @@ impl Names {
             };
             depth += 1;
             if depth > DEPTH_MAX {
-                return Err(Fault::Deep);
+                return Err(AnalysisError::Deep);
             }
         }
     }
 
-    fn visit_entries(&mut self, entries: &[IdedEntryExpr], depth: usize) -> Result<(), Fault> {
+    fn visit_entries(&mut self, entries: &[IdedEntryExpr], depth: usize) -> Result<(), AnalysisError> {
         for entry in entries {
             match &entry.expr {
                 EntryExpr::MapEntry(entry) => {
@@ -152,19 +156,19 @@ impl Names {
         Ok(())
     }
 
-    fn visit_call(&mut self, call: &CallExpr, id: u64, depth: usize) -> Result<(), Fault> {
+    fn visit_call(&mut self, call: &CallExpr, id: u64, depth: usize) -> Result<(), AnalysisError> {
         if let Some(status) = status_of(call) {
             self.status.insert(status);
             return Ok(());
         }
         if call.func_name == STATE && call.target.is_none() {
-            let key = key_of(call).ok_or(Fault::StateKey { id })?;
+            let key = key_of(call).ok_or(AnalysisError::StateKey { id })?;
             self.keys.insert(key.to_owned());
             return Ok(());
         }
         let is_word = call.func_name.starts_with(|first: char| first.is_ascii_alphabetic());
         if is_word && !KNOWN.contains(&call.func_name.as_str()) {
-            return Err(Fault::UnknownFunction { name: call.func_name.clone(), id });
+            return Err(AnalysisError::UnknownFunction { name: call.func_name.clone(), id });
         }
         if let Some(target) = call.target.as_deref().filter(|_| !is_of_optional(call)) {
             self.visit(target, depth)?;
@@ -176,13 +180,13 @@ impl Names {
 /// The function that reads a state key.
 const STATE: &str = "state";
 
-/// The variable that holds the result of `state('key')`; none for other calls.
+/// The variable that holds the result of `state('key')`. `None` for other calls.
 pub(super) fn state_of(call: &CallExpr) -> Option<String> {
     let plain = call.func_name == STATE && call.target.is_none();
     key_of(call).filter(|_| plain).map(state_variable)
 }
 
-/// The name of that variable; it cannot appear in a source.
+/// The name of the variable that holds a state key's value. The name cannot collide with a user's identifier.
 pub(super) fn state_variable(key: &str) -> String {
     format!("state({key})")
 }
@@ -194,7 +198,7 @@ fn key_of(call: &CallExpr) -> Option<&str> {
     }
 }
 
-/// The variable that holds the result of `success()`, `failure()` or `always()`; none for other calls.
+/// The variable that holds the result of `success()`, `failure()` or `always()`. `None` for other calls.
 pub(super) fn status_of(call: &CallExpr) -> Option<&'static str> {
     let plain = call.target.is_none() && call.args.is_empty();
     let known = STATUS.iter().find(|(name, _)| *name == call.func_name);
@@ -213,17 +217,17 @@ pub(super) fn is_data(path: &Path, bound: &[String]) -> bool {
     !bound.iter().any(|name| name == path.root()) && !path.root().starts_with('@')
 }
 
-/// Returns the path if the expression is nothing else, such as `a`, `a.b`, `a['b'].c` or `has(a.b)`.
+/// Returns the path if the whole expression is a path, such as `a`, `a.b`, `a['b'].c` or `has(a.b)`.
 pub(super) fn path_of(expression: &IdedExpr) -> Option<Path> {
     let mut names = Vec::new();
-    let asked = matches!(&expression.expr, Expr::Select(select) if select.test);
+    let in_has = matches!(&expression.expr, Expr::Select(select) if select.test);
     let mut at = expression;
     loop {
         match &at.expr {
             Expr::Ident(name) => {
                 names.push(name.clone());
                 names.reverse();
-                return Some(Path { names, asked });
+                return Some(Path { names, in_has });
             }
             Expr::Select(select) if !select.test || std::ptr::eq(at, expression) => {
                 names.push(select.field.clone());

@@ -1,4 +1,4 @@
-//! Binds each piece of data that an expression names to a variable with its value.
+//! Resolves the paths that an expression uses, and binds their values to variables.
 
 use std::collections::BTreeMap;
 
@@ -7,32 +7,32 @@ use serde_json::{Map, Value};
 
 use super::{
     analysis::Path,
-    error::{ExpressionError, cut},
+    error::{ExpressionError, truncated},
     value::to_cel,
 };
 
-/// The most names that an error message lists.
+/// The maximum number of names that an error message lists.
 const LISTED_NAMES_MAX: usize = 20;
-/// For longer values, only the length is recorded.
+/// If a value is larger than this limit, only its length is recorded.
 const RECORDED_BYTES_MAX: usize = 4 * 1024;
 
 #[derive(Default)]
 pub(super) struct Bindings {
     variables: BTreeMap<String, Cel>,
-    /// The errors of names without a value, by variable. An error is raised only if the evaluation needs the
-    /// value.
+    /// The error for each variable that could not be resolved. The error is raised only if the evaluation
+    /// reads the variable.
     unknown: BTreeMap<String, ExpressionError>,
     /// The names and values that are recorded with a decision.
     recorded: Map<String, Value>,
-    /// At least one name has no value and is read as null.
+    /// Whether at least one missing value was replaced with null.
     has_gaps: bool,
 }
 
-/// A path that does not exist.
-pub(super) struct Gap<'v> {
-    /// The number of leading names that exist.
-    pub(super) place: usize,
-    /// The value of those leading names.
+/// The point at which the lookup of a path failed.
+pub(super) struct MissingSegment<'v> {
+    /// The index of the first missing segment of the path.
+    pub(super) index: usize,
+    /// The value that lacks the segment.
     pub(super) parent: &'v Value,
 }
 
@@ -41,18 +41,18 @@ impl Bindings {
     pub(super) fn of<'v>(
         paths: &[&Path],
         root: impl Fn(&str) -> Option<&'v Value>,
-        is_null: impl Fn(&Path, &Gap<'v>) -> bool,
+        is_null: impl Fn(&Path, &MissingSegment<'v>) -> bool,
     ) -> Bindings {
         let mut bindings = Bindings::default();
         for path in paths {
             if path.may_be_typed() {
                 bindings.variables.insert(path.typed_variable(), Cel::Bool(false));
             }
-            // Without a value for its root, the path is the name of a type.
+            // A path whose root has no value is a type name, such as `int`.
             let Some(root) = root(path.root()) else { continue };
             match walk(root, path) {
                 Ok(value) => bindings.found(path, value),
-                Err(gap) if path.asked && gap.place + 1 == path.names.len() => bindings.absent(path),
+                Err(gap) if path.in_has && gap.index + 1 == path.names.len() => bindings.absent(path),
                 Err(gap) if is_null(path, &gap) => bindings.absent(path),
                 Err(gap) => {
                     bindings.unknown.insert(path.variable(), missing(path, &gap));
@@ -64,11 +64,11 @@ impl Bindings {
 
     fn found(&mut self, path: &Path, value: &Value) {
         self.recorded.insert(path.names.join("."), recorded(value));
-        self.variables.insert(path.variable(), if path.asked { Cel::Bool(true) } else { to_cel(value) });
+        self.variables.insert(path.variable(), if path.in_has { Cel::Bool(true) } else { to_cel(value) });
     }
 
     fn absent(&mut self, path: &Path) {
-        if path.asked {
+        if path.in_has {
             self.variables.insert(path.variable(), Cel::Bool(false));
             return;
         }
@@ -78,7 +78,7 @@ impl Bindings {
     }
 
     /// Records that the workflow file declares the type of this input.
-    pub(super) fn is_typed(&mut self, path: &Path) {
+    pub(super) fn mark_typed(&mut self, path: &Path) {
         self.variables.insert(path.typed_variable(), Cel::Bool(true));
     }
 
@@ -96,33 +96,33 @@ impl Bindings {
         self.recorded.clone()
     }
 
-    /// Returns the variables, and the errors of those without a value.
+    /// Returns the resolved variables and the errors of the unresolved variables.
     pub(super) fn into_parts(self) -> (BTreeMap<String, Cel>, BTreeMap<String, ExpressionError>) {
         (self.variables, self.unknown)
     }
 }
 
-fn walk<'v>(root: &'v Value, path: &Path) -> Result<&'v Value, Gap<'v>> {
+fn walk<'v>(root: &'v Value, path: &Path) -> Result<&'v Value, MissingSegment<'v>> {
     let mut at = root;
-    for (place, name) in path.names.iter().enumerate().skip(1) {
-        at = at.get(name).ok_or(Gap { place, parent: at })?;
+    for (index, name) in path.names.iter().enumerate().skip(1) {
+        at = at.get(name).ok_or(MissingSegment { index, parent: at })?;
     }
     Ok(at)
 }
 
-fn missing(path: &Path, gap: &Gap<'_>) -> ExpressionError {
+fn missing(path: &Path, gap: &MissingSegment<'_>) -> ExpressionError {
     let have = match gap.parent {
         Value::Object(fields) => listed(fields.keys().cloned()),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
-            format!("nothing, `{}` is not an object", cut(&path.names[..gap.place].join(".")))
+            format!("nothing, `{}` is not an object", truncated(&path.names[..gap.index].join(".")))
         }
     };
-    ExpressionError::UnknownName { name: cut(&path.names[..=gap.place].join(".")), have }
+    ExpressionError::UnknownName { name: truncated(&path.names[..=gap.index].join(".")), have }
 }
 
 /// Joins names for an error message.
 pub(super) fn listed(names: impl Iterator<Item = String>) -> String {
-    let mut names: Vec<String> = names.take(LISTED_NAMES_MAX + 1).map(|name| cut(&name)).collect();
+    let mut names: Vec<String> = names.take(LISTED_NAMES_MAX + 1).map(|name| truncated(&name)).collect();
     if names.is_empty() {
         return "nothing".to_owned();
     }

@@ -1,5 +1,5 @@
 //! Limits the iterations, memory and time of one evaluation. The crate `cel` has no such limits, so rewritten
-//! expressions call the functions below. An evaluation runs on one thread, so its account is thread-local.
+//! expressions call the functions below. An evaluation runs on one thread, so its budget is thread-local.
 
 use std::{
     cell::RefCell,
@@ -8,13 +8,13 @@ use std::{
 
 use cel::ExecutionError;
 
-/// The limit for all comprehensions of an evaluation together.
+/// The maximum number of iterations in all comprehensions of an evaluation together.
 const ITERATIONS_MAX: u64 = 100_000;
 /// The approximate number of bytes that an evaluation may copy or create.
 const BYTES_MAX: u64 = 16 * 1024 * 1024;
 const TIME_MAX: Duration = Duration::from_secs(2);
 
-struct Account {
+struct Budget {
     iterations: u64,
     bytes: u64,
     until: Instant,
@@ -22,16 +22,16 @@ struct Account {
 }
 
 thread_local! {
-    static ACCOUNT: RefCell<Option<Account>> = const { RefCell::new(None) };
+    static BUDGET: RefCell<Option<Budget>> = const { RefCell::new(None) };
 }
 
-/// Runs an evaluation with a fresh account. The error names the exhausted limit, even if an operator has
-/// hidden the original error.
+/// Runs an evaluation with a fresh budget. If the evaluation exceeds a limit, returns that limit as an error,
+/// even if an operator such as `||` has suppressed the failure.
 pub(super) fn limited<T>(evaluate: impl FnOnce() -> T) -> Result<T, &'static str> {
-    let account = Account { iterations: 0, bytes: 0, until: Instant::now() + TIME_MAX, exhausted: None };
-    ACCOUNT.set(Some(account));
+    let budget = Budget { iterations: 0, bytes: 0, until: Instant::now() + TIME_MAX, exhausted: None };
+    BUDGET.set(Some(budget));
     let value = evaluate();
-    match ACCOUNT.take().and_then(|account| account.exhausted) {
+    match BUDGET.take().and_then(|budget| budget.exhausted) {
         Some(limit) => Err(limit),
         None => Ok(value),
     }
@@ -42,29 +42,29 @@ pub(super) fn tick() -> Result<(), ExecutionError> {
     charge(0, 0)
 }
 
-/// Charges for a comprehension over `elements` elements of `bytes` bytes together.
+/// Charges the budget for iterating over a collection with the given length and size.
 pub(super) fn iterate(elements: u64, bytes: u64) -> Result<(), ExecutionError> {
     charge(elements, bytes)
 }
 
-/// Charges for a value that is copied or created.
+/// Charges the budget for a value that is copied or created.
 pub(super) fn weigh(bytes: u64) -> Result<(), ExecutionError> {
     charge(0, bytes)
 }
 
 fn charge(iterations: u64, bytes: u64) -> Result<(), ExecutionError> {
-    ACCOUNT.with_borrow_mut(|account| {
-        let Some(account) = account else { return Ok(()) };
-        account.iterations = account.iterations.saturating_add(iterations);
-        account.bytes = account.bytes.saturating_add(bytes);
-        if account.iterations > ITERATIONS_MAX {
-            account.exhausted.get_or_insert("100,000 iterations");
-        } else if account.bytes > BYTES_MAX {
-            account.exhausted.get_or_insert("16 MiB");
-        } else if Instant::now() > account.until {
-            account.exhausted.get_or_insert("2 seconds");
+    BUDGET.with_borrow_mut(|budget| {
+        let Some(budget) = budget else { return Ok(()) };
+        budget.iterations = budget.iterations.saturating_add(iterations);
+        budget.bytes = budget.bytes.saturating_add(bytes);
+        if budget.iterations > ITERATIONS_MAX {
+            budget.exhausted.get_or_insert("100,000 iterations");
+        } else if budget.bytes > BYTES_MAX {
+            budget.exhausted.get_or_insert("16 MiB");
+        } else if Instant::now() > budget.until {
+            budget.exhausted.get_or_insert("2 seconds");
         }
-        match account.exhausted {
+        match budget.exhausted {
             Some(limit) => Err(ExecutionError::function_error("limit", limit)),
             None => Ok(()),
         }

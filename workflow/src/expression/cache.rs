@@ -1,5 +1,6 @@
 //! Caches compiled expressions by their text, so that each is compiled once and not once per run.
-//! A full cache is cleared; to compile an expression again takes about a millisecond.
+//! The cache is simply cleared when it is full, because compiling an expression takes only about a
+//! millisecond.
 
 use std::{
     collections::HashMap,

@@ -1,22 +1,22 @@
 //! Converts values between types, for operators, functions, templates and the inputs of called workflows.
-//! `docs/reference/expressions.md` documents the same table for users.
+//! `docs/reference/expressions.md` documents these conversions for users.
 //!
-//! Scripts write plain text without types. `0.90` and `007` stay texts but can be read as numbers; values
-//! that became numbers or booleans can be read as the texts that were written.
+//! Script output has no types. Values such as `0.90` and `007` are stored as strings but can be used as
+//! numbers. Values that are stored as numbers or booleans can also be used as strings.
 
 use serde_json::{Number as JsonNumber, Value};
 
 /// A number in a calculation or comparison. Integers are exact, even where a double would round them.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Number {
-    Whole(i128),
+    Integer(i128),
     Double(f64),
 }
 
 impl Number {
     pub(super) fn as_double(self) -> f64 {
         match self {
-            Number::Whole(whole) => whole as f64,
+            Number::Integer(whole) => whole as f64,
             Number::Double(double) => double,
         }
     }
@@ -24,7 +24,7 @@ impl Number {
     /// Converts to JSON; integers of up to 64 bits stay exact.
     fn json(self) -> Option<JsonNumber> {
         match self {
-            Number::Whole(whole) => i64::try_from(whole)
+            Number::Integer(whole) => i64::try_from(whole)
                 .map(JsonNumber::from)
                 .or_else(|_| u64::try_from(whole).map(JsonNumber::from))
                 .ok()
@@ -38,12 +38,12 @@ impl Number {
 pub(super) fn number(text: &str) -> Option<Number> {
     let text = text.trim();
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-    // `inf` and `nan` are words, not numbers.
+    // Rust would parse `inf` and `nan` as numbers, but they must stay strings.
     if !unsigned.starts_with(|first: char| first.is_ascii_digit() || first == '.') {
         return None;
     }
     if let Ok(whole) = text.parse::<i128>() {
-        return Some(Number::Whole(whole));
+        return Some(Number::Integer(whole));
     }
     text.parse::<f64>().ok().filter(|double| double.is_finite()).map(Number::Double)
 }
@@ -57,15 +57,15 @@ pub(super) fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// Whether a text is a number that JSON would write differently, such as `9.50`. Such numbers from scripts
-/// stay texts, so that no digit is lost.
+/// Whether a string is a number that JSON would format differently, such as `9.50`. Such script output is
+/// stored as a string, so that no digit is lost.
 pub(super) fn is_number_kept_as_text(text: &str) -> bool {
     let json = |number: Number| number.json().map(|number| number.to_string());
     number(text).is_some_and(|number| json(number).is_none_or(|json| json != text))
 }
 
-/// Converts a value to text: numbers and booleans as they were written, null as an empty text, lists and
-/// objects as JSON.
+/// Converts a value to a string. Null becomes the empty string. Numbers, booleans, lists and objects are
+/// formatted as JSON.
 pub fn text_of(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -74,7 +74,7 @@ pub fn text_of(value: &Value) -> String {
     }
 }
 
-/// Converts a value to a number; none if that is not possible.
+/// Converts a value to a number, if possible.
 pub fn number_of(value: &Value) -> Option<JsonNumber> {
     match value {
         Value::Number(number) => Some(number.clone()),
@@ -83,7 +83,7 @@ pub fn number_of(value: &Value) -> Option<JsonNumber> {
     }
 }
 
-/// Converts a value to an integer; none if that is not possible.
+/// Converts a value to an integer, if possible.
 pub fn whole_number_of(value: &Value) -> Option<JsonNumber> {
     let number = number_of(value)?;
     if number.is_i64() || number.is_u64() {
@@ -96,7 +96,7 @@ pub fn whole_number_of(value: &Value) -> Option<JsonNumber> {
 /// Below this limit, a double represents every integer exactly.
 const EXACT_BELOW: f64 = 9_007_199_254_740_992.0;
 
-/// Converts a value to a boolean; none if that is not possible.
+/// Converts a value to a boolean, if possible.
 pub fn boolean_of(value: &Value) -> Option<bool> {
     match value {
         Value::Bool(value) => Some(*value),
@@ -111,7 +111,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn texts_are_read_as_the_numbers_they_spell() {
+    fn numeric_strings_convert_to_numbers() {
         let numbers = [
             ("0.90", json!(0.9)),
             (".9", json!(0.9)),

@@ -1,27 +1,27 @@
-//! The declarations of a workflow's inputs, as far as the value of an expression depends on them.
+//! Looks up the declared inputs of a workflow while an expression is evaluated.
 
 use serde_json::{Map, Value};
 
-use super::{analysis::Path, binding::Gap};
+use super::{analysis::Path, binding::MissingSegment};
 
-/// A text is converted before it is compared with an input of one of these types.
+/// A string is converted before it is compared with an input of one of these types.
 const TYPED: [&str; 5] = ["number", "integer", "int", "boolean", "bool"];
 
-/// The declared inputs; none if the file declares no inputs, which allows any.
-pub(super) struct Declared<'s>(Option<&'s Map<String, Value>>);
+/// The declared inputs. `None` means that the workflow has no `inputs` field and accepts any input.
+pub(super) struct DeclaredInputs<'s>(Option<&'s Map<String, Value>>);
 
-impl<'s> Declared<'s> {
+impl<'s> DeclaredInputs<'s> {
     pub(super) fn of(source: &'s Value) -> Self {
-        Declared(source.get("inputs").and_then(Value::as_object))
+        DeclaredInputs(source.get("inputs").and_then(Value::as_object))
     }
 
     pub(super) fn has(&self, input: &str) -> bool {
         self.0.is_some_and(|inputs| inputs.contains_key(input))
     }
 
-    /// Whether a path into `inputs` does not exist because a declared input has no value.
-    pub(super) fn is_null(&self, path: &Path, gap: &Gap<'_>) -> bool {
-        let has_no_value = gap.place == 1 || gap.parent.is_null();
+    /// Whether a lookup in `inputs` failed only because a declared input has no value.
+    pub(super) fn is_null(&self, path: &Path, gap: &MissingSegment<'_>) -> bool {
+        let has_no_value = gap.index == 1 || gap.parent.is_null();
         path.root() == "inputs" && has_no_value && self.has(&path.names[1])
     }
 

@@ -8,15 +8,15 @@ pub enum ExpressionError {
     #[error("{message} (line {line}, column {column})")]
     Syntax {
         message: String,
-        /// Counted from 1.
+        /// The line number, starting at 1.
         line: u32,
-        /// Counted from 1.
+        /// The column number, starting at 1.
         column: u32,
     },
     /// The text is longer than [`EXPRESSION_BYTES_MAX`](super::EXPRESSION_BYTES_MAX).
     #[error("the expression has {bytes} bytes, the limit is {}", super::EXPRESSION_BYTES_MAX)]
     Long { bytes: usize },
-    /// The expression has too many operators or is nested too deeply for a bounded stack.
+    /// The expression has so many operators or nesting levels that it could overflow the stack.
     #[error("the expression has too many operators or is nested too deeply")]
     Complex,
     /// A `${{` without its `}}`.
@@ -27,9 +27,9 @@ pub enum ExpressionError {
     },
     #[error("unknown name `{name}`, have: {have}")]
     UnknownName {
-        /// As written, with the path before it.
+        /// The path up to and including the unknown name.
         name: String,
-        /// The names that exist at this place.
+        /// The names that are available instead.
         have: String,
     },
     /// Two parallel steps have an output of this name.
@@ -39,7 +39,7 @@ pub enum ExpressionError {
     )]
     Ambiguous {
         name: String,
-        /// In the order of the file.
+        /// The ids of the two steps, in the order of the file.
         steps: [String; 2],
     },
     /// An entry of the workflow's `env` refers to itself, possibly through others, or the chain of references
@@ -48,8 +48,8 @@ pub enum ExpressionError {
     EnvCycle { entry: String },
     /// The value has the wrong type.
     #[error("`{expression}` is {got}, {wanted} is needed")]
-    Unfit {
-        /// Cut if long.
+    WrongType {
+        /// The expression, truncated if it is long.
         expression: String,
         /// The type of the value.
         got: &'static str,
@@ -59,14 +59,14 @@ pub enum ExpressionError {
     /// The evaluation failed, for example with a division by zero or an index out of bounds.
     #[error("`{expression}`: {message}")]
     Failed {
-        /// Cut if long.
+        /// The expression, truncated if it is long.
         expression: String,
         message: String,
     },
     /// The evaluation exceeded its limit of iterations, memory or time.
     #[error("`{expression}` needs more than {limit}")]
     Exhausted {
-        /// Cut if long.
+        /// The expression, truncated if it is long.
         expression: String,
         /// The exhausted limit.
         limit: &'static str,
@@ -76,17 +76,17 @@ pub enum ExpressionError {
     Items { count: usize },
     /// Two items of a `foreach` have the same key.
     #[error("the items {first} and {second} have the same key `{key}`")]
-    KeyTwice {
+    DuplicateKey {
         key: String,
         /// The index of the first item with the key.
         first: usize,
-        /// The index of the second one.
+        /// The index of the second item with the key.
         second: usize,
     },
     /// The result is larger than [`RESULT_BYTES_MAX`](super::RESULT_BYTES_MAX).
     #[error("the result has {bytes} bytes, the limit is {}", super::RESULT_BYTES_MAX)]
     Large {
-        /// The length as JSON.
+        /// The size of the result as JSON.
         bytes: usize,
     },
 }
@@ -102,9 +102,9 @@ impl ExpressionError {
             | ExpressionError::Unclosed { .. }
             | ExpressionError::Ambiguous { .. }
             | ExpressionError::EnvCycle { .. }
-            | ExpressionError::Unfit { .. }
+            | ExpressionError::WrongType { .. }
             | ExpressionError::Items { .. }
-            | ExpressionError::KeyTwice { .. }
+            | ExpressionError::DuplicateKey { .. }
             | ExpressionError::Failed { .. }
             | ExpressionError::Exhausted { .. }
             | ExpressionError::Large { .. } => "EXPRESSION_FAILED",
@@ -113,11 +113,11 @@ impl ExpressionError {
     }
 }
 
-/// The most characters of an expression or value that a message shows.
+/// The maximum number of characters of an expression or value that a message shows.
 const SHOWN_MAX: usize = 200;
 
 /// Shortens a text for a message.
-pub(super) fn cut(text: &str) -> String {
+pub(super) fn truncated(text: &str) -> String {
     if text.chars().count() <= SHOWN_MAX {
         return text.to_owned();
     }

@@ -10,7 +10,7 @@ use super::{
     scope::{Family, Scope},
 };
 
-/// Evaluates a trigger's filter, which can use only `trigger`. An unknown name is an error, not false.
+/// Evaluates a trigger's filter, which can use only `trigger`. An unknown name causes an error.
 pub fn filter(source: &str, trigger: &Map<String, Value>) -> Result<bool, ExpressionError> {
     let program = cache::program(source)?;
     let paths = program.paths();
@@ -24,7 +24,8 @@ pub fn filter(source: &str, trigger: &Map<String, Value>) -> Result<bool, Expres
     program.boolean(&value)
 }
 
-/// Evaluates the filter of a waiting step, which can use `event` and everything that the step can use.
+/// Evaluates the filter of a step that waits for an event. The filter can use `event` in addition to the
+/// step's usual variables.
 pub fn awaits(family: &Family, place: StepIx, source: &str, event: &Value) -> Result<bool, ExpressionError> {
     let scope = Scope::new(family, EvalPoint::Step(place));
     scope.bind(vec![("event".to_owned(), event.clone())]);

@@ -1,4 +1,4 @@
-//! One run as its expressions see it: the outputs and results of the steps before a given place.
+//! Gives an expression access to the outputs and statuses of the preceding steps in one run.
 
 use std::{
     cell::RefCell,
@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::{error::ExpressionError, scope::parsed};
 
-/// A run, and the place in it where an expression is evaluated.
+/// A run and the point in that run at which an expression is evaluated.
 pub(super) struct Frame<'a> {
     pub(super) run: &'a Run,
     pub(super) steps: &'a [StepDef],
@@ -26,8 +26,8 @@ impl<'a> Frame<'a> {
         Frame { run, steps: definition.block(run.block), point, outputs: RefCell::default() }
     }
 
-    /// The parent of a run, at the step that started the run. For a handler's run, the place is after all
-    /// steps.
+    /// Creates the frame of a parent run, positioned at the step that started `child`. If `child` is a
+    /// handler, the frame is positioned after the last step.
     pub(super) fn around(child: &Run, parent: &'a Run, definition: &'a Definition) -> Self {
         let point = match child.parent.as_ref().map(|parent| parent.role) {
             Some(Role::Item { step, .. } | Role::Step(step)) => EvalPoint::Step(step),
@@ -44,8 +44,8 @@ impl<'a> Frame<'a> {
         self.outputs.borrow_mut().entry(step).or_insert_with(parse).clone()
     }
 
-    /// The outputs that can be used without a step's name. Outputs of steps that did not complete need the
-    /// step's name, because an earlier step may have the value that counts.
+    /// Returns the outputs of a step that unqualified names can refer to. The outputs of a failed, cancelled
+    /// or timed-out step are excluded, so that they do not shadow those of an earlier step.
     pub(super) fn named(&self, step: StepIx) -> Rc<Value> {
         match self.run.steps.get(usize::from(step)).map(|step| step.status) {
             Some(StepStatus::Failed | StepStatus::Cancelled | StepStatus::TimedOut) => Rc::new(Value::Null),
@@ -53,7 +53,7 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// The output so far of the step whose outputs are being computed.
+    /// Returns the raw output of the current step while its `outputs` field is being evaluated.
     pub(super) fn own_output(&self) -> Option<Rc<Value>> {
         match self.point {
             EvalPoint::StepOutputs(step) => Some(self.output(step)),
@@ -61,12 +61,12 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Whether the run executes a handler, after the last step of its parent.
+    /// Whether this run executes a handler of its parent, such as `finally`.
     pub(super) fn is_handler(&self) -> bool {
         matches!(self.run.parent.as_ref().map(|parent| parent.role), Some(Role::Handler(_)))
     }
 
-    /// The variables of the `foreach` item that a child run executes, with their values.
+    /// If `child` runs a `foreach` item, returns the names and values of its loop variables.
     pub(super) fn item_names(&self, child: &Run) -> Vec<(String, Value)> {
         let Some(Role::Item { step, index }) = child.parent.as_ref().map(|parent| parent.role) else {
             return Vec::new();
@@ -90,7 +90,8 @@ impl<'a> Frame<'a> {
                 "error": error, "attempts": step.attempts })
     }
 
-    /// The step's result: a conclusion as for runs, or `skipped`. None until the step has ended.
+    /// Returns the conclusion of a step, or `None` if the step has not ended. Steps have the same conclusions
+    /// as runs, plus `skipped`.
     fn conclusion(&self, place: StepIx) -> Option<&'static str> {
         let (step, def) = (&self.run.steps[usize::from(place)], &self.steps[usize::from(place)]);
         let goes_on = matches!(def.kind, StepKind::Condition { on_false: OnFalse::Goto(_), .. });
@@ -105,8 +106,9 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Returns the steps before this place in reverse topological order, so the nearest come first. Among
-    /// parallel steps, the last in the file comes first. For the outputs of a run, these are all steps.
+    /// Returns the preceding steps in reverse topological order, so the nearest come first. Among parallel
+    /// steps, the last in the file comes first. When the outputs of a run are evaluated, all steps are
+    /// returned.
     pub(super) fn before(&self) -> Vec<StepIx> {
         let needs = |step: StepIx| self.steps[usize::from(step)].needs.iter().copied();
         let mut open: Vec<StepIx> = match self.point {
@@ -139,8 +141,8 @@ impl<'a> Frame<'a> {
         order
     }
 
-    /// The output of this name from the nearest earlier step. If parallel steps have different values, the
-    /// name is ambiguous. In the outputs of a run, the last step in the file wins instead.
+    /// Looks up an output in the nearest preceding step that has it. If parallel steps have different values,
+    /// the name is ambiguous. The outputs of a run avoid this error by using the last such step in the file.
     pub(super) fn nearest(&self, name: &str) -> Result<Option<Value>, ExpressionError> {
         let mut farther: BTreeSet<StepIx> = BTreeSet::new();
         let mut found: Option<(StepIx, Value)> = None;
@@ -162,8 +164,9 @@ impl<'a> Frame<'a> {
         Ok(found.map(|(_, value)| value))
     }
 
-    /// The value of `success()`, `failure()` or `always()`. `success()` needs the success of all steps in
-    /// `needs`, no earlier failure and no false condition; `failure()` needs an earlier failure.
+    /// Evaluates `success()`, `failure()` or `always()`. `success()` is true if all steps in `needs`
+    /// succeeded, no earlier step failed, and no earlier condition was false. `failure()` is true if an
+    /// earlier step failed.
     pub(super) fn status(&self, function: &str) -> bool {
         let needs: Vec<StepIx> = match self.point {
             EvalPoint::Step(step) | EvalPoint::StepOutputs(step) => {
@@ -171,10 +174,10 @@ impl<'a> Frame<'a> {
             }
             EvalPoint::Outputs => (0..).zip(self.steps).map(|(place, _)| place).collect(),
         };
-        let failed = || self.before().iter().any(|step| self.went_wrong(*step));
+        let failed = || self.before().iter().any(|step| self.has_failed(*step));
         match function {
             "success()" => {
-                needs.iter().all(|need| self.went_well(*need))
+                needs.iter().all(|need| self.has_succeeded(*need))
                     && !failed()
                     && !self.is_after_false_condition()
             }
@@ -183,7 +186,7 @@ impl<'a> Frame<'a> {
         }
     }
 
-    fn went_well(&self, place: StepIx) -> bool {
+    fn has_succeeded(&self, place: StepIx) -> bool {
         let step = &self.run.steps[usize::from(place)];
         match step.status {
             StepStatus::Completed => true,
@@ -208,15 +211,15 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Whether a step in the `needs` of this handler step failed. Steps of a handler continue after a
-    /// failure, so the order of the list alone does not create a need.
+    /// Whether an explicit dependency of this handler step has failed. A step that merely comes earlier in
+    /// the list does not count, because a handler continues after a failure.
     pub(super) fn has_failed_need(&self, definition: &Definition) -> bool {
         let EvalPoint::Step(place) = self.point else { return false };
         let Some(Role::Handler(job)) = self.run.parent.as_ref().map(|parent| parent.role) else {
             return false;
         };
         let step = &self.steps[usize::from(place)];
-        let failed = || step.needs.iter().filter(|need| self.went_wrong(**need));
+        let failed = || step.needs.iter().filter(|need| self.has_failed(**need));
         if step.asks_after_failure() || failed().next().is_none() {
             return false;
         }
@@ -236,7 +239,7 @@ impl<'a> Frame<'a> {
     }
 
     /// Whether the step failed, or was skipped because an earlier one had failed.
-    fn went_wrong(&self, place: StepIx) -> bool {
+    fn has_failed(&self, place: StepIx) -> bool {
         let step = &self.run.steps[usize::from(place)];
         match step.status {
             StepStatus::Failed | StepStatus::TimedOut => !self.steps[usize::from(place)].continue_on_error,

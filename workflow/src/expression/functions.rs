@@ -1,6 +1,6 @@
 //! The functions that rewritten expressions call: operators, conversions of arguments, and calls that charge
 //! the budget.
-//! Their names begin with `@`, which a source cannot contain.
+//! Their names begin with `@`, so users cannot call them directly.
 
 use std::sync::{Arc, LazyLock};
 
@@ -22,13 +22,13 @@ pub(super) const TICK: &str = "@tick";
 pub(super) const WEIGH: &str = "@weigh";
 pub(super) const ITERATE: &str = "@iterate";
 pub(super) const MATCHES: &str = "@matches";
-/// `+` with a text in quotes on one side.
+/// Replaces `+` if one operand is a string literal.
 pub(super) const JOIN: &str = "@join";
 /// These functions convert an argument or operand to the type that is needed.
 pub(super) const AS_TEXT: &str = "@text";
 pub(super) const AS_NUMBER: &str = "@number";
 pub(super) const AS_BOOLEAN: &str = "@boolean";
-pub(super) const AS_PLACE: &str = "@place";
+pub(super) const AS_INDEX: &str = "@place";
 
 /// The operators `+ - * / %` and their replacements.
 pub(super) const ARITHMETIC: [(&str, &str); 5] =
@@ -39,8 +39,9 @@ pub(super) const EQUALITY: [(&str, &str); 3] = [("_==_", "@equal"), ("_!=_", "@u
 pub(super) const ORDER: [(&str, &str); 4] =
     [("_<_", "@less"), ("_<=_", "@at_most"), ("_>_", "@greater"), ("_>=_", "@at_least")];
 
-/// CEL functions that need an argument of one type, with the conversion of that argument.
-pub(super) const READING: [(&str, &str); 10] = [
+/// The CEL functions that need a specific argument type. Each is paired with the function that converts its
+/// argument.
+pub(super) const ARGUMENT_CONVERSIONS: [(&str, &str); 10] = [
     ("size", AS_TEXT),
     ("contains", AS_TEXT),
     ("startsWith", AS_TEXT),
@@ -53,8 +54,8 @@ pub(super) const READING: [(&str, &str); 10] = [
     ("bool", AS_BOOLEAN),
 ];
 
-/// The functions that a source may call. The macros `has`, `all`, `exists`, `exists_one`, `map` and `filter`
-/// are expanded before this check.
+/// The functions that an expression may call. The macros `has`, `all`, `exists`, `exists_one`, `map` and
+/// `filter` are expanded before this check.
 pub(super) const KNOWN: [&str; 32] = [
     "size",
     "contains",
@@ -100,7 +101,7 @@ const FUNCTIONS: [(&str, usize, Function); 21] = [
     (AS_TEXT, 1, operators::as_text),
     (AS_NUMBER, 1, operators::as_number),
     (AS_BOOLEAN, 1, operators::as_boolean),
-    (AS_PLACE, 1, operators::as_place),
+    (AS_INDEX, 1, operators::as_index),
     ("@add", 2, operators::add),
     ("@subtract", 2, operators::subtract),
     ("@multiply", 2, operators::multiply),
@@ -124,18 +125,18 @@ pub(super) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     Arc::new(env)
 });
 
-/// The function name in errors whose message is a complete sentence.
-const SENTENCE: &str = "@";
+/// A placeholder function name that marks errors whose message is shown to the user unchanged.
+const USER_ERROR: &str = "@";
 
-/// Creates an error whose message is a complete sentence.
-pub(super) fn refuse(message: impl ToString) -> ExecutionError {
-    ExecutionError::function_error(SENTENCE, message)
+/// Creates an error whose message is shown to the user unchanged.
+pub(super) fn user_error(message: impl ToString) -> ExecutionError {
+    ExecutionError::function_error(USER_ERROR, message)
 }
 
-/// Returns the message of an error made by [`refuse`].
-pub(super) fn sentence(error: &ExecutionError) -> Option<&str> {
+/// Returns the message of an error made by [`user_error`].
+pub(super) fn user_message(error: &ExecutionError) -> Option<&str> {
     match error {
-        ExecutionError::FunctionError { function, message } if function == SENTENCE => Some(message),
+        ExecutionError::FunctionError { function, message } if function == USER_ERROR => Some(message),
         _ => None,
     }
 }
@@ -158,7 +159,7 @@ fn weigh<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
 /// The standard functions of CEL.
 static LANGUAGE: LazyLock<Env> = LazyLock::new(Env::stdlib);
 
-/// `text.matches(pattern)`, rejected if it could take minutes.
+/// Implements `text.matches(pattern)`. Fails if matching could take too long.
 fn matches<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     budget::tick()?;
     if let Some(text) = args[0].downcast_ref::<CelString>()

@@ -10,21 +10,24 @@ use super::{ITEMS_MAX, RESULT_BYTES_MAX, error::ExpressionError, scope::Scope};
 const KEY_BYTES_MAX: usize = 256;
 
 /// The expressions of a `foreach`.
-pub(super) struct Wanted<'w> {
-    /// Yields a list.
+pub(super) struct ItemExpressions<'w> {
+    /// The expression that yields the list of items.
     pub(super) items: &'w str,
-    /// Yields the key of one item.
+    /// The expression that yields the key of an item.
     pub(super) key: Option<&'w str>,
     /// The variable names of an item and of its index.
     pub(super) names: [&'w str; 2],
 }
 
-pub(super) fn items_of(scope: &Scope<'_>, wanted: &Wanted<'_>) -> Result<Vec<Item>, ExpressionError> {
+pub(super) fn items_of(
+    scope: &Scope<'_>,
+    wanted: &ItemExpressions<'_>,
+) -> Result<Vec<Item>, ExpressionError> {
     let found = scope.evaluate(wanted.items)?;
     let values = match found.json()? {
         Value::Array(values) => values,
         Value::Null => Vec::new(),
-        _ => return Err(found.program.unfit(&found.value, "a list")),
+        _ => return Err(found.program.wrong_type(&found.value, "a list")),
     };
     if values.len() > ITEMS_MAX {
         return Err(ExpressionError::Items { count: values.len() });
@@ -42,7 +45,7 @@ pub(super) fn items_of(scope: &Scope<'_>, wanted: &Wanted<'_>) -> Result<Vec<Ite
         scope.bind(vec![(name, value), (index, Value::from(place))]);
         let key = key_of(scope, key)?;
         if let Some(first) = seen.insert(key.clone(), place) {
-            return Err(ExpressionError::KeyTwice { key: key.to_string(), first, second: place });
+            return Err(ExpressionError::DuplicateKey { key: key.to_string(), first, second: place });
         }
         item.key = Some(key);
     }
@@ -55,7 +58,9 @@ fn key_of(scope: &Scope<'_>, expression: &str) -> Result<Text, ExpressionError> 
         Value::String(text) if (1..=KEY_BYTES_MAX).contains(&text.len()) => text,
         Value::Number(number) => number.to_string(),
         Value::String(_) | Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => {
-            return Err(found.program.unfit(&found.value, "a key (a text of 1 to 256 bytes, or a number)"));
+            return Err(found
+                .program
+                .wrong_type(&found.value, "a key (a text of 1 to 256 bytes, or a number)"));
         }
     };
     Ok(Text::from(key))

@@ -34,22 +34,21 @@ pub use step::{Evaluated, WorkflowCall, evaluate};
 pub use text::{group_of, text_before_run};
 pub use trigger::TRIGGER_FIELDS;
 
-/// The longest expression.
+/// The maximum length of an expression.
 pub const EXPRESSION_BYTES_MAX: usize = 4 * 1024;
-/// The largest result as JSON: a value, a step's config, or the outputs of a run.
+/// The maximum size of a result as JSON. The limit applies to single values, step configs and run outputs.
 pub const RESULT_BYTES_MAX: usize = 256 * 1024;
 
-/// The most items of a `foreach`.
+/// The maximum number of items of a `foreach`.
 pub const ITEMS_MAX: usize = 10_000;
 
-/// Checks syntax, length, nesting and function names of an expression (of a `condition`, an `if` or an
-/// output). The gateway calls it before it accepts a definition.
+/// Checks the syntax, length, nesting depth and function names of an expression without evaluating it.
 pub fn check(expression: &str) -> Result<(), ExpressionError> {
     program::Program::compile(expression).map(|_| ())
 }
 
-/// Checks every `${{ … }}` in the strings of a config. Returns true if there is one, which means that the
-/// step is templated. An error comes with the JSON pointer of its string.
+/// Checks every `${{ … }}` in the strings of a config. Returns true if the config contains any. An error
+/// includes the JSON pointer of the invalid string.
 pub fn check_templates(config: &Value) -> Result<bool, (String, ExpressionError)> {
     let mut found = false;
     template::visit(config, &mut |pointer, text| {
@@ -63,12 +62,13 @@ pub fn check_templates(config: &Value) -> Result<bool, (String, ExpressionError)
     Ok(found)
 }
 
-/// Returns the data that an expression names, each as a path (`steps`, `train`, `outputs`, `loss`), so that
-/// unknown names can be rejected. The last name in `has(…)` is left out, because it may be missing.
+/// Returns the paths that an expression uses, such as `["steps", "train", "outputs", "loss"]`. The compiler
+/// uses them to reject unknown names. The last segment inside `has(…)` is left out, because it is allowed to
+/// be missing.
 pub fn names(expression: &str) -> Result<Vec<Vec<String>>, ExpressionError> {
     let program = program::Program::compile(expression)?;
     let paths = program.paths().into_iter().filter(|path| !path.may_be_type());
-    Ok(paths.map(|path| path.names[..path.names.len() - usize::from(path.asked)].to_vec()).collect())
+    Ok(paths.map(|path| path.names[..path.names.len() - usize::from(path.in_has)].to_vec()).collect())
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! The operators of expressions, for operands that may differ in type; [`convert`] has the conversions.
-//! Operands other than numbers, texts, booleans and null (lists, objects, times) are left to the crate `cel`.
+//! Implements operators for operands of mixed types, using the conversions in [`convert`]. This covers
+//! numbers, strings, booleans and null. Lists, objects and times are left to the crate `cel`.
 
 use std::cmp::Ordering;
 
@@ -15,7 +15,7 @@ use cel::{
 use super::{
     budget,
     convert::{self, Number},
-    functions::{Outcome, refuse, weight},
+    functions::{Outcome, user_error, weight},
     value::{kind, to_json},
 };
 
@@ -55,7 +55,7 @@ fn arithmetic<'b, 'v>(args: Vec<CowVal<'b, 'v>>, operation: Arithmetic) -> Outco
         Arithmetic::Add => budget::weigh(weight(lhs) + weight(rhs))?,
         _ => budget::tick()?,
     }
-    // `+` joins two texts. In all other cases, texts are read as numbers if possible.
+    // `+` concatenates two strings. In all other cases, strings are converted to numbers if possible.
     let about_numbers = operation != Arithmetic::Add || number(lhs).or(number(rhs)).is_some();
     if let Some((lhs, rhs)) = read_number(lhs).zip(read_number(rhs)).filter(|_| about_numbers) {
         return operation.of_numbers(lhs, rhs)?.into_value();
@@ -85,13 +85,13 @@ impl Arithmetic {
         }
     }
 
-    /// The result of two integers is an integer if it is exact.
+    /// Applies the operator. Two integers yield an integer, unless a division has a remainder.
     fn of_numbers(self, lhs: Number, rhs: Number) -> Result<Number, ExecutionError> {
         if matches!(self, Arithmetic::Divide | Arithmetic::Remainder) && rhs.as_double() == 0.0 {
             // CEL yields infinity for doubles, which would silently make a condition true.
             return Err(ExecutionError::DivisionByZero(Value::Int(0)));
         }
-        if let (Number::Whole(lhs), Number::Whole(rhs)) = (lhs, rhs) {
+        if let (Number::Integer(lhs), Number::Integer(rhs)) = (lhs, rhs) {
             let exact = match self {
                 Arithmetic::Add => lhs.checked_add(rhs),
                 Arithmetic::Subtract => lhs.checked_sub(rhs),
@@ -102,7 +102,7 @@ impl Arithmetic {
                 }
                 Arithmetic::Divide => lhs.checked_div(rhs),
             };
-            return exact.map(Number::Whole).ok_or_else(out_of_range);
+            return exact.map(Number::Integer).ok_or_else(out_of_range);
         }
         let (lhs, rhs) = (lhs.as_double(), rhs.as_double());
         Ok(Number::Double(match self {
@@ -123,7 +123,7 @@ impl Number {
     fn into_value<'b, 'v>(self) -> Outcome<'b, 'v> {
         let whole = match self {
             Number::Double(double) => return Ok(CowVal::owned(CelDouble::from(double))),
-            Number::Whole(whole) => whole,
+            Number::Integer(whole) => whole,
         };
         match (i64::try_from(whole), u64::try_from(whole)) {
             (Ok(int), _) => Ok(CowVal::owned(CelInt::from(int))),
@@ -135,13 +135,13 @@ impl Number {
     /// Compares without rounding: an integer may have more digits than a double.
     fn compare(self, other: Number) -> Option<Ordering> {
         match (self, other) {
-            (Number::Whole(lhs), Number::Whole(rhs)) => Some(lhs.cmp(&rhs)),
+            (Number::Integer(lhs), Number::Integer(rhs)) => Some(lhs.cmp(&rhs)),
             (Number::Double(lhs), Number::Double(rhs)) => lhs.partial_cmp(&rhs),
-            (Number::Double(_), Number::Whole(_)) => other.compare(self).map(Ordering::reverse),
-            (Number::Whole(lhs), Number::Double(rhs)) => {
+            (Number::Double(_), Number::Integer(_)) => other.compare(self).map(Ordering::reverse),
+            (Number::Integer(lhs), Number::Double(rhs)) => {
                 let below = rhs.floor();
                 let rest = if rhs > below { Ordering::Less } else { Ordering::Equal };
-                // A double out of range saturates; NaN is equal to nothing.
+                // The cast saturates if the double is out of range. NaN cannot be compared.
                 (!rhs.is_nan()).then(|| lhs.cmp(&(below as i128)).then(rest))
             }
         }
@@ -149,18 +149,18 @@ impl Number {
 }
 
 fn number(value: &dyn Val) -> Option<Number> {
-    let int = || value.downcast_ref::<CelInt>().map(|int| Number::Whole(i128::from(*int.inner())));
-    let uint = || value.downcast_ref::<CelUInt>().map(|uint| Number::Whole(i128::from(*uint.inner())));
+    let int = || value.downcast_ref::<CelInt>().map(|int| Number::Integer(i128::from(*int.inner())));
+    let uint = || value.downcast_ref::<CelUInt>().map(|uint| Number::Integer(i128::from(*uint.inner())));
     let double = || value.downcast_ref::<CelDouble>().map(|double| Number::Double(*double.inner()));
     int().or_else(uint).or_else(double)
 }
 
-/// Reads a number, or a text that is one.
+/// Returns the value of a number or of a numeric string.
 fn read_number(value: &dyn Val) -> Option<Number> {
     number(value).or_else(|| convert::number(value.downcast_ref::<CelString>()?.inner()))
 }
 
-/// Converts to the crate's public type, which is only for messages and JSON.
+/// Converts to `cel::Value`, which is needed only for error messages and JSON.
 fn plain(value: &dyn Val) -> Value {
     Value::try_from(value).unwrap_or(Value::Null)
 }
@@ -173,9 +173,10 @@ fn truth<'b, 'v>(value: bool) -> Outcome<'b, 'v> {
     Ok(CowVal::owned(CelBool::from(value)))
 }
 
-/// `a == b`. The third argument says whether one side has a type that the author chose: a literal number,
-/// boolean or null, or an input declared as a number or boolean. A text on the other side is then converted
-/// to that type. Otherwise both sides are compared as the texts that were written, so `3.1` is not `3.10`.
+/// Implements `a == b`. The third argument is true if one operand has an explicit type. Non-string literals
+/// have an explicit type, and so do inputs declared as numbers or booleans. A string operand is converted to
+/// the explicit type. Without such a type, a string is compared with the other operand's text, so `3.1` does
+/// not equal `3.10`.
 pub(super) fn equal<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     budget::tick()?;
     truth(are_equal(args[0].as_ref(), args[1].as_ref(), is_true(&args[2])))
@@ -186,7 +187,7 @@ pub(super) fn unequal<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     truth(!are_equal(args[0].as_ref(), args[1].as_ref(), is_true(&args[2])))
 }
 
-/// `a in b`, with the same rule as `==`.
+/// Implements `a in b`, with the same conversions as `==`.
 pub(super) fn within<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let (item, all, typed) = (args[0].as_ref(), args[1].as_ref(), is_true(&args[2]));
     budget::tick()?;
@@ -194,7 +195,7 @@ pub(super) fn within<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
         return truth(list.inner().iter().any(|one| are_equal(item, one.as_ref(), typed)));
     }
     if let Some(map) = all.downcast_ref::<CelMap>() {
-        // The keys of objects are always texts, also `1` and `true`.
+        // Object keys are always strings, so an item such as `1` or `true` is also looked up as a string.
         let text = || written(item).is_some_and(|text| map.contains(&CelString::from(text)).unwrap_or(false));
         return truth(map.contains(item).unwrap_or(false) || text());
     }
@@ -202,7 +203,7 @@ pub(super) fn within<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
         return truth(false);
     }
     let message = format!("`in` looks into a list or an object, this is {}", kind(&plain(all)));
-    Err(refuse(message))
+    Err(user_error(message))
 }
 
 fn is_true(value: &CowVal<'_, '_>) -> bool {
@@ -230,7 +231,7 @@ fn are_equal(lhs: &dyn Val, rhs: &dyn Val, typed: bool) -> bool {
     }
 }
 
-/// `a < b`. The third argument says whether one side is a text in quotes.
+/// Implements `a < b`. The third argument is true if one operand is a string literal.
 pub(super) fn less<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     truth(order(&args, "<")? == Ordering::Less)
 }
@@ -251,7 +252,7 @@ fn order(args: &[CowVal<'_, '_>], sign: &str) -> Result<Ordering, ExecutionError
     budget::tick()?;
     let (lhs, rhs, quoted) = (args[0].as_ref(), args[1].as_ref(), is_true(&args[2]));
     let texts = lhs.downcast_ref::<CelString>().zip(rhs.downcast_ref::<CelString>());
-    // Scripts write numbers such as 9.50 and 10.00, which stay texts, while 9.51 and 10.01 become numbers.
+    // Script outputs such as 9.50 and 10.00 are stored as strings, but must still be compared as numbers.
     let about_numbers = match texts {
         Some((lhs, rhs)) => {
             !quoted
@@ -261,7 +262,7 @@ fn order(args: &[CowVal<'_, '_>], sign: &str) -> Result<Ordering, ExecutionError
         None => true,
     };
     if let Some((lhs, rhs)) = read_number(lhs).zip(read_number(rhs)).filter(|_| about_numbers) {
-        return lhs.compare(rhs).ok_or_else(|| refuse("a number that is none (NaN) cannot be compared"));
+        return lhs.compare(rhs).ok_or_else(|| user_error("a number that is none (NaN) cannot be compared"));
     }
     let compared = lhs.as_comparer().map(|lhs| lhs.compare(rhs));
     compared.and_then(Result::ok).ok_or_else(|| {
@@ -270,11 +271,11 @@ fn order(args: &[CowVal<'_, '_>], sign: &str) -> Result<Ordering, ExecutionError
             true => "a text that is no number",
             false => kind(&plain(value)),
         };
-        refuse(format!("`{sign}` cannot compare {} with {}", what(lhs, rhs), what(rhs, lhs)))
+        user_error(format!("`{sign}` cannot compare {} with {}", what(lhs, rhs), what(rhs, lhs)))
     })
 }
 
-/// `a + b` where one side is a text in quotes: the other side is converted to text.
+/// Implements `a + b` where one operand is a string literal. The other operand is converted to a string.
 pub(super) fn join<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let (lhs, rhs) = (args[0].as_ref(), args[1].as_ref());
     budget::weigh(weight(lhs) + weight(rhs))?;
@@ -284,7 +285,7 @@ pub(super) fn join<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     }
 }
 
-/// The text that the value was written as; none for values that JSON cannot hold.
+/// Formats a value as a string. Returns `None` for values that JSON cannot represent.
 fn written(value: &dyn Val) -> Option<String> {
     match value.downcast_ref::<CelString>() {
         Some(text) => Some(text.inner().to_owned()),
@@ -307,7 +308,7 @@ pub(super) fn as_text<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     })
 }
 
-/// Converts a text argument to a number, if it is one.
+/// Converts a numeric string to a number. Other values are unchanged.
 pub(super) fn as_number<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let value = only(args);
     let text = value.downcast_ref::<CelString>();
@@ -317,7 +318,7 @@ pub(super) fn as_number<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     }
 }
 
-/// Converts an operand to a boolean; null is false.
+/// Converts an operand to a boolean. Null becomes false.
 pub(super) fn as_boolean<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let value = only(args);
     if is_null(&*value) {
@@ -330,9 +331,8 @@ pub(super) fn as_boolean<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     }
 }
 
-/// Truncates a computed list index: `items[size(items) / 2]` is the middle item, or the one before the
-/// middle.
-pub(super) fn as_place<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
+/// Truncates a computed list index to an integer, so that `items[size(items) / 2]` works for any length.
+pub(super) fn as_index<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let value = only(args);
     match value.downcast_ref::<CelDouble>().map(|double| double.inner().trunc()) {
         Some(place) if place.abs() < i64::MAX as f64 => Ok(CowVal::owned(CelInt::from(place as i64))),

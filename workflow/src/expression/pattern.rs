@@ -1,9 +1,11 @@
-//! Limits the work of a regular expression, estimated from its text. The crate behind `matches` takes time in
-//! proportion to states times text: a pattern of 20 bytes can take most of a minute on 256 KiB.
+//! Rejects regular expressions that could take too long to match. Matching time is proportional to the number
+//! of automaton states multiplied by the input length. A pattern of 20 bytes can take most of a minute on 256
+//! KiB.
 
-/// States times bytes for one match; this takes about two seconds.
+/// The limit for the number of states multiplied by the input length. A match of this size takes about two
+/// seconds.
 const WORK_MAX: u64 = 100_000_000;
-/// The states of a class such as `\w`, which covers all of Unicode.
+/// The estimated number of states for a Unicode character class such as `\w`.
 const CLASS_STATES: u64 = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -15,8 +17,8 @@ pub(super) fn check(regex: &str, text: &str) -> Result<(), TooMuchWork> {
     if work > WORK_MAX { Err(TooMuchWork) } else { Ok(()) }
 }
 
-/// Estimates the number of states: the length, multiplied by every counted repetition as if they were all
-/// nested.
+/// Estimates the number of states by multiplying the pattern's length by all repetition counts. This assumes
+/// the worst case, in which all repetitions are nested.
 fn states(regex: &str) -> u64 {
     let classes = regex.matches('\\').count() as u64;
     let repetitions = regex.split('{').skip(1).filter_map(|rest| {

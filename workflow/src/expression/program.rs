@@ -1,5 +1,5 @@
-//! A compiled expression: parsed within limits, with its names analyzed, and rewritten so that its evaluation
-//! is limited.
+//! Compiles and runs an expression. Compilation parses the expression, collects the names it uses, and
+//! inserts checks of the evaluation budget.
 
 use cel::{
     Context, ExecutionError, ParseErrors, Value as Cel,
@@ -8,18 +8,19 @@ use cel::{
 
 use super::{
     EXPRESSION_BYTES_MAX,
-    analysis::{Fault, Names, Path},
+    analysis::{AnalysisError, Names, Path},
     binding::Bindings,
     budget, convert,
-    error::{ExpressionError, cut},
-    functions::{ENVIRONMENT, sentence},
+    error::{ExpressionError, truncated},
+    functions::{ENVIRONMENT, user_message},
     rewrite::rewrite,
     value::kind,
 };
 
-/// The most operator characters, also within strings. This limits the stack that the parser needs.
+/// The maximum number of operator characters, including those in string literals. This limits the stack that
+/// the parser needs.
 const OPERATOR_CHARACTERS_MAX: usize = 512;
-/// The deepest nesting of parentheses, lists, calls and conditionals. This also limits the stack.
+/// The maximum nesting depth of parentheses, lists, calls and conditionals. This also limits the stack.
 const NESTING_MAX: u16 = 48;
 
 #[derive(Debug)]
@@ -44,12 +45,12 @@ impl Program {
         Ok(Program { source: source.into(), expression: rewrite(expression), names })
     }
 
-    /// The data that the expression names.
+    /// The paths that the expression uses.
     pub(super) fn paths(&self) -> Vec<&Path> {
         self.names.paths.iter().collect()
     }
 
-    /// The status functions that the expression calls, as names of variables.
+    /// The variable names of the status functions that the expression calls.
     pub(super) fn status(&self) -> impl Iterator<Item = &'static str> {
         self.names.status.iter().copied()
     }
@@ -65,7 +66,7 @@ impl Program {
         for (name, value) in variables {
             context.add_variable_from_value(name, value);
         }
-        let expression = || cut(&self.source);
+        let expression = || truncated(&self.source);
         match budget::limited(|| Cel::resolve(&self.expression, &context)) {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(ExecutionError::UndeclaredReference(name))) if unknown.contains_key(&*name) => {
@@ -78,7 +79,7 @@ impl Program {
         }
     }
 
-    /// Converts the value to a boolean; null is false.
+    /// Converts the value to a boolean. Null becomes false.
     pub(super) fn boolean(&self, value: &Cel) -> Result<bool, ExpressionError> {
         let read = match value {
             Cel::Bool(value) => Some(*value),
@@ -86,18 +87,18 @@ impl Program {
             Cel::String(text) => convert::boolean(text),
             _ => None,
         };
-        read.ok_or_else(|| self.unfit(value, "a boolean"))
+        read.ok_or_else(|| self.wrong_type(value, "a boolean"))
     }
 
     /// The error for a value of the wrong type.
-    pub(super) fn unfit(&self, value: &Cel, wanted: &'static str) -> ExpressionError {
-        ExpressionError::Unfit { expression: cut(&self.source), got: kind(value), wanted }
+    pub(super) fn wrong_type(&self, value: &Cel, wanted: &'static str) -> ExpressionError {
+        ExpressionError::WrongType { expression: truncated(&self.source), got: kind(value), wanted }
     }
 
     /// The error for a value that JSON cannot hold.
     pub(super) fn no_json(&self, what: &str) -> ExpressionError {
         ExpressionError::Failed {
-            expression: cut(&self.source),
+            expression: truncated(&self.source),
             message: format!("the result is {what}, which JSON cannot hold"),
         }
     }
@@ -112,20 +113,28 @@ fn syntax_error(errors: ParseErrors) -> ExpressionError {
     };
     let place = |at: isize| u32::try_from(at).unwrap_or(1).max(1);
     let message = first.msg.strip_prefix("Syntax error: ").unwrap_or(&first.msg);
-    ExpressionError::Syntax { message: cut(message), line: place(first.pos.0), column: place(first.pos.1) }
+    ExpressionError::Syntax {
+        message: truncated(message),
+        line: place(first.pos.0),
+        column: place(first.pos.1),
+    }
 }
 
-fn fault_error(fault: Fault, source: &str, info: &SourceInfo) -> ExpressionError {
+fn fault_error(fault: AnalysisError, source: &str, info: &SourceInfo) -> ExpressionError {
     let (message, id) = match &fault {
-        Fault::Deep => return ExpressionError::Complex,
-        Fault::UnknownFunction { name, id } => (format!("unknown function `{}`", cut(name)), *id),
-        Fault::UnknownType { name, id } => (format!("unknown type `{}`", cut(name)), *id),
-        Fault::StateKey { id } => ("`state` takes one key in quotes, such as state('app.a')".to_owned(), *id),
+        AnalysisError::Deep => return ExpressionError::Complex,
+        AnalysisError::UnknownFunction { name, id } => {
+            (format!("unknown function `{}`", truncated(name)), *id)
+        }
+        AnalysisError::UnknownType { name, id } => (format!("unknown type `{}`", truncated(name)), *id),
+        AnalysisError::StateKey { id } => {
+            ("`state` takes one key in quotes, such as state('app.a')".to_owned(), *id)
+        }
     };
     let offset = info.offset_for(id).map_or(0, |(start, _)| start as usize);
     let mut before = source.chars().take(offset).collect::<String>();
-    // The parser reports the position of the parenthesis; report the position of the name instead.
-    if let Fault::UnknownFunction { name, .. } = &fault
+    // The parser reports the position of the parenthesis, but the error should point to the function name.
+    if let AnalysisError::UnknownFunction { name, .. } = &fault
         && before.ends_with(name)
     {
         before.truncate(before.len() - name.len());
@@ -138,12 +147,12 @@ fn fault_error(fault: Fault, source: &str, info: &SourceInfo) -> ExpressionError
 
 /// Describes the error without the values, which may be large or secret.
 fn explain(error: &ExecutionError) -> String {
-    if let Some(sentence) = sentence(error) {
-        return sentence.to_owned();
+    if let Some(user_message) = user_message(error) {
+        return user_message.to_owned();
     }
     match error {
-        ExecutionError::NoSuchKey(name) => format!("there is no `{}`", cut(name)),
-        ExecutionError::UndeclaredReference(name) => format!("unknown name `{}`", cut(name)),
+        ExecutionError::NoSuchKey(name) => format!("there is no `{}`", truncated(name)),
+        ExecutionError::UndeclaredReference(name) => format!("unknown name `{}`", truncated(name)),
         ExecutionError::UnsupportedBinaryOperator(sign, lhs, rhs) => {
             format!("`{sign}` does not work on {} and {}", kind(lhs), kind(rhs))
         }
@@ -154,13 +163,15 @@ fn explain(error: &ExecutionError) -> String {
             format!("{} cannot be indexed by {}", kind(value), kind(index))
         }
         ExecutionError::UnsupportedKeyType(value) => format!("{} cannot be a key", kind(value)),
-        ExecutionError::UnexpectedType { got, want } => format!("{} where {} is needed", cut(got), cut(want)),
+        ExecutionError::UnexpectedType { got, want } => {
+            format!("{} where {} is needed", truncated(got), truncated(want))
+        }
         ExecutionError::DivisionByZero(_) | ExecutionError::RemainderByZero(_) => {
             "division by zero".to_owned()
         }
         ExecutionError::Overflow(..) => "a number is out of range".to_owned(),
         ExecutionError::IndexOutOfBounds(_) => "an index is out of bounds".to_owned(),
         ExecutionError::DuplicateKey(_) => "a key is given twice".to_owned(),
-        other => cut(&other.to_string()),
+        other => truncated(&other.to_string()),
     }
 }

@@ -1,18 +1,18 @@
-//! Rewrites a parsed expression: operators get conversions between types, calls charge the budget, and each
-//! piece of data becomes one variable. The shapes that the crate `cel` evaluates in place (`map`, `all`, …)
-//! stay as they are.
+//! Rewrites a parsed expression before evaluation. The rewrite adds type conversions and budget checks, and
+//! replaces each path with a single variable. Macros such as `map` and `all` keep their structure, so that
+//! the crate `cel` can still evaluate them in place.
 
 use cel::common::ast::{CallExpr, ComprehensionExpr, EntryExpr, Expr, IdedExpr, LiteralValue, operators};
 
 use super::{
     analysis::{Path, is_data, is_of_optional, path_of, state_of, status_of},
     functions::{
-        ARITHMETIC, AS_BOOLEAN, AS_NUMBER, AS_PLACE, EQUALITY, ITERATE, JOIN, MATCHES, ORDER, READING, TICK,
-        WEIGH,
+        ARGUMENT_CONVERSIONS, ARITHMETIC, AS_BOOLEAN, AS_INDEX, AS_NUMBER, EQUALITY, ITERATE, JOIN, MATCHES,
+        ORDER, TICK, WEIGH,
     },
 };
 
-/// Operators that cost nothing beyond their operands.
+/// Operators that are not charged to the budget.
 const FREE: [&str; 9] = [
     operators::CONDITIONAL,
     operators::LOGICAL_AND,
@@ -29,10 +29,10 @@ pub(super) fn rewrite(expression: IdedExpr) -> IdedExpr {
     Rewriter::default().rewrite(expression)
 }
 
-/// What the text of an operand says about its type.
+/// The type of an operand, as far as it is known at compile time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operand {
-    /// A text in quotes, or an expression that yields one.
+    /// A string literal, or an expression that is known to yield a string.
     Quoted,
     /// A literal number, boolean or null, or a calculation.
     Typed,
@@ -120,7 +120,8 @@ impl Rewriter {
         if is_free { expression } else { call(TICK, expression) }
     }
 
-    /// The call that replaces an operator, without its operands; none if the crate evaluates the operator.
+    /// Returns the call that replaces an operator. The caller adds the operands. Returns `None` if the
+    /// operator is left to the crate `cel`.
     fn operator(&self, sign: &str, lhs: &IdedExpr, rhs: &IdedExpr) -> Option<CallExpr> {
         let replacement = |table: &[(&str, &'static str)]| {
             table.iter().find(|(operator, _)| *operator == sign).map(|(_, function)| *function)
@@ -139,8 +140,8 @@ impl Rewriter {
         replacement(&ORDER).map(|function| made(function, vec![literal(quoted)]))
     }
 
-    /// An expression that says whether one operand has a type that the author chose. For data, this is known
-    /// only at evaluation.
+    /// Builds an expression that is true if either operand has an explicit type. Whether an input has a
+    /// declared type is known only at evaluation time.
     fn is_typed(&self, lhs: &IdedExpr, rhs: &IdedExpr) -> IdedExpr {
         let of_list = |of: &IdedExpr| match &of.expr {
             Expr::List(list) => list.elements.iter().any(|element| operand(element) == Operand::Typed),
@@ -166,23 +167,26 @@ impl Rewriter {
 
     /// Rewrites an argument or target of a call, and converts it to the type that the call needs.
     fn argument(&mut self, function: &str, place: usize, argument: IdedExpr) -> IdedExpr {
-        let reading = match (function, operand(&argument)) {
+        let conversion = match (function, operand(&argument)) {
             _ if matches!(argument.expr, Expr::Literal(_)) || is_accumulator(&argument) => None,
-            (operators::INDEX, Operand::Typed) if place == 1 => Some(AS_PLACE),
+            (operators::INDEX, Operand::Typed) if place == 1 => Some(AS_INDEX),
             (_, Operand::Typed | Operand::Quoted) => None,
             (operators::LOGICAL_AND | operators::LOGICAL_OR | operators::LOGICAL_NOT, _) => Some(AS_BOOLEAN),
             (operators::CONDITIONAL, _) if place == 0 => Some(AS_BOOLEAN),
             (operators::NEGATE, _) => Some(AS_NUMBER),
-            _ => READING.iter().find(|(known, _)| *known == function).map(|(_, reading)| *reading),
+            _ => ARGUMENT_CONVERSIONS
+                .iter()
+                .find(|(known, _)| *known == function)
+                .map(|(_, conversion)| *conversion),
         };
         let argument = self.rewrite(argument);
-        match reading {
+        match conversion {
             Some(function) => call(function, argument),
             None => argument,
         }
     }
 
-    /// Returns the run's data that the expression names, if it is nothing else.
+    /// Returns the path if the whole expression is a reference to the run's data.
     fn data(&self, expression: &IdedExpr) -> Option<Path> {
         path_of(expression).filter(|path| is_data(path, &self.bound))
     }
@@ -216,15 +220,15 @@ fn operand(expression: &IdedExpr) -> Operand {
     }
 }
 
-/// Whether `+` joins texts because one side is in quotes. A literal number on the other side is taken for a
-/// mistake.
+/// Whether `+` is a concatenation because one operand is a string literal. Adding a number literal to a
+/// string literal is treated as an error.
 fn joins(lhs: &IdedExpr, rhs: &IdedExpr) -> bool {
     let is_number = |of: &IdedExpr| matches!(of.expr, Expr::Literal(_)) && operand(of) == Operand::Typed;
     let (left, right) = (operand(lhs) == Operand::Quoted, operand(rhs) == Operand::Quoted);
     (left && !is_number(rhs)) || (right && !is_number(lhs))
 }
 
-/// Whether this call is the step of a comprehension on its accumulator, whose name a source cannot contain.
+/// Whether this call updates the hidden accumulator of a comprehension.
 fn accumulates(of: &CallExpr) -> bool {
     of.args.first().is_some_and(is_accumulator)
 }

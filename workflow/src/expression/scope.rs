@@ -1,6 +1,6 @@
-//! Resolves names at one place of a run: `inputs`, `steps`, `run`, `output`, `trigger`, and bare names, which
-//! mean a `foreach` item, an output of the nearest earlier step, or an input. A child run also sees its
-//! parents. Only the outputs that an expression names are parsed.
+//! Resolves the names in an expression, such as `inputs`, `steps`, `run`, `output` and `trigger`. An
+//! unqualified name refers to a `foreach` item, an output of the nearest earlier step, or an input. A child
+//! run can also use the names of its ancestors. Step outputs are parsed only when they are needed.
 
 use std::{
     cell::{OnceCell, RefCell},
@@ -17,35 +17,36 @@ use serde_json::{Map, Value, json};
 use super::{
     RESULT_BYTES_MAX,
     analysis::{Path, state_variable},
-    binding::{Bindings, Gap, listed},
+    binding::{Bindings, MissingSegment, listed},
     cache,
-    declared::Declared,
-    error::{ExpressionError, cut},
+    declared::DeclaredInputs,
+    error::{ExpressionError, truncated},
     frame::Frame,
     program::Program,
     template,
-    trigger::{by_hand, is_absent_trigger},
+    trigger::{is_absent_trigger, manual_trigger},
     value::to_json,
 };
 
-/// The limit for all expressions of a step together.
+/// The time limit for all expressions of a step together.
 const TIME_MAX: Duration = Duration::from_secs(5);
-/// The longest chain of `env` entries that refer to each other.
+/// The maximum length of a chain of `env` entries that refer to each other.
 const ENV_DEPTH_MAX: usize = 16;
-/// The deepest nesting of runs of one definition.
+/// The maximum nesting depth of runs that share a definition.
 const FAMILY_MAX: usize = 64;
 
 /// A run and its ancestors that execute the same definition.
 #[derive(Clone)]
 pub struct Family {
-    /// The run itself, then its parent, up to the run of the whole workflow.
+    /// The run itself comes first, followed by its ancestors up to the top-level run.
     pub runs: Vec<Arc<Run>>,
     pub definition: Arc<Definition>,
     pub key: ReadKey,
 }
 
 impl Family {
-    /// Collects a live run and its ancestors of the same definition; none if one of them has ended.
+    /// Collects an active run and the ancestors that share its definition. Returns `None` if any of these
+    /// runs has ended.
     pub fn of(
         run: &RunId,
         runs: impl Fn(&RunId) -> Option<Arc<Run>>,
@@ -63,16 +64,16 @@ impl Family {
     }
 }
 
-/// Reads a state key; none if it has no value.
+/// Reads a state key. Returns `None` if the key has no value.
 pub type ReadKey = Arc<dyn Fn(&str) -> Option<Json> + Send + Sync>;
 
-/// The names and values at one place of a run.
+/// The names and values that are available at one point of a run.
 pub(super) struct Scope<'a> {
-    /// The run itself first, the run of the whole workflow last.
+    /// One frame for each run, from the current run up to the top-level run.
     frames: Vec<Frame<'a>>,
     definition: &'a Definition,
-    /// The expressions compute outputs of a step or run, where missing values are null.
-    yields: bool,
+    /// Whether the outputs of a step or run are being evaluated. In outputs, missing values become null.
+    in_outputs: bool,
     source: OnceCell<Value>,
     /// The `env` entries that are being evaluated, to detect cycles.
     open_env: RefCell<Vec<String>>,
@@ -84,18 +85,18 @@ pub(super) struct Scope<'a> {
 }
 
 /// The value of an expression, with the names it was computed from.
-pub(super) struct Found {
+pub(super) struct Computed {
     pub(super) program: Arc<Program>,
     pub(super) value: Cel,
     names: Map<String, Value>,
 }
 
-impl Found {
+impl Computed {
     pub(super) fn json(&self) -> Result<Value, ExpressionError> {
         to_json(&self.value).map_err(|what| self.program.no_json(what))
     }
 
-    /// The names used with their values, as they are recorded with a decision.
+    /// Returns the names and values that the expression used, for recording with a decision.
     pub(super) fn inputs(&self) -> Json {
         Json::from(Value::Object(self.names.clone()).to_string())
     }
@@ -109,7 +110,7 @@ impl<'a> Scope<'a> {
         Scope {
             frames: own.chain(around).collect(),
             definition,
-            yields: matches!(point, EvalPoint::Outputs | EvalPoint::StepOutputs(_)),
+            in_outputs: matches!(point, EvalPoint::Outputs | EvalPoint::StepOutputs(_)),
             source: OnceCell::new(),
             open_env: RefCell::default(),
             key,
@@ -119,7 +120,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Binds names, and replaces those that were bound before.
+    /// Replaces the local variables of this scope.
     pub(super) fn bind(&self, names: Vec<(String, Value)>) {
         self.bound.replace(names);
     }
@@ -129,15 +130,15 @@ impl<'a> Scope<'a> {
         self.frames[0].has_failed_need(self.definition)
     }
 
-    /// The run of the whole workflow.
-    fn whole(&self) -> &'a Run {
+    /// The top-level run of the workflow.
+    fn root_run(&self) -> &'a Run {
         self.frames[self.frames.len() - 1].run
     }
 
-    pub(super) fn evaluate(&self, source: &str) -> Result<Found, ExpressionError> {
+    pub(super) fn evaluate(&self, source: &str) -> Result<Computed, ExpressionError> {
         if Instant::now() > self.until {
             return Err(ExpressionError::Exhausted {
-                expression: cut(source),
+                expression: truncated(source),
                 limit: "5 seconds for a step",
             });
         }
@@ -155,7 +156,7 @@ impl<'a> Scope<'a> {
         let mut bindings = Bindings::of(&paths, root, |path, gap| self.is_null(path, gap));
         for path in paths.iter().filter(|path| path.may_be_typed()) {
             if self.is_typed(path)? {
-                bindings.is_typed(path);
+                bindings.mark_typed(path);
             }
         }
         for status in program.status() {
@@ -168,26 +169,26 @@ impl<'a> Scope<'a> {
         let (names, has_gaps) = (bindings.recorded(), bindings.has_gaps());
         let value = match program.run(bindings) {
             // In outputs, an expression that fails because a value is missing is null.
-            Err(_) if has_gaps && self.yields => Cel::Null,
+            Err(_) if has_gaps && self.in_outputs => Cel::Null,
             value => value?,
         };
-        Ok(Found { program, value, names })
+        Ok(Computed { program, value, names })
     }
 
-    /// Whether a path that does not exist is null instead of an error. It is null if a declared input or
-    /// output has no value, if this kind of trigger lacks the field, or if outputs are computed from steps
-    /// that did not write the value.
-    fn is_null(&self, path: &Path, gap: &Gap<'_>) -> bool {
+    /// Whether a missing path evaluates to null instead of causing an error. Declared inputs and outputs
+    /// without a value are null. Fields that belong to another kind of trigger are null, too. While `outputs`
+    /// are being evaluated, every missing step output is null.
+    fn is_null(&self, path: &Path, gap: &MissingSegment<'_>) -> bool {
         let of_output = match path.root() {
             "inputs" | "trigger" => {
                 return self.declared().is_null(path, gap) || is_absent_trigger(path, gap);
             }
             "run" | "env" => return false,
-            "steps" => gap.place >= 3,
+            "steps" => gap.index >= 3,
             _ => true,
         };
-        let has_no_value = gap.place == 3 || gap.parent.is_null();
-        of_output && (self.yields || (has_no_value && self.is_declared_output(path)))
+        let has_no_value = gap.index == 3 || gap.parent.is_null();
+        of_output && (self.in_outputs || (has_no_value && self.is_declared_output(path)))
     }
 
     /// Whether the path names an output that its step declares.
@@ -207,7 +208,8 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// In a handler, the result of the parent run counts too.
+    /// Evaluates a status function. In a handler, the result also depends on the conclusion of the parent
+    /// run.
     fn status(&self, function: &str) -> bool {
         let own = self.frames[0].status(function);
         let handling = self.frames.get(1).filter(|_| self.frames[0].is_handler());
@@ -223,7 +225,9 @@ impl<'a> Scope<'a> {
         match path.root() {
             "inputs" => Ok(Some(self.inputs().as_ref().clone())),
             "run" => Ok(Some(self.run_object())),
-            "trigger" => Ok(Some(self.whole().origin.trigger.as_ref().map_or_else(by_hand, parsed))),
+            "trigger" => {
+                Ok(Some(self.root_run().origin.trigger.as_ref().map_or_else(manual_trigger, parsed)))
+            }
             "env" => self.env(paths).map(Some),
             "steps" => self.steps_object(paths).map(Some),
             "output" if self.frames[0].own_output().is_some() => {
@@ -232,14 +236,14 @@ impl<'a> Scope<'a> {
             name => match self.bare(name)?.or_else(|| self.inputs().get(name).cloned()) {
                 Some(value) => Ok(Some(value)),
                 None if path.may_be_type() => Ok(None),
-                None if self.yields || self.declared().has(name) => Ok(Some(Value::Null)),
+                None if self.in_outputs || self.declared().has(name) => Ok(Some(Value::Null)),
                 None => Err(ExpressionError::UnknownName { name: name.to_owned(), have: self.bare_names() }),
             },
         }
     }
 
     fn inputs(&self) -> Rc<Value> {
-        self.inputs.get_or_init(|| Rc::new(parsed(&self.whole().inputs))).clone()
+        self.inputs.get_or_init(|| Rc::new(parsed(&self.root_run().inputs))).clone()
     }
 
     /// The workflow's document.
@@ -247,11 +251,12 @@ impl<'a> Scope<'a> {
         self.source.get_or_init(|| parsed(&self.definition.source))
     }
 
-    fn declared(&self) -> Declared<'_> {
-        Declared::of(self.source())
+    fn declared(&self) -> DeclaredInputs<'_> {
+        DeclaredInputs::of(self.source())
     }
 
-    /// Evaluates the `env` entries that the paths name, or all entries. An entry may use others.
+    /// Evaluates the `env` entries that `paths` refer to, or all entries if `env` is used by itself. An entry
+    /// may refer to other entries.
     fn env(&self, paths: &[&Path]) -> Result<Value, ExpressionError> {
         let of_env = || paths.iter().filter(|path| path.root() == "env");
         let all = of_env().any(|path| path.names.len() == 1);
@@ -282,7 +287,7 @@ impl<'a> Scope<'a> {
     }
 
     fn run_object(&self) -> Value {
-        let run = self.whole();
+        let run = self.root_run();
         let labels = run.labels.iter().map(|(name, value)| (name.to_string(), Value::from(&**value)));
         json!({
             "id": run.id.to_string(),
@@ -297,7 +302,8 @@ impl<'a> Scope<'a> {
         })
     }
 
-    /// The steps that the paths name, or all steps if `steps` is used by itself.
+    /// Builds the `steps` object from the steps that `paths` refer to, or from all steps if `steps` is used
+    /// by itself.
     fn steps_object(&self, paths: &[&Path]) -> Result<Value, ExpressionError> {
         let of_steps = || paths.iter().filter(|path| path.root() == "steps");
         let all = of_steps().any(|path| path.names.len() == 1);
@@ -314,7 +320,7 @@ impl<'a> Scope<'a> {
         }
         let absent = of_steps().find(|path| {
             path.names.get(1).is_some_and(|id| !object.contains_key(id))
-                && !(path.asked && path.names.len() == 2)
+                && !(path.in_has && path.names.len() == 2)
         });
         match absent {
             Some(path) => {
@@ -326,8 +332,8 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Resolves a bare name that is not an input: the item of the nearest `foreach`, or an output of the
-    /// nearest earlier step.
+    /// Resolves an unqualified name to a `foreach` item or to an output of the nearest earlier step. Inputs
+    /// are not considered here.
     fn bare(&self, name: &str) -> Result<Option<Value>, ExpressionError> {
         let bound =
             self.bound.borrow().iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
@@ -346,7 +352,7 @@ impl<'a> Scope<'a> {
         Ok(None)
     }
 
-    /// The variables of the `foreach` item that a run of the family executes.
+    /// Returns the loop variables of a frame, if its run executes a `foreach` item.
     fn item_names(&self, place: usize) -> Vec<(String, Value)> {
         let parent = self.frames.get(place + 1);
         parent.map_or_else(Vec::new, |parent| parent.item_names(self.frames[place].run))
@@ -368,7 +374,7 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// Parses JSON that the state stores without validation; invalid JSON becomes null.
+/// Parses JSON from the replicated state, which does not validate it. Invalid JSON becomes null.
 pub(super) fn parsed(json: &Json) -> Value {
     serde_json::from_str(json.as_str()).unwrap_or(Value::Null)
 }

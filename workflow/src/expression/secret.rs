@@ -1,5 +1,5 @@
-//! Secrets in templates: `${{ secrets.NAME }}`, alone or between fixed text. The evaluation leaves such a
-//! text empty, so that secrets are never replicated. The node that delivers the task fills them in.
+//! Handles `${{ secrets.NAME }}` in templates. A string that contains a secret evaluates to null, so that
+//! secrets are never replicated. The node that delivers the task fills in the string.
 
 use orc_domain::Json;
 use serde_json::Value;
@@ -9,21 +9,21 @@ use super::{
     template::{self, Part, Template},
 };
 
-/// Returns the name of the secret if the expression is nothing else.
+/// Returns `NAME` if the whole expression is `secrets.NAME`.
 fn name_of(expression: &str) -> Option<&str> {
     let name = expression.strip_prefix("secrets.")?;
     let legal = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     (!name.is_empty() && name.chars().all(legal)).then_some(name)
 }
 
-/// Whether all expressions of the text are secrets, and there is at least one.
-pub(super) fn is_left(template: &Template<'_>) -> bool {
+/// Whether a template contains at least one secret and no other expressions.
+pub(super) fn has_only_secrets(template: &Template<'_>) -> bool {
     let mut expressions = template.expressions().peekable();
     expressions.peek().is_some() && expressions.all(|expression| name_of(expression).is_some())
 }
 
-/// Returns the task's payload with the secrets that the step's config names; none if the config names no
-/// secret.
+/// Inserts the secrets that a step's config refers to into the task's payload. Returns `None` if the config
+/// uses no secrets.
 ///
 /// # Errors
 /// The name of a secret that `secret` does not know.
@@ -37,7 +37,9 @@ pub fn fill_secrets<'s>(
     }
     let mut texts = Vec::new();
     template::visit(&parsed(config), &mut |pointer, text| {
-        let Some(template) = Template::parse(text).ok().filter(is_left) else { return Ok::<(), String>(()) };
+        let Some(template) = Template::parse(text).ok().filter(has_only_secrets) else {
+            return Ok::<(), String>(());
+        };
         let mut filled = String::new();
         for part in template.parts() {
             match part {
@@ -89,8 +91,8 @@ mod tests {
     }
 
     #[test]
-    fn a_text_with_anything_else_is_evaluated() {
-        let left = |text: &str| is_left(&Template::parse(text).expect("it reads"));
+    fn a_template_with_other_expressions_than_secrets_is_evaluated() {
+        let left = |text: &str| has_only_secrets(&Template::parse(text).expect("the template parses"));
         assert!(left("${{ secrets.A }}") && left("${{secrets.A}}:${{ secrets.B }}"));
         assert!(!left("${{ secrets.A }} ${{ x }}") && !left("${{ secrets.A + 'x' }}") && !left("plain"));
     }

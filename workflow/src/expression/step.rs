@@ -1,5 +1,5 @@
-//! Evaluates the expressions of a step or run, for the command that records the result.
-//! A step's `if` comes first, then its condition or the templates of its config.
+//! Evaluates the expressions of a step or run. A step's `if` is evaluated first, followed by its condition or
+//! the templates in its config.
 
 use cel::Value as Cel;
 use chrono::DateTime;
@@ -11,7 +11,7 @@ use super::{
     RESULT_BYTES_MAX,
     convert::number_of,
     error::ExpressionError,
-    items::{Wanted, items_of},
+    items::{ItemExpressions, items_of},
     scope::{Family, Scope, parsed},
     template,
 };
@@ -22,7 +22,7 @@ pub struct WorkflowCall {
     pub run: RunId,
     pub step: StepIx,
     pub name: Text,
-    /// None for the latest version.
+    /// `None` selects the latest version.
     pub version: Option<u32>,
     /// A JSON object.
     pub inputs: Json,
@@ -42,7 +42,8 @@ impl From<Evaluation> for Evaluated {
     }
 }
 
-/// Evaluates what a run is waiting for. An error becomes [`Evaluation::Failed`], never false.
+/// Evaluates the expressions at one point of a run. An error becomes [`Evaluation::Failed`] and is never
+/// treated as a false condition.
 pub fn evaluate(family: &Family, point: EvalPoint) -> Evaluated {
     let found = match point {
         EvalPoint::Step(step) => of_step(family, step),
@@ -67,12 +68,12 @@ fn of_step(family: &Family, place: StepIx) -> Result<Evaluated, ExpressionError>
             return Ok(Evaluation::Skip(decision).into());
         }
     }
-    let mut filling = Filling { scope: &scope, bytes: 0 };
+    let mut filler = TemplateFiller { scope: &scope, bytes: 0 };
     if let (Some(wanted), StepKind::Task { action, config, templated }) = (&step.cache, &step.kind) {
-        let key = filling.fill(&Json::from(Value::from(&*wanted.key).to_string()))?;
+        let key = filler.fill(&Json::from(Value::from(&*wanted.key).to_string()))?;
         let workflow = family.runs[family.runs.len() - 1].workflow_name();
         let key = cache_key(&[&workflow, &step.id, action, config.as_str(), key.as_str()]);
-        let config = if *templated { Some(filling.fill(config)?) } else { None };
+        let config = if *templated { Some(filler.fill(config)?) } else { None };
         return Ok(Evaluation::Cacheable { key, config }.into());
     }
     Ok(match &step.kind {
@@ -81,19 +82,19 @@ fn of_step(family: &Family, place: StepIx) -> Result<Evaluated, ExpressionError>
         | StepKind::Approval { request: template, templated: true, .. }
         | StepKind::Message { request: template, templated: true }
         | StepKind::Emit { data: template, templated: true, .. } => {
-            Evaluation::Proceed { config: Some(filling.fill(template)?) }.into()
+            Evaluation::Proceed { config: Some(filler.fill(template)?) }.into()
         }
         StepKind::State { writes, templated: true, .. } => {
-            let values = writes.iter().map(|(_, value)| filling.fill(value)).collect::<Result<_, _>>()?;
+            let values = writes.iter().map(|(_, value)| filler.fill(value)).collect::<Result<_, _>>()?;
             Evaluation::Values(values).into()
         }
         StepKind::ForEach { items, item, index, key, .. } => {
-            let wanted = Wanted { items, key: key.as_deref(), names: [item, index] };
+            let wanted = ItemExpressions { items, key: key.as_deref(), names: [item, index] };
             Evaluation::Items(items_of(&scope, &wanted)?).into()
         }
         StepKind::Until { expression } => Evaluation::Until(time_of(&scope, expression)?).into(),
         StepKind::Workflow { name, version, inputs, .. } => {
-            let (run, inputs) = (family.runs[0].id, filling.fill(inputs)?);
+            let (run, inputs) = (family.runs[0].id, filler.fill(inputs)?);
             Evaluated::Workflow(WorkflowCall {
                 run,
                 step: place,
@@ -126,12 +127,12 @@ fn cache_key(parts: &[&str]) -> CacheKey {
 }
 
 /// Fills in templates and limits their total size, so that thousands of large values are rejected early.
-struct Filling<'s> {
+struct TemplateFiller<'s> {
     scope: &'s Scope<'s>,
     bytes: usize,
 }
 
-impl Filling<'_> {
+impl TemplateFiller<'_> {
     fn fill(&mut self, template: &Json) -> Result<Json, ExpressionError> {
         let template = parsed(template);
         let filled = template::fill(&template, &mut |source| {
@@ -158,7 +159,9 @@ fn time_of(scope: &Scope<'_>, expression: &str) -> Result<Timestamp, ExpressionE
         (None, _) => None,
     };
     let time = millis.and_then(|millis| u64::try_from(millis).ok()).map(Timestamp);
-    time.ok_or_else(|| found.program.unfit(&found.value, "a time (RFC 3339, or milliseconds since 1970)"))
+    time.ok_or_else(|| {
+        found.program.wrong_type(&found.value, "a time (RFC 3339, or milliseconds since 1970)")
+    })
 }
 
 fn of_run(family: &Family) -> Result<Evaluation, ExpressionError> {

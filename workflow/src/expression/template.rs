@@ -1,5 +1,5 @@
-//! Strings that contain `${{ expression }}`. A string that is a single expression becomes its value and keeps
-//! the type; otherwise each value is inserted as text. `$${{` stands for a literal `${{`.
+//! Fills in strings that contain `${{ expression }}`. If the whole string is one expression, the result keeps
+//! the type of the value. Otherwise each value is inserted as text. `$${{` stands for a literal `${{`.
 
 use serde_json::Value;
 
@@ -70,8 +70,8 @@ impl<'a> Template<'a> {
     }
 }
 
-/// The length of the expression at the start of a text: up to the first `}}` outside of strings and nested
-/// braces.
+/// Returns the length of the expression at the start of `text`. The expression ends at the first `}}` outside
+/// string literals and nested braces.
 fn length_of(text: &str) -> Option<usize> {
     let (mut quote, mut braces, mut escaped) = (None, 0usize, false);
     for (at, letter) in text.char_indices() {
@@ -97,7 +97,7 @@ pub(super) fn fill(
 ) -> Result<Value, ExpressionError> {
     Ok(match value {
         Value::String(text) if text.contains(OPEN) => match Template::parse(text)? {
-            template if secret::is_left(&template) => Value::Null,
+            template if secret::has_only_secrets(&template) => Value::Null,
             template => template.fill(evaluate)?,
         },
         Value::Array(items) => {
@@ -111,30 +111,33 @@ pub(super) fn fill(
     })
 }
 
-/// Calls `see` for every string that may be a template, with its JSON pointer.
-pub(super) fn visit<E>(value: &Value, see: &mut impl FnMut(&str, &str) -> Result<(), E>) -> Result<(), E> {
-    visit_at(value, &mut String::new(), see)
+/// Calls `visitor` for every string that may be a template, with its JSON pointer.
+pub(super) fn visit<E>(
+    value: &Value,
+    visitor: &mut impl FnMut(&str, &str) -> Result<(), E>,
+) -> Result<(), E> {
+    visit_at(value, &mut String::new(), visitor)
 }
 
 fn visit_at<E>(
     value: &Value,
     pointer: &mut String,
-    see: &mut impl FnMut(&str, &str) -> Result<(), E>,
+    visitor: &mut impl FnMut(&str, &str) -> Result<(), E>,
 ) -> Result<(), E> {
     let length = pointer.len();
     match value {
-        Value::String(text) if text.contains(OPEN) => see(pointer, text)?,
+        Value::String(text) if text.contains(OPEN) => visitor(pointer, text)?,
         Value::Array(items) => {
             for (place, item) in items.iter().enumerate() {
                 pointer.push_str(&format!("/{place}"));
-                visit_at(item, pointer, see)?;
+                visit_at(item, pointer, visitor)?;
                 pointer.truncate(length);
             }
         }
         Value::Object(fields) => {
             for (name, item) in fields {
                 pointer.push_str(&format!("/{}", name.replace('~', "~0").replace('/', "~1")));
-                visit_at(item, pointer, see)?;
+                visit_at(item, pointer, visitor)?;
                 pointer.truncate(length);
             }
         }

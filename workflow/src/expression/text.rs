@@ -1,49 +1,48 @@
-//! Evaluates texts that are needed before a run exists, such as its concurrency group. Only the run's inputs
-//! and its trigger are available.
+//! Evaluates templates that are needed before a run exists, such as its concurrency group. Only the run's
+//! inputs and its trigger are available.
 
 use orc_domain::{Definition, Group, Json, Text};
 use serde_json::Value;
 
 use super::{
     analysis::Path,
-    binding::{Bindings, Gap, listed},
+    binding::{Bindings, MissingSegment, listed},
     cache,
     convert::text_of,
-    declared::Declared,
-    error::{ExpressionError, cut},
+    declared::DeclaredInputs,
+    error::{ExpressionError, truncated},
     scope::parsed,
     template,
-    trigger::{by_hand, is_absent_trigger},
+    trigger::{is_absent_trigger, manual_trigger},
     value::to_json,
 };
 
-/// The longest name of a concurrency group, in bytes.
+/// The maximum length of a concurrency group's name, in bytes.
 const NAME_MAX: usize = 256;
 
-/// The names available to a text.
-struct Known<'k> {
+/// The values that a template can use before the run exists.
+struct Variables<'k> {
     inputs: &'k Value,
     trigger: &'k Value,
-    declared: Declared<'k>,
+    declared: DeclaredInputs<'k>,
 }
 
-/// Fills in the `${{ }}` of a text. Available are `inputs`, `trigger`, and the inputs by their bare names.
-fn fill_text(template: &str, known: &Known<'_>) -> Result<String, ExpressionError> {
-    let filled = template::fill(&Value::from(template), &mut |source| evaluate(source, known))?;
+/// Fills in a template. The template can use `inputs`, `trigger`, and unqualified input names.
+fn fill_text(template: &str, variables: &Variables<'_>) -> Result<String, ExpressionError> {
+    let filled = template::fill(&Value::from(template), &mut |source| evaluate(source, variables))?;
     Ok(text_of(&filled))
 }
 
-/// Fills in a text of a workflow for a run that is about to start. `trigger` is `null` if the run has no
-/// trigger.
+/// Fills in a template for a run that is about to start. `trigger` is `null` if the run has no trigger.
 pub fn text_before_run(
     template: &str,
     definition: &Definition,
     inputs: &Json,
     trigger: &Value,
 ) -> Result<String, ExpressionError> {
-    let (inputs, source, by_hand) = (parsed(inputs), parsed(&definition.source), by_hand());
-    let trigger = if trigger.is_null() { &by_hand } else { trigger };
-    fill_text(template, &Known { inputs: &inputs, trigger, declared: Declared::of(&source) })
+    let (inputs, source, manual_trigger) = (parsed(inputs), parsed(&definition.source), manual_trigger());
+    let trigger = if trigger.is_null() { &manual_trigger } else { trigger };
+    fill_text(template, &Variables { inputs: &inputs, trigger, declared: DeclaredInputs::of(&source) })
 }
 
 /// The concurrency group of a run that is about to start, if its workflow has one. `trigger` is `null` if the
@@ -59,22 +58,22 @@ pub fn group_of(
         None => definition.name.to_string(),
     };
     if name.is_empty() || name.len() > NAME_MAX {
-        let expression = cut(concurrency.group.as_deref().unwrap_or_default());
+        let expression = truncated(concurrency.group.as_deref().unwrap_or_default());
         let got = if name.is_empty() { "an empty text" } else { "a longer text" };
-        return Err(ExpressionError::Unfit { expression, got, wanted: "a name of 1 to 256 bytes" });
+        return Err(ExpressionError::WrongType { expression, got, wanted: "a name of 1 to 256 bytes" });
     }
     let (name, limit, on_conflict) = (Text::from(name), concurrency.limit, concurrency.on_conflict);
     Ok(Some(Group { name, limit, on_conflict }))
 }
 
-fn evaluate(source: &str, known: &Known<'_>) -> Result<Value, ExpressionError> {
-    let Known { inputs, trigger, declared } = known;
+fn evaluate(source: &str, variables: &Variables<'_>) -> Result<Value, ExpressionError> {
+    let Variables { inputs, trigger, declared } = variables;
     let program = cache::program(source)?;
     let paths = program.paths();
     let unknown = |name: &str| {
         let names = inputs.as_object().into_iter().flat_map(|fields| fields.keys().cloned());
         let have = listed(["inputs".to_owned(), "trigger".to_owned()].into_iter().chain(names));
-        ExpressionError::UnknownName { name: cut(name), have }
+        ExpressionError::UnknownName { name: truncated(name), have }
     };
     let root = |name: &str| match name {
         "inputs" => Some(*inputs),
@@ -87,9 +86,10 @@ fn evaluate(source: &str, known: &Known<'_>) -> Result<Value, ExpressionError> {
     if let Some(status) = program.status().next() {
         return Err(unknown(status));
     }
-    let is_null = |path: &Path, gap: &Gap<'_>| declared.is_null(path, gap) || is_absent_trigger(path, gap);
+    let is_null =
+        |path: &Path, gap: &MissingSegment<'_>| declared.is_null(path, gap) || is_absent_trigger(path, gap);
     let value = program.run(Bindings::of(&paths, root, is_null))?;
-    to_json(&value).map_err(|_| program.unfit(&value, "a value that JSON has a word for"))
+    to_json(&value).map_err(|_| program.wrong_type(&value, "a value that JSON has a word for"))
 }
 
 #[cfg(test)]
@@ -102,8 +102,9 @@ mod tests {
         let inputs = json!({"env": "prod", "n": 3, "list": [1, 2]});
         let trigger = json!({"body": {"number": 7}});
         let source = json!({"inputs": {"region": "string"}});
-        let known = Known { inputs: &inputs, trigger: &trigger, declared: Declared::of(&source) };
-        let filled = fill_text(template, &known).map_err(|error| error.to_string());
+        let variables =
+            Variables { inputs: &inputs, trigger: &trigger, declared: DeclaredInputs::of(&source) };
+        let filled = fill_text(template, &variables).map_err(|error| error.to_string());
         match (filled, expected) {
             (Ok(text), Ok(expected)) => assert_eq!(text, expected),
             (Err(error), Err(words)) => assert!(error.contains(words), "{error}"),
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_gets_the_group_that_its_workflow_says() {
+    fn the_concurrency_group_is_filled_in_for_each_run() {
         let mut definition = Definition::new(DefinitionId([1; 16]), "deploy", Vec::new());
         let group = |definition: &Definition, inputs: &str| {
             group_of(definition, &Json::from(inputs), &Value::Null).map_err(|error| error.to_string())

@@ -1,9 +1,8 @@
-//! The value of `trigger` in expressions: the hook, event or schedule that started a run, or how it was
-//! started otherwise.
+//! The `trigger` variable of expressions, which describes how a run was started.
 
 use serde_json::{Value, json};
 
-use super::{analysis::Path, binding::Gap};
+use super::{analysis::Path, binding::MissingSegment};
 
 /// All fields of `trigger`. Which of them exist depends on how the run was started.
 pub const TRIGGER_FIELDS: [&str; 18] = [
@@ -28,13 +27,13 @@ pub const TRIGGER_FIELDS: [&str; 18] = [
 ];
 
 /// The value for a run without a trigger.
-pub(super) fn by_hand() -> Value {
+pub(super) fn manual_trigger() -> Value {
     json!({ "type": "manual" })
 }
 
-/// Whether a path does not exist because this kind of start lacks the field. A workflow with a hook can also
-/// be started by hand.
-pub(super) fn is_absent_trigger(path: &Path, gap: &Gap<'_>) -> bool {
-    let is_absent = gap.place == 1 || (gap.place == 2 && gap.parent.is_null());
+/// Whether a lookup failed only because the field belongs to another kind of trigger. For example, a workflow
+/// with a webhook has no `trigger.body` when it is started manually.
+pub(super) fn is_absent_trigger(path: &Path, gap: &MissingSegment<'_>) -> bool {
+    let is_absent = gap.index == 1 || (gap.index == 2 && gap.parent.is_null());
     path.root() == "trigger" && is_absent && TRIGGER_FIELDS.contains(&path.names[1].as_str())
 }

@@ -1,5 +1,6 @@
-//! Converts between JSON and CEL values. Integers become `int`; the crate would create `uint`, to which no
-//! literal can be added. Values that JSON cannot hold (infinities, types) cannot be converted back.
+//! Converts between JSON and CEL values. Integers become `int`. The crate `cel` would use `uint`, which
+//! cannot be added to a plain integer literal. Values that JSON cannot hold (infinities, types) cannot be
+//! converted back.
 
 use std::collections::HashMap;
 

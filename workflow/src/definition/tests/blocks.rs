@@ -1,4 +1,4 @@
-//! Nested lists of steps: bodies of `foreach`, `compensate`, and handlers.
+//! Tests of nested lists of steps: bodies of `foreach`, `compensate`, and handlers.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ fn a_foreach_runs_a_block_of_one_step_with_the_same_name() {
          - { id: last }\n",
     );
     let each = &made.steps[1];
-    let fan = StepKind::ForEach {
+    let for_each = StepKind::ForEach {
         items: "steps.list.outputs.rows".into(),
         block: 1,
         item: "row".into(),
@@ -35,7 +35,7 @@ fn a_foreach_runs_a_block_of_one_step_with_the_same_name() {
         parallel_max: 3,
         fail_fast: false,
     };
-    assert_eq!((&each.kind, each.limit), (&fan, Some(Duration::from_secs(3_600))));
+    assert_eq!((&each.kind, each.limit), (&for_each, Some(Duration::from_secs(3_600))));
     assert_eq!((&each.needs, &each.followers, each.only_if.as_deref()), (&vec![0], &vec![2], Some("list")));
     assert_eq!((each.continue_on_error, each.outputs.len(), each.compensate), (true, 1, Some(2)));
     let [body] = made.block(1) else { panic!("one step") };
@@ -48,7 +48,7 @@ fn a_foreach_runs_a_block_of_one_step_with_the_same_name() {
 }
 
 #[test]
-fn an_if_that_names_the_item_is_asked_for_each_item() {
+fn an_if_that_uses_the_item_is_evaluated_for_each_item() {
     let parts = |only_if: &str| {
         let made = definition(&format!(
             "- {{ id: list }}\n- {{ id: each, if: \"{only_if}\", foreach: {{ items: rows, as: n, index: at }}, run: x }}"
@@ -82,11 +82,11 @@ fn an_item_its_index_and_its_key_can_be_named() {
 }
 
 #[test]
-fn a_foreach_has_defaults_and_takes_a_list_as_it_is() {
+fn a_foreach_has_defaults_and_accepts_a_literal_list() {
     let made = definition(
         "- { id: each, foreach: { items: [a, { b: 1 }] }, run: echo }\n- { id: also, foreach: { items: rows, as: item, index: index }, wait: 1s }",
     );
-    let fan = |items: &str, block| StepKind::ForEach {
+    let for_each = |items: &str, block| StepKind::ForEach {
         items: items.into(),
         block,
         item: "item".into(),
@@ -95,12 +95,12 @@ fn a_foreach_has_defaults_and_takes_a_list_as_it_is() {
         parallel_max: 10,
         fail_fast: true,
     };
-    assert_eq!(made.steps[0].kind, fan("[\"a\",{\"b\":1}]", 1));
-    assert_eq!((&made.steps[1].kind, made.steps[1].limit), (&fan("rows", 2), None));
+    assert_eq!(made.steps[0].kind, for_each("[\"a\",{\"b\":1}]", 1));
+    assert_eq!((&made.steps[1].kind, made.steps[1].limit), (&for_each("rows", 2), None));
 }
 
 #[test]
-fn a_time_limit_of_an_item_that_is_no_task_stays_with_the_item() {
+fn the_timeout_of_a_workflow_step_applies_to_each_item() {
     let made = definition("- { id: each, foreach: { items: rows }, workflow: other, timeout: 5s }");
     assert_eq!((made.steps[0].limit, made.block(1)[0].limit), (None, Some(Duration::from_secs(5))));
 }
@@ -138,7 +138,7 @@ fn handlers_and_compensation_need_no_names() {
 }
 
 #[test]
-fn mistakes_of_foreach() {
+fn errors_in_foreach() {
     check_steps("- { id: a, foreach: {} }", &["3:21 missing-field `foreach` needs `items`, an expression"]);
     check_steps("- { id: a, foreach: rows }", &["3:21 wrong-type `foreach` must be a map, this is a text"]);
     check_steps("- { id: a, type: foreach }", &["3:18 bad-value unknown step type `foreach`"]);
@@ -179,7 +179,7 @@ fn mistakes_of_foreach() {
 }
 
 #[test]
-fn mistakes_of_handlers_and_compensation() {
+fn errors_in_handlers_and_compensation() {
     check(
         "name: W\nsteps: [{ id: a }]\nonFailure: []\nonCancel: { run: x }\nfinally: [{ run: x, compensate: { run: y } }]",
         &[

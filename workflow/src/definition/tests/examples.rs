@@ -20,15 +20,16 @@ fn the_shipped_examples_compile() {
     assert!(seen >= 6, "only {seen} examples");
 }
 
-/// Each row of `broken`: the text to replace, its replacement, and the line and part of the message of the
-/// expected error.
+/// Each row of `broken` replaces one string in the file with another. The row also gives the line of the
+/// expected error and a part of its message.
 fn check(file: &str, broken: &[(&str, &str, u32, &str)]) {
     let text = example(file);
     for (part, replacement, line, sentence) in broken {
         assert_eq!(text.matches(part).count(), 1, "`{part}` is in {file} once");
         let errors = compile(&text.replace(part, replacement)).expect_err(replacement);
-        let told = errors.0.iter().any(|error| error.line == Some(*line) && error.message.contains(sentence));
-        assert!(told, "{file} with {replacement}:\n{}", errors.render(file));
+        let is_reported =
+            errors.0.iter().any(|error| error.line == Some(*line) && error.message.contains(sentence));
+        assert!(is_reported, "{file} with {replacement}:\n{}", errors.render(file));
     }
 }
 

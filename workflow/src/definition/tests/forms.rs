@@ -1,4 +1,4 @@
-//! The step forms that wait or call something else: what they compile to, and which mistakes are rejected.
+//! Tests of the steps that wait or make calls, such as `wait`, `approval` and `workflow`.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::{
 const SECOND: Duration = Duration::from_secs(1);
 
 fn value(json: &orc_domain::Json) -> Value {
-    serde_json::from_str(json.as_str()).expect("it is JSON")
+    serde_json::from_str(json.as_str()).expect("the value is JSON")
 }
 
 fn step(text: &str) -> StepDef {
@@ -49,7 +49,7 @@ fn waits_compile() {
 }
 
 #[test]
-fn mistakes_of_waits() {
+fn errors_in_waits() {
     check_steps(
         "- { id: a, type: wait }",
         &[
@@ -138,7 +138,7 @@ fn approvals_compile() {
 }
 
 #[test]
-fn mistakes_of_approvals() {
+fn errors_in_approvals() {
     check_steps("- { id: a, type: approval }", &["3:3 missing-field an approval step needs `approval`"]);
     check_steps("- { id: a, approval: {} }", &["3:22 missing-field `approval` needs `prompt`"]);
     check_steps(
@@ -176,7 +176,7 @@ fn child_workflows_compile() {
 }
 
 #[test]
-fn mistakes_of_child_workflows() {
+fn errors_in_child_workflows() {
     for bad in ["other@", "other@0", "other@new", "Other", "'${{ inputs.w }}'"] {
         let shown = bad.trim_matches('\'');
         check_steps(
@@ -223,7 +223,7 @@ fn state_steps_compile() {
 }
 
 #[test]
-fn mistakes_of_state_steps() {
+fn errors_in_state_steps() {
     check_steps(
         "- { id: a, state: {} }",
         &["3:19 missing-field `state` needs `set`, `get`, `delete` or `snapshot`"],
@@ -273,7 +273,7 @@ fn messages_and_events_compile() {
 }
 
 #[test]
-fn mistakes_of_messages_and_events() {
+fn errors_in_messages_and_events() {
     check_steps(
         "- { id: a, message: { type: x } }",
         &["3:21 missing-field `message` needs a `component`, or `broadcast: true`"],
@@ -304,7 +304,7 @@ fn mistakes_of_messages_and_events() {
 }
 
 #[test]
-fn requests_that_need_tls_are_warned_of() {
+fn an_https_url_causes_a_warning() {
     for http in ["'https://x.test/'", "{ url: 'https://x.test/' }"] {
         let warnings = compiled(&format!("name: W\nsteps: [{{ id: a, http: {http} }}]")).warnings;
         assert!(matches!(&*warnings, [one] if one.starts_with("/steps/0/http")), "{warnings:?}");
@@ -322,7 +322,7 @@ fn agents_compile() {
 }
 
 #[test]
-fn mistakes_of_agents() {
+fn errors_in_agents() {
     check_steps(
         "- { id: a, agent: { prompt: p, tools: [Read], outputSchema: x } }",
         &[
@@ -373,7 +373,7 @@ fn concurrency_compiles() {
 }
 
 #[test]
-fn mistakes_of_concurrency() {
+fn errors_in_concurrency() {
     check(
         "name: W\nconcurrency: { group: '${{ steps.a.outputs.x }}', limit: 0, onConflict: wait, max: 1 }\nsteps: [{ id: a }]",
         &[

@@ -1,4 +1,4 @@
-//! Tables of mistakes with their position and message, limits, and invalid inputs.
+//! Tests of the positions and messages of errors, including exceeded limits and invalid inputs.
 
 use serde_json::{Value, json};
 
@@ -42,7 +42,7 @@ fn documents_that_expand_too_much_are_rejected() {
 }
 
 #[test]
-fn mistakes_of_the_document() {
+fn errors_in_the_document() {
     check("", &["1:1 syntax the document is empty"]);
     check("- a", &["1:1 wrong-type a workflow must be a map, this is a list"]);
     check(
@@ -75,11 +75,12 @@ fn mistakes_of_the_document() {
         ("!steps.a.outputs.x", "!steps.a.outputs.x"),
     ] {
         let document = format!("name: W\nsteps:\n- id: b\n  if: {only_if}\n  run: x");
-        let error = &compile(&document).expect_err("a tag is no expression").0[0];
-        let told = format!("YAML takes `{tag}` for a tag: put the value in quotes, such as \"{tag}\"");
-        assert_eq!((error.line, &error.message), (Some(4), &told));
+        let error = &compile(&document).expect_err("a YAML tag is rejected").0[0];
+        let message = format!("YAML takes `{tag}` for a tag: put the value in quotes, such as \"{tag}\"");
+        assert_eq!((error.line, &error.message), (Some(4), &message));
     }
-    let barred = compile("name: W\nsteps:\n- id: b\n  if: !success() || x\n").expect_err("no YAML");
+    let barred =
+        compile("name: W\nsteps:\n- id: b\n  if: !success() || x\n").expect_err("the YAML is invalid");
     assert_eq!(barred.0[0].hint.as_deref(), Some("a text that begins with `!` needs quotes"), "{barred}");
     let broken = compile("name: [W\nsteps: {").expect_err("the YAML is invalid");
     assert_eq!((broken.0.len(), broken.0[0].code), (1, "syntax"));
@@ -90,7 +91,7 @@ fn mistakes_of_the_document() {
 }
 
 #[test]
-fn mistakes_of_a_step() {
+fn errors_in_a_step() {
     check_steps("- { id: a, typ: task }", &["3:12 unknown-field unknown field `typ`, did you mean `type`?"]);
     check_steps("- { id: a, type: tsk }", &["3:18 bad-value unknown step type `tsk`, did you mean `task`?"]);
     check_steps("- { id: a, cache: {} }", &["3:19 missing-field `cache` needs `key`"]);
@@ -156,7 +157,7 @@ fn mistakes_of_a_step() {
 }
 
 #[test]
-fn mistakes_of_the_graph() {
+fn errors_in_the_graph() {
     check_steps(
         "- { id: evaluate }\n- { id: deploy, needs: [evalute] }",
         &["4:25 unknown-step step `deploy` needs unknown step `evalute` (did you mean `evaluate`?)"],
@@ -187,7 +188,7 @@ fn mistakes_of_the_graph() {
 }
 
 #[test]
-fn limits_have_sentences() {
+fn exceeded_limits_are_reported() {
     let many: String = (0..1_001).map(|n| format!("- {{ id: s{n} }}\n")).collect();
     check_steps(&many, &["3:3 limit 1001 steps are more than the 1000 allowed"]);
     let deep = format!("name: W\nx: {}1{}", "[".repeat(70), "]".repeat(70));
@@ -268,9 +269,12 @@ fn inputs_are_checked_and_filled_in() {
             "input `on` must be of type boolean, not 1".to_owned(),
         ])
     );
-    assert!(schema.resolve(&json!({"version": 1_234_567})).is_err(), "a caller says what it means");
+    assert!(
+        schema.resolve(&json!({"version": 1_234_567})).is_err(),
+        "inputs from a caller are not converted"
+    );
     let free = compiled("name: W\nsteps: [{ id: a }]").inputs;
-    assert!(free.resolve(&json!({"anything": 1})).is_ok(), "no schema accepts anything");
+    assert!(free.resolve(&json!({"anything": 1})).is_ok(), "without a schema, any input is accepted");
     check(
         "name: W\ninputs: { n: { type: integer, default: x } }\nsteps: [{ id: a }]",
         &["2:40 wrong-type the default does not fit: input `n` must be of type integer, not \"x\""],

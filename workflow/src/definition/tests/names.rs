@@ -1,4 +1,4 @@
-//! The names that expressions can use at each place of a workflow.
+//! Tests of the scope of names in each part of a workflow.
 
 use orc_domain::ClusterConfig;
 
@@ -9,7 +9,7 @@ use super::{
 };
 
 #[test]
-fn a_step_names_steps_before_it() {
+fn a_step_can_refer_only_to_earlier_steps() {
     let fine = "- { id: a }\n- { id: g, parallel: [{ id: b }, { id: c, if: steps.a.outputs.x }] }\n- id: d\n  if: steps.a.outputs.x && steps.b.outputs.x && has(steps.c.outputs.x) && steps['g'].status == 'completed'";
     compiled(&workflow(fine));
     check_steps(
@@ -65,7 +65,7 @@ fn blocks_see_the_steps_around_them() {
 }
 
 #[test]
-fn declared_inputs_are_the_only_ones() {
+fn undeclared_inputs_are_rejected() {
     let with = |steps: &str| format!("name: W\ninputs: {{ epochs: integer, rate: number }}\nsteps:\n{steps}");
     compiled(&with(
         "- { id: a, config: { x: '${{ inputs.epochs + epochs }}', y: '${{ has(inputs.other) }}' } }",
@@ -138,7 +138,7 @@ fn unknown_fields_in_expressions_are_reported() {
 }
 
 #[test]
-fn entries_of_env_may_use_each_other_but_not_in_a_circle() {
+fn env_entries_may_use_each_other_without_cycles() {
     let with = |env: &str| format!("name: W\nsecrets: [KEY]\nenv: {env}\nsteps: [{{ id: a, run: x }}]");
     compiled(&with("{ URL: 'http://${{ env.HOST }}', HOST: '${{ env.NAME }}.test', NAME: x }"));
     check(
@@ -164,6 +164,6 @@ fn workflows_stored_by_earlier_releases_stay_valid() {
     let text = workflow("- { id: a, run: x }\n- { id: b, if: steps.a.output.x == env.HOST }");
     assert!(compile(&text).is_err());
     let config = ClusterConfig::default();
-    let kept = Compiler::new(&config).kept(&text).expect("the document was accepted before");
-    assert_eq!(kept.warnings.len(), 2, "{:?}", kept.warnings);
+    let stored = Compiler::new(&config).stored(&text).expect("the document was accepted before");
+    assert_eq!(stored.warnings.len(), 2, "{:?}", stored.warnings);
 }

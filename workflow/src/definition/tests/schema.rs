@@ -32,7 +32,7 @@ fn every_example_fits_the_schema() {
 }
 
 #[test]
-fn what_the_compiler_refuses_does_not_fit() {
+fn the_schema_and_the_compiler_both_reject_invalid_documents() {
     for (text, part) in [
         ("name: W\nsteps: [{ id: a, typ: task }]", "typ"),
         ("name: W\nstep: [{ id: a }]\nsteps: [{ id: a }]", "step"),
@@ -51,6 +51,6 @@ fn what_the_compiler_refuses_does_not_fit() {
     ] {
         let found = mistakes(text);
         assert!(found.iter().any(|mistake| mistake.contains(part)), "{text}: {found:?}");
-        assert!(super::compile(text).is_err(), "the compiler takes it: {text}");
+        assert!(super::compile(text).is_err(), "the compiler accepts an invalid document: {text}");
     }
 }

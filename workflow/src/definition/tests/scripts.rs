@@ -1,4 +1,4 @@
-//! Compiled scripts: the program that runs them, and that they stop at the first command that fails.
+//! Tests of how scripts are compiled, including the choice of shell and stopping at the first failed command.
 
 use orc_domain::DefinitionId;
 use serde_json::{Value, json};
@@ -64,8 +64,8 @@ fn the_first_line_names_the_program_unless_the_step_does() {
     check(&json!({"run": "#!\na"}), &json!({"script": "set -e; #!\na"}));
 }
 
-/// The identity of an older stored workflow is the hash of its text alone. Applied again, its scripts stop at
-/// the first failure, so it must get another identity.
+/// Older releases computed a definition's id from its text alone. The same text now compiles to scripts that
+/// stop at the first failure, so it must get a different id.
 #[test]
 fn a_stored_workflow_changes_when_it_is_applied_again() {
     let is_its_text = |text: &str| {
@@ -76,5 +76,5 @@ fn a_stored_workflow_changes_when_it_is_applied_again() {
     assert!(is_its_text("name: W\ntimeout: 1h\nsteps: [{ id: a }]"));
     assert!(!is_its_text("name: W\ntimeout: 1h\nsteps: [{ id: a, run: x }]"));
     assert!(!is_its_text("name: W\ntimeout: 1h\nsteps: [{ id: a }]\nfinally: [{ run: x }]"));
-    assert!(!is_its_text("name: W\nsteps: [{ id: a }]"), "the default time limit stands while a run waits");
+    assert!(!is_its_text("name: W\nsteps: [{ id: a }]"), "the default time limit excludes waiting");
 }

@@ -1,5 +1,4 @@
-//! Alternative spellings in documents: texts without quotes, merge keys, Windows line ends, and steps without
-//! a name.
+//! Tests of alternative syntax, such as unquoted strings, merge keys, Windows line endings and unnamed steps.
 
 use orc_domain::StepDef;
 use serde_json::{Value, json};
@@ -16,7 +15,7 @@ fn script(step: &StepDef) -> String {
 }
 
 #[test]
-fn a_number_without_quotes_stays_as_it_was_written_where_a_text_is_needed() {
+fn an_unquoted_number_keeps_its_spelling_in_string_fields() {
     for written in
         ["3.10", "007", "1e3", "0x1F", "0o17", "+1", ".5", "1_000", "yes", "2026-01-02", "True", "-0"]
     {
@@ -27,7 +26,7 @@ fn a_number_without_quotes_stays_as_it_was_written_where_a_text_is_needed() {
              - {{ id: b, http: {{ url: 'http://x/', headers: {{ x-api-version: {written} }}, body: {{ n: 3.10 }} }} }}\n\
              - {{ id: c, type: run, config: {{ script: x, env: {{ D: {written} }} }} }}\n"
         );
-        // The second one is compiled from the stored form of the first.
+        // The values must survive when the stored document is compiled again.
         for compiled in [compiled(&text), compiled(compiled(&text).definition.source.as_str())] {
             let steps = &compiled.definition.steps;
             assert_eq!(&*compiled.labels["release"], written);
@@ -35,7 +34,7 @@ fn a_number_without_quotes_stays_as_it_was_written_where_a_text_is_needed() {
             assert_eq!(task(&steps[0]).1["env"], json!({"A": written, "B": written, "C": written}));
             let request = task(&steps[1]).1;
             assert_eq!(request["headers"], json!({ "x-api-version": written }));
-            assert_eq!(request["body"], json!({"n": 3.1}), "data has numbers");
+            assert_eq!(request["body"], json!({"n": 3.1}), "numbers in a body stay numbers");
             assert_eq!(task(&steps[2]).1["env"]["D"], written);
         }
     }
@@ -67,7 +66,7 @@ fn a_string_input_may_have_numbers_as_default_and_choices() {
 }
 
 #[test]
-fn a_script_has_the_line_ends_of_unix() {
+fn scripts_get_unix_line_endings() {
     let document = json!({"name": "W", "steps": [
         {"id": "a", "run": "set -e\r\necho yes\r\n"},
         {"id": "b", "type": "run", "config": {"script": "one\r\ntwo"}},
@@ -120,7 +119,7 @@ fn merge_keys_bring_the_fields_of_other_maps() {
 }
 
 #[test]
-fn fields_that_begin_with_x_are_the_authors_own() {
+fn extension_fields_are_ignored() {
     let text = "name: W\nx-note: [1, 2]\ndefaults: { x-a: 1 }\n\
                 triggers: { x-b: 1, cron: { schedule: '@daily', x-c: { d: 1 } } }\n\
                 steps:\n- { id: a, x-note: hi, run: x, retry: { limit: 2, x-why: flaky }, env: { x-d: e } }\n\
@@ -132,7 +131,7 @@ fn fields_that_begin_with_x_are_the_authors_own() {
 }
 
 #[test]
-fn a_step_without_a_name_is_called_by_its_place() {
+fn an_unnamed_step_is_named_after_its_position() {
     let named = |text: &str| -> Vec<(String, String)> {
         let steps = compiled(text).definition.steps.clone();
         steps.iter().map(|step| (step.id.to_string(), step.name.to_string())).collect()
@@ -155,7 +154,7 @@ fn a_step_without_a_name_is_called_by_its_place() {
             ("step_3", "Step 3"),
             ("step_3_2", "Step 3")
         ]),
-        "ids that the author chose stay theirs"
+        "generated ids avoid explicit ids"
     );
     let text = format!(
         "{}finally: [{{ run: x }}, {{ parallel: [{{ run: y }}, {{ run: z }}] }}]",
@@ -174,7 +173,7 @@ fn a_step_without_a_name_is_called_by_its_place() {
 }
 
 #[test]
-fn a_value_that_begins_with_a_tag_is_told_to_need_quotes() {
+fn the_error_for_an_accidental_tag_suggests_quotes() {
     for value in ["!success()", "! success()", "!inputs.ready"] {
         let errors = compile(&workflow(&format!("- {{ id: a, if: {value} }}"))).expect_err(value).0;
         let message = format!("YAML takes `{value}` for a tag: put the value in quotes, such as \"{value}\"");
@@ -184,7 +183,7 @@ fn a_value_that_begins_with_a_tag_is_told_to_need_quotes() {
 }
 
 #[test]
-fn variables_that_a_shell_drops_are_warned_of() {
+fn invalid_variable_names_cause_warnings() {
     let text = "name: W\nenv: { MY-VAR: a, GOOD: b }\nsteps:\n- { id: a, run: x, env: { 1X: a, A B: b, _ok1: c } }\n";
     let warnings = compiled(text).warnings;
     let about = |name: &str, place: &str| {
@@ -198,7 +197,7 @@ fn variables_that_a_shell_drops_are_warned_of() {
 }
 
 #[test]
-fn a_title_names_what_is_known_before_the_run() {
+fn a_title_can_use_inputs_but_not_steps() {
     let with =
         |title: &str| format!("name: W\ntitle: \"{title}\"\ninputs: {{ sha: string }}\nsteps: [{{ id: a }}]");
     assert_eq!(compiled(&with("CI ${{ inputs.sha }}")).title.as_deref(), Some("CI ${{ inputs.sha }}"));

@@ -1,4 +1,4 @@
-//! `triggers` and `secrets`: what they compile to, and each mistake with its position.
+//! Tests of valid and invalid `triggers` and `secrets`.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ fn triggers_have_defaults_and_names() {
 }
 
 #[test]
-fn events_and_ends_of_runs_have_defaults_and_names() {
+fn event_and_workflow_triggers_have_defaults_and_ids() {
     let text = with(
         "triggers:\n  event:\n  - { type: eval.* }\n  \
          - { id: broken, type: workflow.failed, filter: \"trigger.event.data.workflow != 'W'\" }\n  \
@@ -78,7 +78,7 @@ fn events_and_ends_of_runs_have_defaults_and_names() {
 }
 
 #[test]
-fn mistakes_in_triggers_by_events_have_their_place() {
+fn errors_in_event_triggers_have_positions() {
     check(&with("triggers: { event: [{ id: a }] }"), &["3:21 an event trigger needs `type`, such as"]);
     check(
         &with("triggers: { event: { type: a..b } }"),
@@ -111,7 +111,7 @@ fn mistakes_in_triggers_by_events_have_their_place() {
 }
 
 #[test]
-fn mistakes_in_triggers_have_their_place() {
+fn errors_in_triggers_have_positions() {
     check(
         &with("triggers: { cron: [{ schedule: '61 * * * *' }] }"),
         &["3:32 `61 * * * *` is no cron pattern"],

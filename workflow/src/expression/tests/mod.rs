@@ -1,4 +1,5 @@
-//! A run of five steps to evaluate expressions on: prepare → train → gate → report, and an unconnected one.
+//! The run that the expression tests share. It has the chain of steps prepare → train → gate → report, and
+//! one independent step.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 mod limits;
-mod noise;
+mod random;
 mod steps;
 mod values;
 
@@ -114,7 +115,7 @@ fn run() -> Run {
     }
 }
 
-/// Evaluates an expression in a template of the step `gate`; an error yields its message.
+/// Evaluates an expression in a template of the step `gate`. Returns the value as JSON, or the error message.
 fn value_of(expression: &str) -> String {
     value_in(&run(), expression)
 }

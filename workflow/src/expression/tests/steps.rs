@@ -19,7 +19,7 @@ fn templates_keep_types_and_fill_text() {
     let mut definition = definition();
     definition.steps[usize::from(GATE)].kind = task(&config);
     let Evaluation::Proceed { config: Some(filled) } = at_step(&run(), &definition, GATE) else {
-        panic!("it proceeds")
+        panic!("the step should proceed")
     };
     let filled: Value = serde_json::from_str(filled.as_str()).expect("a config is JSON");
     let expected = json!({
@@ -46,7 +46,7 @@ fn templates_keep_types_and_fill_text() {
 }
 
 #[test]
-fn a_condition_records_what_it_was_decided_on() {
+fn a_condition_records_the_values_it_used() {
     let table: &[(&str, bool, Value)] = &[
         ("accuracy > 0.85", true, json!({ "accuracy": 0.9 })),
         ("accuracy > 0.95", false, json!({ "accuracy": 0.9 })),
@@ -70,14 +70,16 @@ fn a_condition_records_what_it_was_decided_on() {
     let mut definition = definition();
     definition.steps[usize::from(GATE)].kind =
         StepKind::Condition { expression: "rows".into(), on_false: OnFalse::Skip };
-    let Evaluation::Failed(failure) = at_step(&run(), &definition, GATE) else { panic!("5 is no boolean") };
+    let Evaluation::Failed(failure) = at_step(&run(), &definition, GATE) else {
+        panic!("5 is not a boolean")
+    };
     assert_eq!(&*failure.message, "`rows` is a number, a boolean is needed");
 }
 
 #[test]
-fn an_if_asks_how_the_needs_ended() {
-    // Status of the gate before `report`, why it was skipped, `continue_on_error`, then `success()` and
-    // `failure()`.
+fn status_functions_reflect_the_status_of_dependencies() {
+    // Each row gives the status, skip reason and `continue_on_error` of the step `gate`. The last column
+    // holds the expected values of `success()` and `failure()` in the next step.
     let table = [
         (StepStatus::Completed, None, false, (true, false)),
         (StepStatus::Skipped, Some(Skip::Chosen), false, (true, false)),
@@ -152,8 +154,8 @@ fn handling(conclusion: Conclusion) -> Option<Box<Handling>> {
 
 #[test]
 fn a_handler_knows_how_the_run_ended() {
-    // The conclusion of the run, the status of its step, why it was skipped, then `success()` and
-    // `failure()`.
+    // Each row gives the conclusion of the run, and the status and skip reason of one step. The last column
+    // holds the expected values of `success()` and `failure()`.
     let table = [
         (Conclusion::Success, StepStatus::Skipped, Some(Skip::Gated), (true, false)),
         (Conclusion::TimedOut, StepStatus::Cancelled, None, (false, true)),
@@ -185,8 +187,8 @@ fn a_handler_knows_how_the_run_ended() {
 
 #[test]
 fn a_bare_name_means_the_nearest_step_also_after_a_group() {
-    // train → (holdout | docs) → checks → gate, as a `parallel` is flattened: the group needs its members and
-    // all that they need.
+    // The graph is train → (holdout | docs) → checks → gate. As in a compiled workflow, the parallel group
+    // `checks` depends on its members and on their dependencies.
     let group = StepKind::Parallel { children: vec![1, 2] };
     let gate = StepKind::Condition { expression: "accuracy > 0.85".into(), on_false: OnFalse::Skip };
     let steps = vec![
@@ -216,11 +218,11 @@ fn a_bare_name_means_the_nearest_step_also_after_a_group() {
     assert_eq!(
         decide(json!({ "pages": 3 })),
         r#"{"accuracy":0.62}"#,
-        "not that of the step before the group"
+        "a group member shadows the step before the group"
     );
-    assert_eq!(decide(json!({ "accuracy": 0.62 })), r#"{"accuracy":0.62}"#, "both are the same");
-    let told = "`accuracy` is an output of `holdout` and of `docs`, which stand side by side: write `steps.holdout.outputs.accuracy`";
-    assert_eq!(decide(json!({ "accuracy": 0.99 })), told);
+    assert_eq!(decide(json!({ "accuracy": 0.62 })), r#"{"accuracy":0.62}"#, "equal values are not ambiguous");
+    let message = "`accuracy` is an output of `holdout` and of `docs`, which stand side by side: write `steps.holdout.outputs.accuracy`";
+    assert_eq!(decide(json!({ "accuracy": 0.99 })), message);
 }
 
 #[test]
@@ -283,7 +285,7 @@ fn entries_of_env_use_each_other_in_any_order() {
 }
 
 #[test]
-fn outputs_are_the_map_or_the_last_steps() {
+fn run_outputs_default_to_the_output_of_the_last_step() {
     let mut definition = definition();
     assert_eq!(
         at(&run(), &definition, EvalPoint::Outputs),
@@ -295,9 +297,9 @@ fn outputs_are_the_map_or_the_last_steps() {
     assert_eq!(evaluation, Evaluation::Outputs(Json::from(r#"{"best":0.9,"n":1001}"#)));
 }
 
-/// Two runs of one definition: `each` over the outputs of `first`, and the body of one item.
+/// Returns the run of one `foreach` item, its parent run, and their shared definition.
 fn nested() -> (Run, Run, Definition) {
-    let fan = StepKind::ForEach {
+    let for_each = StepKind::ForEach {
         items: "steps.prepare.outputs.files".into(),
         block: 1,
         item: "file".into(),
@@ -307,7 +309,7 @@ fn nested() -> (Run, Run, Definition) {
         fail_fast: true,
     };
     let mut definition = definition();
-    definition.steps[usize::from(GATE)].kind = fan;
+    definition.steps[usize::from(GATE)].kind = for_each;
     let config =
         json!({ "v": "${{ file }}-${{ index }}-${{ accuracy }}", "w": "${{ steps.prepare.outputs.rows }}" });
     definition.blocks = vec![vec![step("body", &[], task(&config))]];
@@ -325,7 +327,7 @@ fn nested() -> (Run, Run, Definition) {
 }
 
 #[test]
-fn a_foreach_yields_its_items_and_each_sees_what_is_around_it() {
+fn a_foreach_item_can_use_the_outputs_of_its_parent_run() {
     let (child, parent, definition) = nested();
     let items = at_step(&parent, &definition, GATE);
     assert_eq!(items, Evaluation::Items(vec![Item::new("\"a\""), Item::new("\"b\"")]));
@@ -337,7 +339,7 @@ fn a_foreach_yields_its_items_and_each_sees_what_is_around_it() {
 }
 
 #[test]
-fn items_have_keys_that_differ() {
+fn item_keys_must_be_unique() {
     let (_, parent, mut definition) = nested();
     let mut with_key = |expression: &str| {
         if let StepKind::ForEach { key, .. } = &mut definition.steps[usize::from(GATE)].kind {
@@ -403,7 +405,7 @@ fn a_wait_ends_at_a_time_written_in_any_form() {
 }
 
 #[test]
-fn a_step_that_starts_a_workflow_says_which_with_its_inputs_filled_in() {
+fn a_workflow_step_evaluates_to_a_call_with_its_inputs() {
     let (_, parent, mut definition) = nested();
     let inputs = Json::from("{\"accuracy\":\"${{ accuracy }}\"}");
     let (name, version) = (Text::from("publish"), Some(2));
@@ -415,7 +417,7 @@ fn a_step_that_starts_a_workflow_says_which_with_its_inputs_filled_in() {
 }
 
 #[test]
-fn outputs_of_a_step_are_made_of_what_it_yielded() {
+fn declared_outputs_are_computed_from_the_raw_output() {
     let (_, mut parent, mut definition) = nested();
     definition.steps[usize::from(GATE)].outputs = vec![("y".into(), "output.x + epochs".into())];
     parent.steps[usize::from(GATE)].output = Some("{\"x\":1}".into());
@@ -424,7 +426,7 @@ fn outputs_of_a_step_are_made_of_what_it_yielded() {
 }
 
 #[test]
-fn an_expression_tells_which_data_it_names() {
+fn the_paths_in_an_expression_are_collected() {
     let table: &[(&str, &[&str])] = &[
         ("steps.a.outputs.x + steps['b'].status", &["steps.a.outputs.x", "steps.b.status"]),
         ("has(inputs.x) && rows.exists(row, row.id == n)", &["inputs", "n", "rows"]),
@@ -433,20 +435,20 @@ fn an_expression_tells_which_data_it_names() {
     ];
     for (expression, expected) in table {
         let named: Vec<String> =
-            names(expression).expect("it parses").iter().map(|path| path.join(".")).collect();
+            names(expression).expect("the expression parses").iter().map(|path| path.join(".")).collect();
         assert_eq!(named, *expected, "of {expression}");
     }
 }
 
 #[test]
-fn a_step_that_waits_for_an_event_sees_it_beside_everything_else() {
+fn an_event_filter_can_use_the_event_inputs_and_steps() {
     let (run, definition) = (run(), definition());
     let event = json!({ "seq": 7, "type": "eval.done", "data": { "seed": 7, "who": "bob" } });
     let check = |source: &str| {
         awaits(&family(&run, &definition), REPORT, source, &event).map_err(|error| error.to_string())
     };
     assert_eq!(check("event.type == 'eval.done' && event.seq > 6"), Ok(true));
-    assert_eq!(check("event.data.seed == steps.prepare.outputs.seed"), Ok(true), "what came before");
+    assert_eq!(check("event.data.seed == steps.prepare.outputs.seed"), Ok(true), "earlier steps are visible");
     assert_eq!(check("event.data.who == inputs.who"), Ok(false));
     assert_eq!(check("has(event.data.none) && event.data.none == 1"), Ok(false));
     assert!(check("event.data.none == 1").is_err_and(|error| error.contains("event.data.none")));

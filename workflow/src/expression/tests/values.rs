@@ -32,7 +32,7 @@ fn names_mean_the_nearest_step_then_the_inputs() {
 }
 
 #[test]
-fn a_name_that_does_not_exist_is_an_error_that_says_what_exists() {
+fn the_error_for_an_unknown_name_lists_the_known_names() {
     let all = "accuracy, epochs, files, loss, model-name, nested, rows, seed, threshold, who";
     check_values(&[
         ("accurcy > 0.85", &format!("UNKNOWN_NAME: unknown name `accurcy`, have: {all}")),
@@ -82,7 +82,7 @@ fn whole_numbers_and_fractions_mix() {
 }
 
 #[test]
-fn division_is_exact_and_whole_where_the_result_is() {
+fn division_yields_an_integer_only_without_a_remainder() {
     check_values(&[
         ("95 / 100", "0.95"),
         ("10 / 4", "2.5"),
@@ -130,8 +130,7 @@ fn script_output_compares_as_text_and_as_its_value() {
     check_values_in(
         &written(),
         &[
-            // These lines became values of these types: changed=true, count=3, score=0.90, month=05,
-            // version=3.10.
+            // The script wrote `changed=true`, `count=3`, `score=0.90`, `month=05` and `version=3.10`.
             ("changed == 'true'", "true"),
             ("changed == true", "true"),
             ("changed != 'true'", "false"),
@@ -159,7 +158,7 @@ fn script_output_compares_as_text_and_as_its_value() {
             // Scripts that print two decimals write 9.50 and 10.00.
             ("low < high", "true"),
             ("high >= low", "true"),
-            // A version is a text, even if it looks like a number.
+            // A version is a string, even if it looks like a number.
             ("version", r#""3.10""#),
             ("version == '3.10'", "true"),
             ("version == '3.1'", "false"),

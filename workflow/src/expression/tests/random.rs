@@ -1,4 +1,4 @@
-//! Tests with random text: every text is rejected or evaluated within the limits, and quickly.
+//! Tests that the expression and cron parsers neither crash nor hang on random text.
 
 use std::time::{Duration, Instant};
 
@@ -8,10 +8,10 @@ use super::*;
 use crate::calendar::Calendar;
 
 const ROUNDS: u64 = 5_000;
-/// Generous, because the machine may be busy with other tests.
+/// The time limit is generous, because the machine may be busy with other tests.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// Builds texts of fewer than `most` pieces. The seeds are fixed, so every run tries the same texts.
+/// Calls `read` with random strings made from `pieces`. The seeds are fixed, so the test is reproducible.
 fn try_all(pieces: &[&str], most: usize, read: impl Fn(&str)) {
     let started = Instant::now();
     for round in 0..ROUNDS {
@@ -139,7 +139,7 @@ fn random_text_cannot_crash_the_cron_parser() {
 /// The corpus of `make fuzz`, which includes inputs that once caused failures.
 #[test]
 fn inputs_from_the_fuzzing_corpus_do_not_crash() {
-    let kept = |target: &str| {
+    let corpus = |target: &str| {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/");
         let files = std::fs::read_dir(format!("{folder}{target}")).expect("the corpus is there");
         let texts = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap_or_default());
@@ -147,11 +147,11 @@ fn inputs_from_the_fuzzing_corpus_do_not_crash() {
         assert!(!texts.is_empty(), "{target}");
         texts
     };
-    for text in kept("expression") {
+    for text in corpus("expression") {
         let _ = names(&text);
         let _ = check(&text).map(|()| value_of(&text));
     }
-    for text in kept("cron") {
+    for text in corpus("cron") {
         let _ = Calendar::new(&text, "Europe/Berlin").map(|calendar| calendar.after(Timestamp(u64::MAX)));
     }
 }

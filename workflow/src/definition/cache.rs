@@ -1,5 +1,4 @@
-//! A cache of compiled definitions by their text, so that starting the same workflow again does not compile
-//! it again.
+//! Caches compiled definitions by their source text, so that a workflow is not recompiled for every run.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,36 +12,37 @@ use sha2::{Digest, Sha256};
 use super::{Compiled, Compiler, DefinitionErrors};
 
 /// The maximum number of cached definitions.
-const KEPT_MAX: usize = 1_000;
+const ENTRIES_MAX: usize = 1_000;
 
 type Hash = [u8; 32];
 
-/// Valid for one cluster configuration, because its defaults are part of each definition.
+/// A cache of compiled definitions. Definitions include the cluster's defaults, so the cache is cleared when
+/// the cluster configuration changes.
 #[derive(Default)]
 pub struct Definitions {
-    kept: Mutex<Kept>,
+    cache: Mutex<Cache>,
 }
 
 #[derive(Default)]
-struct Kept {
+struct Cache {
     config: Option<Arc<ClusterConfig>>,
     by_text: HashMap<Hash, Arc<Compiled>>,
     by_age: VecDeque<Hash>,
 }
 
-impl Kept {
+impl Cache {
     /// Clears the cache when the configuration changes.
-    fn follow(&mut self, config: &Arc<ClusterConfig>) {
+    fn use_config(&mut self, config: &Arc<ClusterConfig>) {
         if !self.config.as_ref().is_some_and(|known| Arc::ptr_eq(known, config)) {
-            *self = Kept { config: Some(config.clone()), ..Kept::default() };
+            *self = Cache { config: Some(config.clone()), ..Cache::default() };
         }
     }
 
-    fn keep(&mut self, hash: Hash, compiled: Arc<Compiled>) {
+    fn insert(&mut self, hash: Hash, compiled: Arc<Compiled>) {
         if self.by_text.insert(hash, compiled).is_none() {
             self.by_age.push_back(hash);
         }
-        if self.by_age.len() > KEPT_MAX
+        if self.by_age.len() > ENTRIES_MAX
             && let Some(oldest) = self.by_age.pop_front()
         {
             self.by_text.remove(&oldest);
@@ -60,7 +60,7 @@ impl Definitions {
     /// checks.
     pub fn stored(&self, text: &str, config: &Arc<ClusterConfig>) -> Result<Arc<Compiled>, DefinitionErrors> {
         let hash = Sha256::new().chain_update("stored\0").chain_update(text).finalize();
-        self.get_or(hash.into(), config, || Compiler::new(config).kept(text))
+        self.get_or(hash.into(), config, || Compiler::new(config).stored(text))
     }
 
     fn get_or(
@@ -70,16 +70,16 @@ impl Definitions {
         compile: impl FnOnce() -> Result<Compiled, DefinitionErrors>,
     ) -> Result<Arc<Compiled>, DefinitionErrors> {
         {
-            let mut kept = self.kept.lock();
-            kept.follow(config);
-            if let Some(compiled) = kept.by_text.get(&hash) {
+            let mut cache = self.cache.lock();
+            cache.use_config(config);
+            if let Some(compiled) = cache.by_text.get(&hash) {
                 return Ok(compiled.clone());
             }
         }
         let compiled = Arc::new(compile()?);
-        let mut kept = self.kept.lock();
-        kept.follow(config);
-        kept.keep(hash, compiled.clone());
+        let mut cache = self.cache.lock();
+        cache.use_config(config);
+        cache.insert(hash, compiled.clone());
         Ok(compiled)
     }
 }
@@ -93,12 +93,12 @@ mod tests {
         let definitions = Definitions::default();
         let config = Arc::new(ClusterConfig::default());
         let text = r#"{"name":"a","steps":[{"name":"one","type":"task"}]}"#;
-        let first = definitions.get(text, &config).expect("it compiles");
-        let again = definitions.get(text, &config).expect("it compiles");
+        let first = definitions.get(text, &config).expect("the workflow compiles");
+        let again = definitions.get(text, &config).expect("the workflow compiles");
         assert!(Arc::ptr_eq(&first, &again));
         let other =
             Arc::new(ClusterConfig { step_timeout: std::time::Duration::from_secs(1), ..(*config).clone() });
-        let changed = definitions.get(text, &other).expect("it compiles");
+        let changed = definitions.get(text, &other).expect("the workflow compiles");
         assert_ne!(first.definition.id, changed.definition.id);
     }
 }

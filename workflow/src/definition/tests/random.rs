@@ -1,4 +1,4 @@
-//! Documents with random changes: each is rejected or compiles, within a time limit.
+//! Tests that the compiler neither crashes nor hangs on randomly mutated documents.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use fastrand::Rng;
 use super::*;
 
 const ROUNDS: u64 = 1_000;
-/// Generous, because other tests may keep the machine busy.
+/// The time limit is generous, because other tests may keep the machine busy.
 const WITHIN: Duration = Duration::from_secs(60);
 
 const SEEDS: [&str; 3] = [
@@ -74,13 +74,13 @@ fn exponential_aliases_are_rejected() {
 #[test]
 fn inputs_from_the_fuzzing_corpus_do_not_crash() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/");
-    let kept = |target: &str| {
+    let corpus = |target: &str| {
         let files = std::fs::read_dir(format!("{folder}{target}")).expect("the corpus is there");
         let files: Vec<_> = files.map(|file| std::fs::read(file.unwrap().path()).unwrap()).collect();
         assert!(!files.is_empty(), "{target}");
         files
     };
-    for bytes in kept("workflow") {
+    for bytes in corpus("workflow") {
         let _ = str::from_utf8(&bytes).map(compile);
     }
 }
