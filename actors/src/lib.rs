@@ -5,11 +5,11 @@
 mod component_coordinator;
 mod following;
 mod gauges;
+mod interfaces;
 mod options;
 mod orchestrator;
 mod planner;
 mod proposer;
-mod seam;
 mod state_manager;
 mod supervision;
 mod task_scheduler;
@@ -21,13 +21,13 @@ pub use component_coordinator::{
     WeakCoordinator,
 };
 pub use gauges::Totals;
+pub use interfaces::{Effects, Events, Leadership, Peers, ReplicatedState};
 pub use options::{Options, ReplyListener};
 pub use orchestrator::{
     ActorHealth, Handles, HealthHandle, HealthReport, NodeStatus, Orchestrator, StartError,
     SystemOrchestrator,
 };
 pub use proposer::{Proposer, ProposerHandle};
-pub use seam::{Effects, Events, Leadership, Peers, ReplicatedState};
 pub use state_manager::{Cut, Filter, StateManager, StateManagerHandle, SubscribeError, Subscription};
 pub use supervision::NoAnswer;
 pub use task_scheduler::TaskScheduler;

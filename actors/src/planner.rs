@@ -9,7 +9,7 @@ use tokio::sync::{broadcast::error::RecvError, watch};
 
 use orc_workflow::calendar::Calendar;
 
-use crate::{proposer::ProposerHandle, seam::ReplicatedState};
+use crate::{interfaces::ReplicatedState, proposer::ProposerHandle};
 
 /// The maximum number of schedules that are planned concurrently.
 const IN_FLIGHT_MAX: usize = 64;

@@ -15,11 +15,11 @@ use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 
 use crate::{
     Options,
-    seam::ReplicatedState,
+    interfaces::ReplicatedState,
     supervision::{Ping, Stop},
 };
 
-/// The most proposals in one call of `submit`.
+/// The maximum number of proposals in one call of `submit`.
 const BATCH_MAX: usize = 256;
 /// The suggested pause after `Overloaded`.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -84,13 +84,17 @@ impl ProposerHandle {
         }
     }
 
-    /// Retries until the command is decided. Returns none if `goes_on` returns false first, or if the node
+    /// Retries until the command is decided. Returns none if `should_retry` returns false first, or if the node
     /// shuts down.
     /// Use it only for commands that the state rejects or ignores when they are repeated.
-    pub async fn decide(&self, proposal: impl Into<Proposal>, goes_on: impl Fn() -> bool) -> Option<Outcome> {
+    pub async fn decide(
+        &self,
+        proposal: impl Into<Proposal>,
+        should_retry: impl Fn() -> bool,
+    ) -> Option<Outcome> {
         let proposal = proposal.into();
         let mut pause = Duration::from_millis(20);
-        while goes_on() {
+        while should_retry() {
             match self.propose(proposal.clone()).await {
                 Ok(outcome) => return Some(outcome),
                 Err(Unavailable::ShuttingDown) => return None,
@@ -121,11 +125,11 @@ impl ProposerHandle {
     }
 }
 
-/// What a restarted [`Proposer`] takes over. It includes the queue, so that no proposal is lost.
+/// The state that survives a restart of the [`Proposer`]. It includes the queue, so no proposal is lost.
 #[derive(Clone)]
 pub(crate) struct ProposerParts {
     queue: Arc<Mutex<mpsc::Receiver<Waiting>>>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     state: Arc<dyn ReplicatedState>,
     options: Options,
 }
@@ -143,7 +147,7 @@ pub(crate) fn proposer(
     };
     let parts = ProposerParts {
         queue: Arc::new(Mutex::new(queue)),
-        places: Arc::new(Semaphore::new(options.submits_in_flight_max)),
+        permits: Arc::new(Semaphore::new(options.submits_in_flight_max)),
         state,
         options: options.clone(),
     };
@@ -187,7 +191,7 @@ async fn submit_queued(parts: ProposerParts) {
     let mut batch = Vec::with_capacity(BATCH_MAX);
     let mut busy = false;
     loop {
-        let place = parts.places.clone().acquire_owned().await.expect("the semaphore is never closed");
+        let permit = parts.permits.clone().acquire_owned().await.expect("the semaphore is never closed");
         if queue.recv_many(&mut batch, BATCH_MAX).await == 0 {
             return;
         }
@@ -211,21 +215,21 @@ async fn submit_queued(parts: ProposerParts) {
         let mut call = parts.state.submit(proposals);
         // Polled once here, so that the calls start in the order in which they were made.
         match futures::poll!(&mut call) {
-            Poll::Ready(answers) => tell(callers, answers),
+            Poll::Ready(answers) => send_answers(callers, answers),
             Poll::Pending => {
                 let deadline = parts.options.proposal_deadline;
                 parts.options.runtime.spawn(async move {
                     if let Ok(answers) = tokio::time::timeout(deadline, call).await {
-                        tell(callers, answers);
+                        send_answers(callers, answers);
                     }
-                    drop(place);
+                    drop(permit);
                 });
             }
         }
     }
 }
 
-fn tell(callers: Vec<oneshot::Sender<Answer>>, answers: Vec<Answer>) {
+fn send_answers(callers: Vec<oneshot::Sender<Answer>>, answers: Vec<Answer>) {
     debug_assert_eq!(callers.len(), answers.len(), "one answer per proposal");
     for (caller, answer) in callers.into_iter().zip(answers) {
         // The caller may have stopped waiting.

@@ -7,7 +7,7 @@ use actix::{dev::ToEnvelope, prelude::*};
 use parking_lot::RwLock;
 use tokio::sync::Semaphore;
 
-use crate::seam::Leadership;
+use crate::interfaces::Leadership;
 
 /// Calls an actor periodically. Unlike `run_interval`, this function does not catch up on calls that were
 /// missed while the machine was suspended.

@@ -10,9 +10,9 @@ use tokio::sync::watch;
 
 use crate::{
     gauges::{Gauges, count},
+    interfaces::ReplicatedState,
     planner::Planner,
     proposer::ProposerHandle,
-    seam::ReplicatedState,
     supervision::{LeadershipChanged, Ping, Stop},
 };
 

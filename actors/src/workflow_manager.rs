@@ -13,7 +13,7 @@ use orc_domain::{
     Command, ComponentId, DefinitionId, Effect, EvalPoint, Evaluation, Failure, Json, Rules, RunId, StateKey,
     StepIx, StepKind, StepStatus, Text, Work,
 };
-use orc_workflow::expression::{Evaluated, Family, ReadKey, evaluate};
+use orc_workflow::expression::{Evaluated, ReadKey, RunAncestry, evaluate};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
@@ -23,8 +23,8 @@ use crate::{
     component_coordinator::CoordinatorHandle,
     following::{Followed, following},
     gauges::{Gauges, count},
+    interfaces::{Effects, ReplicatedState},
     proposer::ProposerHandle,
-    seam::{Effects, ReplicatedState},
     supervision::{LeadershipChanged, Ping, Stop},
 };
 
@@ -233,7 +233,7 @@ impl WorkflowManager {
 
     /// Returns a run and those of its ancestors that share its definition. Returns `None` if any of these
     /// runs has ended.
-    fn family(&self, run: RunId) -> Option<(Family, ReadKeyVersions)> {
+    fn family(&self, run: RunId) -> Option<(RunAncestry, ReadKeyVersions)> {
         let (state, read) = (self.state.clone(), ReadKeyVersions::default());
         let keys = read.clone();
         let key: ReadKey = Arc::new(move |key| {
@@ -243,12 +243,12 @@ impl WorkflowManager {
             record?.value.clone()
         });
         let definition = |id: &DefinitionId| self.state.definition(id);
-        Family::of(&run, |run| self.state.run(run), definition, key).map(|family| (family, read))
+        RunAncestry::of(&run, |run| self.state.run(run), definition, key).map(|family| (family, read))
     }
 
     fn evaluate(
         &self,
-        family: Family,
+        family: RunAncestry,
         read: ReadKeyVersions,
         point: EvalPoint,
     ) -> impl Future<Output = Evaluation> + use<> {
@@ -291,7 +291,7 @@ impl WorkflowManager {
 
 /// Whether the evaluation belongs to a `state` step. Such a step can write values that depend on the keys it
 /// has read.
-fn writes_state(family: &Family, point: EvalPoint) -> bool {
+fn writes_state(family: &RunAncestry, point: EvalPoint) -> bool {
     let EvalPoint::Step(step) = point else { return false };
     let steps = family.definition.block(family.runs[0].block);
     steps.get(usize::from(step)).is_some_and(|step| matches!(step.kind, StepKind::State { .. }))

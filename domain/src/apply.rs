@@ -262,7 +262,7 @@ fn answer(
         | Command::DeleteWorkflow { .. }
         | Command::DeleteSchedule { .. }
         | Command::PlanSchedule { .. }
-        | Command::GiveEvent { .. }
+        | Command::DeliverEvent { .. }
         | Command::DeleteSnapshot { .. }
         | Command::Message(_)
         | Command::PostEvent { .. }
@@ -270,7 +270,7 @@ fn answer(
         | Command::Report(_)
         | Command::FollowEvents { .. } => Answer::Done,
         Command::ApplyWorkflow(apply) => version(workflow_version(&apply.name)),
-        Command::KeepWorkflow { apply, .. } => {
+        Command::ApplyLabelledWorkflow { apply, .. } => {
             let is_applied = |event: &Event| matches!(event, Event::Workflow(WorkflowEvent::Applied { .. }));
             let made = state.journal.events[first..].iter().any(|recorded| is_applied(&recorded.event));
             Answer::Version { version: workflow_version(&apply.name).unwrap_or(0), made }

@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ActionName, CacheEvent, ClusterConfig, ComponentId, Conclusion, CreateRun, Decision, Definition,
-    EvalPoint, Failure, ForEachItemsKey, HeldAttempt, Item, Job, Json, KeyChange, MessageEvent, Parent,
-    Priority, RegisterComponent, Rules, RunId, RunStatus, ScheduleEvent, Session, SessionEnd, SessionId,
-    SnapshotEvent, StepIx, StepOutcome, Task, TaskId, Text, Timestamp, Token, TroubleEvent, WorkflowEvent,
+    EvalPoint, Failure, ForEachItemsKey, HealthEvent, HeldAttempt, Item, Job, Json, KeyChange, MessageEvent,
+    Parent, Priority, RegisterComponent, Rules, RunId, RunStatus, ScheduleEvent, Session, SessionEnd,
+    SessionId, SnapshotEvent, StepIx, StepOutcome, Task, TaskId, Text, Timestamp, Token, WorkflowEvent,
 };
 
 /// A recorded fact. Events are stored, so add new variants only at the end.
@@ -273,7 +273,7 @@ pub enum Event {
     RunsDeleted {
         runs: Vec<RunId>,
         /// The rows that hold the `foreach` items of these runs.
-        fans: Vec<ForEachItemsKey>,
+        foreach_items: Vec<ForEachItemsKey>,
     },
     /// Ended tasks were deleted permanently.
     TasksDeleted(Vec<TaskId>),
@@ -293,7 +293,7 @@ pub enum Event {
     Posted(Text, Json),
     Message(MessageEvent),
     /// An error, a recovery from an error, or a health check.
-    Trouble(TroubleEvent),
+    Health(HealthEvent),
     /// A newer version of the rules applies from here on.
     RulesRaised(Rules),
     /// The last attempt of a step failed, but still produced an output.
@@ -364,8 +364,8 @@ impl Event {
             | Event::HandlersDropped { run, .. }
             | Event::Emitted { run, .. } => Some(*run),
             Event::Cache(event) => Some(event.step().0),
-            Event::Trouble(TroubleEvent::Raised { concerned, .. }) => concerned.run,
-            Event::Trouble(TroubleEvent::HealthChecked(_)) => None,
+            Event::Health(HealthEvent::Raised { concerned, .. }) => concerned.run,
+            Event::Health(HealthEvent::HealthChecked(_)) => None,
             Event::TaskCreated(task) => task.id.step().map(|(run, _)| run),
             Event::DependencyCompleted { task, .. }
             | Event::TaskRequeued { task }
@@ -376,8 +376,8 @@ impl Event {
             | Event::TaskDeadLettered { task, .. }
             | Event::DeadTaskRequeued { task, .. }
             | Event::TaskPriorityChanged { task, .. }
-            | Event::Trouble(TroubleEvent::Recovered { task, .. })
-            | Event::Trouble(TroubleEvent::RecoveryFailed { task, .. }) => task.step().map(|(run, _)| run),
+            | Event::Health(HealthEvent::Recovered { task, .. })
+            | Event::Health(HealthEvent::RecoveryFailed { task, .. }) => task.step().map(|(run, _)| run),
             Event::DefinitionAdded(_)
             | Event::ComponentRegistered(_)
             | Event::ComponentConnected { .. }
@@ -457,7 +457,7 @@ impl Recorded {
             Event::Message(MessageEvent::Queued(message)) => message.payload.as_str().len(),
             Event::Message(MessageEvent::Dropped { messages, .. }) => size_of_val(&**messages),
             Event::Snapshot(SnapshotEvent::Created(snapshot)) => snapshot.metadata.as_str().len(),
-            Event::Trouble(TroubleEvent::HealthChecked(report)) => report.measured.as_str().len(),
+            Event::Health(HealthEvent::HealthChecked(report)) => report.measured.as_str().len(),
             Event::StepEnded { outcome: StepOutcome::Completed(output), .. }
             | Event::ItemEnded { outcome: StepOutcome::Completed(output), .. }
             | Event::HandlerEnded { outcome: StepOutcome::Completed(output), .. }
@@ -527,11 +527,13 @@ impl Recorded {
             | Event::EventAwaited { .. }
             | Event::Snapshot(_)
             | Event::Message(_)
-            | Event::Trouble(_)
+            | Event::Health(_)
             | Event::Workflow(_)
             | Event::Schedule(_) => 0,
             Event::DeadTasksDropped { tasks, .. } => tasks.len() * size_of::<TaskId>(),
-            Event::RunsDeleted { runs, fans } => size_of_val(&**runs) + size_of_val(&**fans),
+            Event::RunsDeleted { runs, foreach_items } => {
+                size_of_val(&**runs) + size_of_val(&**foreach_items)
+            }
             Event::TasksDeleted(tasks) => size_of_val(&**tasks),
             Event::DeadlockDetected(work) | Event::DeadlockResolved(work) => work.len(),
         };

@@ -35,7 +35,7 @@ pub use crate::event::{Event, Recorded};
 pub use crate::model::cache::{CacheEvent, CacheKey, CachedOutput};
 pub use crate::model::child::{
     CHUNK_ITEMS, Earlier, ForEachItem, ForEachItems, ForEachItemsKey, ForEachProgress, Handling, Item, Job,
-    KeptItems, Parent, Repeat, Role,
+    Parent, Repeat, ReusedItems, Role,
 };
 pub use crate::model::component::{Component, ComponentStatus, HeldAttempt, Session, SessionEnd};
 pub use crate::model::config::{ClusterConfig, ConfigError, Switches};
@@ -44,9 +44,9 @@ pub use crate::model::definition::{
 };
 pub use crate::model::evaluation::{ChildStart, ContinuedChild, Evaluation};
 pub use crate::model::following::{
-    AwaitedEvent, EventWait, Followed, Following, SkippedStartCause, SkippedStarts,
+    AwaitedEvent, EventCursor, EventWait, Following, SkippedStartCause, SkippedStarts,
 };
-pub use crate::model::health::{Concerned, HealthReport, TroubleEvent};
+pub use crate::model::health::{ErrorContext, HealthEvent, HealthReport};
 pub use crate::model::ids::{
     ActionName, BadId, BlockIx, ComponentId, DefinitionId, IdempotencyKey, Json, Labels, NodeId, Priority,
     RunId, SessionId, StateKey, StepIx, TaskId, Text, Timestamp, Token,

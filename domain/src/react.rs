@@ -164,7 +164,7 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         | Event::Snapshot(_)
         | Event::Posted(..)
         | Event::Message(_)
-        | Event::Trouble(_)
+        | Event::Health(_)
         | Event::RulesRaised(_)
         | Event::RunReturned { .. }
         | Event::ItemsCollected { .. }
@@ -281,7 +281,7 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
         | Event::Snapshot(_)
         | Event::Posted(..)
         | Event::Message(_)
-        | Event::Trouble(_)
+        | Event::Health(_)
         | Event::RulesRaised(_)
         | Event::RunReturned { .. }
         | Event::ForEachStarted { .. }

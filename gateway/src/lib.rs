@@ -29,7 +29,7 @@ use orc_actors::{CoordinatorHandle, HealthHandle, NodeStatus, ProposerHandle, St
 use orc_domain::{ComponentId, Rules, Unavailable};
 use tokio::sync::watch as tokio_watch;
 
-use crate::health::{Memory, Report, Room};
+use crate::health::{DiskSpace, Memory, Report};
 pub use crate::http::body::BodyLimits;
 #[cfg(any(test, feature = "fuzzing"))]
 pub use crate::http::json::read as read_body;
@@ -97,7 +97,7 @@ pub struct Actors {
     /// The latest health checks of this node.
     pub reports: tokio_watch::Receiver<Arc<Report>>,
     /// Free space on this node's disk.
-    pub room: tokio_watch::Receiver<Room>,
+    pub room: tokio_watch::Receiver<DiskSpace>,
     pub memory: tokio_watch::Receiver<Memory>,
     /// The newest version of the rules that this node supports.
     pub rules: Rules,
@@ -197,7 +197,7 @@ impl Gateway {
     }
 
     /// Free space on this node's disk, once the actors have started.
-    pub fn room(&self) -> Option<Room> {
+    pub fn room(&self) -> Option<DiskSpace> {
         self.actors.get().map(|actors| *actors.room.borrow())
     }
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use orc_actors::{HealthHandle, ProposerHandle};
-use orc_domain::{Command, HealthReport, Json, Text, TroubleEvent};
+use orc_domain::{Command, HealthEvent, HealthReport, Json, Text};
 use serde_json::json;
 use tokio::{
     sync::watch,
@@ -92,7 +92,7 @@ impl Monitor {
         let report = self.reports.borrow().clone();
         let measured = report.checks.iter().map(|check| (check.name.clone(), json!(check.measured)));
         let measured: serde_json::Map<String, serde_json::Value> = measured.collect();
-        let found = TroubleEvent::HealthChecked(HealthReport {
+        let found = HealthEvent::HealthChecked(HealthReport {
             node: self.cluster.node(),
             unhealthy: report.unhealthy().map(|check| Text::from(check.name.as_str())).collect(),
             measured: Json::from(serde_json::Value::Object(measured).to_string()),

@@ -56,7 +56,7 @@ pub enum Kind {
     /// The random id (incarnation) of the data folder that a log belongs to.
     Owner = 15,
     /// Items of a `foreach`.
-    ForEachProgress = 16,
+    ForEachItems = 16,
     /// A task on the dead-letter list.
     Dead = 17,
     Workflow = 18,
@@ -132,7 +132,7 @@ macro_rules! stored {
 stored! {
     LogRecord => LogRecord, VoteRow => Vote, Place => Place, Position => Position, Meta => Meta, Run => Run, Task => Task,
     Component => Component, KeyRecord => Key, VersionRecord => Version, Definition => Definition, EventRow => Events,
-    AnswerRow => Answers, Manifest => Manifest, Owner => Owner, ForEachItems => ForEachProgress, DeadTask => Dead,
+    AnswerRow => Answers, Manifest => Manifest, Owner => Owner, ForEachItems => ForEachItems, DeadTask => Dead,
     Workflow => Workflow, WorkflowVersion => WorkflowVersion, Schedule => Schedule,
     CachedOutput => Output, Snapshot => Snapshot, SavedKey => Saved, QueuedMessage => Message,
     DeadMessage => DeadMessage,

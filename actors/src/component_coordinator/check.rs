@@ -9,8 +9,8 @@ use std::{
 };
 
 use orc_domain::{
-    ClusterConfig, Command, ComponentId, Concerned, Effect, HeldAttempt, NodeId, SessionEnd, SessionId,
-    TaskId, Token, TroubleEvent,
+    ClusterConfig, Command, ComponentId, Effect, ErrorContext, HealthEvent, HeldAttempt, NodeId, SessionEnd,
+    SessionId, TaskId, Token,
 };
 
 use super::{
@@ -45,8 +45,8 @@ impl SessionRegistry {
     fn report_timeouts(&self) {
         for (component, count) in std::mem::take(&mut *self.timeouts.lock()) {
             let message = format!("component {component} did not reply in time").into();
-            let concerned = Concerned { component: Some(component), ..Concerned::default() };
-            let report = TroubleEvent::Raised { code: "COMPONENT_TIMEOUT".into(), message, concerned, count };
+            let concerned = ErrorContext { component: Some(component), ..ErrorContext::default() };
+            let report = HealthEvent::Raised { code: "COMPONENT_TIMEOUT".into(), message, concerned, count };
             let proposer = self.proposer.clone();
             self.options.runtime.spawn(async move {
                 if let Err(error) = proposer.propose(Command::Report(Box::new(report))).await {

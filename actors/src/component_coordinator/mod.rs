@@ -33,7 +33,7 @@ pub(crate) use registry::SessionRegistry;
 
 use crate::{
     following::{Followed, following},
-    seam::Effects,
+    interfaces::Effects,
     supervision::{LeadershipChanged, Ping, Stop, every},
 };
 

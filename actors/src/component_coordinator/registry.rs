@@ -26,8 +26,8 @@ use super::{
 use crate::{
     Options,
     gauges::{Gauges, count},
+    interfaces::{Peers, ReplicatedState},
     proposer::ProposerHandle,
-    seam::{Peers, ReplicatedState},
 };
 
 /// How long to wait for a scan of the state. The timeout allows for a restart of the actor that runs the

@@ -11,8 +11,8 @@ use super::SystemOrchestrator;
 use crate::{
     component_coordinator::{CoordinatorHandle, Heartbeats},
     gauges::{Gauges, Totals},
+    interfaces::{Leadership, ReplicatedState},
     proposer::ProposerHandle,
-    seam::{Leadership, ReplicatedState},
     supervision::{ActorRef, NoAnswer},
 };
 

@@ -15,7 +15,7 @@ use crate::{
     Options,
     following::{Followed, following},
     gauges::{Gauges, count},
-    seam::{Events, ReplicatedState},
+    interfaces::{Events, ReplicatedState},
     supervision::{ActorRef, NoAnswer, Ping, Stop},
 };
 use orc_workflow::pattern::Pattern;

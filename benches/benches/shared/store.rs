@@ -17,7 +17,7 @@ pub fn folder() -> TempDir {
 pub fn open(data: &Path, log_cache_bytes: usize) -> Opened {
     let options = OpenOptions {
         fatal: Arc::new(|fatal| panic!("fatal: {}", Chain(fatal))),
-        drain_interval: Duration::from_secs(3_600),
+        flush_interval: Duration::from_secs(3_600),
         log_cache_bytes,
         ..OpenOptions::new(1)
     };

@@ -16,8 +16,8 @@ use crate::{
         component::{HeldAttempt, SessionEnd},
         config::ClusterConfig,
         evaluation::Evaluation,
-        following::{Followed, SkippedStarts},
-        health::TroubleEvent,
+        following::{EventCursor, SkippedStarts},
+        health::HealthEvent,
         ids::{
             ActionName, ComponentId, IdempotencyKey, Json, Labels, NodeId, Priority, RunId, SessionId,
             StateKey, StepIx, TaskId, Text, Timestamp, Token,
@@ -264,7 +264,7 @@ pub enum Command {
     /// Deletes ended runs and tasks. The command is rejected if any of them is still live.
     DeleteEnded(DeleteEnded),
     /// Delivers an event to a step that is waiting for it.
-    GiveEvent {
+    DeliverEvent {
         run: RunId,
         step: StepIx,
         /// The sequence number of the event.
@@ -275,7 +275,7 @@ pub enum Command {
     /// Advances the leader's event cursor. All events up to `upto` have been matched against triggers and
     /// waiting steps.
     FollowEvents {
-        upto: Followed,
+        upto: EventCursor,
         /// Events that started no run, although a trigger matched.
         skipped: Vec<SkippedStarts>,
     },
@@ -295,7 +295,7 @@ pub enum Command {
         data: Json,
     },
     /// Records a health check, or an error that a node observed outside the state machine.
-    Report(Box<TroubleEvent>),
+    Report(Box<HealthEvent>),
     /// The first command of a cluster that was restored from a backup. It closes all sessions of the old
     /// cluster.
     StartFromBackup {
@@ -330,7 +330,7 @@ pub enum Command {
         output: Json,
     },
     /// Like [`Command::ApplyWorkflow`], but also stores the labels for the workflow's runs.
-    KeepWorkflow {
+    ApplyLabelledWorkflow {
         apply: Box<ApplyWorkflow>,
         labels: Labels,
     },

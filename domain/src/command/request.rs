@@ -5,7 +5,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    child::{Earlier, ForEachItemsKey, KeptItems, Parent},
+    child::{Earlier, ForEachItemsKey, Parent, ReusedItems},
     definition::{Definition, Retry},
     ids::{
         ActionName, BlockIx, ComponentId, DefinitionId, Json, Labels, Priority, RunId, StepIx, TaskId, Text,
@@ -66,7 +66,7 @@ pub struct CreateRun {
     /// The steps whose results are reused from the earlier run.
     pub carried: Vec<(StepIx, Step)>,
     /// Results of the earlier run's `foreach` items, reused for items that are still the same.
-    pub kept: Vec<KeptItems>,
+    pub kept: Vec<ReusedItems>,
     pub group: Option<Group>,
     /// The deduplication key. If a live run of the workflow has the same key, that run is returned and no new
     /// run starts.
@@ -171,7 +171,7 @@ pub enum Expect {
 pub struct DeleteEnded {
     pub runs: Vec<RunId>,
     /// Rows with the `foreach` items of these runs.
-    pub fans: Vec<ForEachItemsKey>,
+    pub foreach_items: Vec<ForEachItemsKey>,
     /// Standalone tasks.
     pub tasks: Vec<TaskId>,
 }
@@ -181,6 +181,6 @@ impl DeleteEnded {
     pub const MAX: usize = 1_000;
 
     pub fn rows(&self) -> usize {
-        self.runs.len() + self.fans.len() + self.tasks.len()
+        self.runs.len() + self.foreach_items.len() + self.tasks.len()
     }
 }

@@ -90,14 +90,16 @@ pub(super) fn cancel_all(state: &State, id: RunId, step: StepIx, reason: &Text) 
 }
 
 fn item(state: &State, run: RunId, step: StepIx, index: u32) -> Option<&ForEachItem> {
-    state.fans.get(&chunk_of(run, step, index))?.items.get(place_in_chunk(index))
+    state.foreach_items.get(&chunk_of(run, step, index))?.items.get(place_in_chunk(index))
 }
 
 /// Starts more items of a `foreach`, up to its concurrency limit. Ends the step if no item is left.
 pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
     let step = &run.steps[usize::from(place)];
-    let (StepStatus::Running, Some(progress)) = (step.status, step.fan()) else { return Vec::new() };
+    let (StepStatus::Running, Some(progress)) = (step.status, step.foreach_progress()) else {
+        return Vec::new();
+    };
     if progress.running == 0 && (step.stopping.is_some() || progress.ended == progress.total) {
         return collect(state, run, place, progress);
     }
@@ -131,7 +133,7 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
         return vec![Event::StepEnded { run: run.id, step: place, outcome: outcome.clone() }];
     }
     let items = (0..progress.total.div_ceil(CHUNK_ITEMS))
-        .filter_map(|number| state.fans.get(&chunk_of(run.id, place, number * CHUNK_ITEMS)))
+        .filter_map(|number| state.foreach_items.get(&chunk_of(run.id, place, number * CHUNK_ITEMS)))
         .flat_map(|chunk| &chunk.items);
     let mut outputs = Vec::new();
     let mut first_failure = None;
@@ -238,7 +240,7 @@ fn decided_on(state: &State, run: &Run, of: &Parent) -> Json {
 /// Applies the size limit to the output of an item, and returns the outcome to store.
 fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> StepOutcome {
     let (Some(progress), StepOutcome::Completed(mut output)) =
-        (run.steps[usize::from(step)].fan(), outcome.clone())
+        (run.steps[usize::from(step)].foreach_progress(), outcome.clone())
     else {
         return outcome;
     };

@@ -8,7 +8,7 @@ use crate::{
     decide::{Decided, run::live, step},
     event::Event,
     model::{
-        following::{Followed, SkippedStarts},
+        following::{EventCursor, SkippedStarts},
         ids::{Json, RunId, StepIx},
         run::Failure,
         step::{Step, StepOutcome, StepStatus, Work},
@@ -43,7 +43,7 @@ pub(super) fn deliver_event(
 
 /// Validates a move of the leader's event cursor and records the skipped starts. Late reports from a previous
 /// leader are ignored. The cursor itself is written by `apply`.
-pub(super) fn follow(state: &State, upto: Followed, skipped: &[SkippedStarts]) -> Decided {
+pub(super) fn follow(state: &State, upto: EventCursor, skipped: &[SkippedStarts]) -> Decided {
     if upto.seq > state.meta.seq || upto.rev > state.meta.rev {
         return Err(Rejection::Invalid("events that have not happened cannot be followed".to_string()));
     }

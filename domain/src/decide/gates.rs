@@ -59,8 +59,9 @@ impl<'a> Gates<'a> {
     /// Returns `None` if no condition was false.
     fn of(run: &'a Run, steps: &'a [StepDef]) -> Option<Self> {
         let ended = || steps.iter().zip(&run.steps);
-        let goes_to = |(def, step): (&StepDef, &Step)| def.goes_to().filter(|_| step.was_false());
-        let holds = |(def, step): (&StepDef, &Step)| def.has_gated(step) || goes_to((def, step)).is_some();
+        let goto_target = |(def, step): (&StepDef, &Step)| def.goto_target().filter(|_| step.was_false());
+        let holds =
+            |(def, step): (&StepDef, &Step)| def.has_gated(step) || goto_target((def, step)).is_some();
         if !ended().any(holds) {
             return None;
         }
@@ -71,7 +72,7 @@ impl<'a> Gates<'a> {
             }
         }
         let mut targets = vec![false; steps.len()];
-        for target in ended().filter_map(goes_to) {
+        for target in ended().filter_map(goto_target) {
             if let Some(is_target) = targets.get_mut(usize::from(target)) {
                 *is_target = true;
             }
@@ -89,7 +90,7 @@ impl<'a> Gates<'a> {
     /// crossed the target of a `goto`. From then on, conditions with a `goto` block nothing.
     fn holds(&self, need: StepIx, place: StepIx, passed: bool) -> bool {
         let (def, step) = (&self.steps[usize::from(need)], &self.run.steps[usize::from(need)]);
-        match def.goes_to().filter(|_| step.was_false()) {
+        match def.goto_target().filter(|_| step.was_false()) {
             Some(target) => !passed && !self.with_groups(place).any(|place| place == target),
             None => def.has_gated(step),
         }

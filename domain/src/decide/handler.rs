@@ -142,7 +142,7 @@ pub(super) fn next(state: &State, id: RunId) -> Vec<Event> {
     let Some(Handling { conclusion, waiting, current: None, .. }) = run.handling.as_deref() else {
         return Vec::new();
     };
-    if !run.status.is_at_work() || run.finishing {
+    if !run.status.is_executing() || run.finishing {
         return Vec::new();
     }
     let Some(job) = waiting.first() else { return vec![conclude(state, run, definition, *conclusion)] };

@@ -6,7 +6,7 @@ use alloc::{vec, vec::Vec};
 use crate::{
     event::Event,
     model::{
-        health::{Concerned, HealthReport, TroubleEvent},
+        health::{ErrorContext, HealthEvent, HealthReport},
         ids::{ComponentId, RunId, Text},
         run::Failure,
         task::Task,
@@ -14,20 +14,24 @@ use crate::{
     state::State,
 };
 
-fn raised(code: &str, message: Text, concerned: Concerned) -> Event {
-    Event::Trouble(TroubleEvent::Raised { code: code.into(), message, concerned, count: 1 })
+fn raised(code: &str, message: Text, concerned: ErrorContext) -> Event {
+    Event::Health(HealthEvent::Raised { code: code.into(), message, concerned, count: 1 })
 }
 
 pub(super) fn run_failed(run: RunId, failure: &Failure) -> Vec<Event> {
     let message = alloc::format!("{}: {}", failure.code, failure.message);
-    vec![raised("WORKFLOW_FAILED", message.into(), Concerned { run: Some(run), ..Concerned::default() })]
+    vec![raised(
+        "WORKFLOW_FAILED",
+        message.into(),
+        ErrorContext { run: Some(run), ..ErrorContext::default() },
+    )]
 }
 
 /// Reports a component that did not reconnect within its grace period.
 pub(super) fn component_not_reconnected(state: &State, id: &ComponentId) -> Vec<Event> {
     let grace = state.config().disconnect_grace.as_millis();
     let message = alloc::format!("component {id} did not come back within {grace} ms");
-    let concerned = Concerned { component: Some(id.clone()), ..Concerned::default() };
+    let concerned = ErrorContext { component: Some(id.clone()), ..ErrorContext::default() };
     vec![raised("COMPONENT_TIMEOUT", message.into(), concerned)]
 }
 
@@ -39,12 +43,12 @@ fn failures(task: &Task) -> impl DoubleEndedIterator<Item = &Failure> {
 /// Reports a task that completed after a failed attempt.
 pub(super) fn recovered(task: &Task) -> Option<Event> {
     let failure = failures(task).next_back()?.clone();
-    Some(Event::Trouble(TroubleEvent::Recovered { task: task.id, failure, attempts: task.attempts }))
+    Some(Event::Health(HealthEvent::Recovered { task: task.id, failure, attempts: task.attempts }))
 }
 
 /// Reports a task that failed permanently.
 pub(super) fn task_failed(task: &Task, failure: &Failure) -> Vec<Event> {
-    let concerned = Concerned {
+    let concerned = ErrorContext {
         run: task.id.step().map(|(run, _)| run),
         task: Some(task.id),
         component: task.assignment.as_ref().map(|assignment| assignment.component.clone()),
@@ -53,7 +57,7 @@ pub(super) fn task_failed(task: &Task, failure: &Failure) -> Vec<Event> {
     let mut events = vec![raised("TASK_FAILED", message.into(), concerned)];
     if let Some(original) = failures(task).next().cloned() {
         let (failure, attempts) = (failure.clone(), task.attempts);
-        events.push(Event::Trouble(TroubleEvent::RecoveryFailed {
+        events.push(Event::Health(HealthEvent::RecoveryFailed {
             task: task.id,
             original,
             failure,
@@ -65,12 +69,12 @@ pub(super) fn task_failed(task: &Task, failure: &Failure) -> Vec<Event> {
 
 /// Records an error or a health check that a node has reported. A health check is recorded even if its result
 /// is unchanged.
-pub(super) fn report(state: &State, report: &TroubleEvent) -> Vec<Event> {
+pub(super) fn report(state: &State, report: &HealthEvent) -> Vec<Event> {
     let wanted = match report {
-        TroubleEvent::HealthChecked(HealthReport { .. }) => state.config().switches.monitoring,
-        TroubleEvent::Raised { .. }
-        | TroubleEvent::Recovered { .. }
-        | TroubleEvent::RecoveryFailed { .. } => true,
+        HealthEvent::HealthChecked(HealthReport { .. }) => state.config().switches.monitoring,
+        HealthEvent::Raised { .. } | HealthEvent::Recovered { .. } | HealthEvent::RecoveryFailed { .. } => {
+            true
+        }
     };
-    if wanted { vec![Event::Trouble(report.clone())] } else { Vec::new() }
+    if wanted { vec![Event::Health(report.clone())] } else { Vec::new() }
 }

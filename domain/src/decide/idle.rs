@@ -20,7 +20,7 @@ pub(super) fn continue_run(state: &State, id: RunId) -> Vec<Event> {
         match run.status {
             RunStatus::Woken if run.parent.is_some() => woken.push(Event::RunContinued { run: run.id }),
             _ if run.id == id => {}
-            status if status.is_at_work() => return woken.into_iter().rev().collect(),
+            status if status.is_executing() => return woken.into_iter().rev().collect(),
             _ => break,
         }
     }

@@ -59,7 +59,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
             signal::decide_approval(state, *run, *step, &verdict)
         }
         Command::FinishMessage { run, step, reply } => signal::finish_message(state, *run, *step, reply),
-        Command::GiveEvent { run, step, seq, event } => {
+        Command::DeliverEvent { run, step, seq, event } => {
             following::deliver_event(state, *run, *step, *seq, event)
         }
         Command::FollowEvents { upto, skipped } => following::follow(state, *upto, skipped),
@@ -116,7 +116,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DropDeadTasks { which } => dead::drop_dead(state, which),
         Command::ReportStuck { found } => Ok(queue::report_stuck(state, found)),
         Command::ApplyWorkflow(apply) => workflow::apply(state, apply),
-        Command::KeepWorkflow { apply, labels } => workflow::apply_with_labels(state, apply, labels),
+        Command::ApplyLabelledWorkflow { apply, labels } => workflow::apply_with_labels(state, apply, labels),
         Command::DeleteWorkflow { name, expect } => workflow::delete(state, name, *expect),
         Command::PauseWorkflow { name } => workflow::pause(state, name),
         Command::ResumeWorkflow { name } => workflow::resume(state, name),
@@ -169,11 +169,11 @@ pub(crate) fn due(state: &State) -> Option<Vec<Event>> {
 }
 
 fn delete_ended(state: &State, delete: &DeleteEnded) -> Decided {
-    let DeleteEnded { runs, fans, tasks } = delete;
+    let DeleteEnded { runs, foreach_items, tasks } = delete;
     if delete.rows() > DeleteEnded::MAX {
         return Err(Rejection::Invalid(format!("at most {} are deleted at once", DeleteEnded::MAX)));
     }
-    let of_fans = fans.iter().map(|(run, ..)| run);
+    let of_fans = foreach_items.iter().map(|(run, ..)| run);
     if let Some(run) = runs.iter().chain(of_fans).find_map(|run| state.runs.get(run)) {
         return Err(Rejection::RunNotEnded { run: run.id, status: run.status });
     }
@@ -181,8 +181,8 @@ fn delete_ended(state: &State, delete: &DeleteEnded) -> Decided {
         return Err(Rejection::TaskNotEnded { task: task.id, status: task.status });
     }
     let mut events = Vec::new();
-    if !runs.is_empty() || !fans.is_empty() {
-        events.push(Event::RunsDeleted { runs: runs.clone(), fans: fans.clone() });
+    if !runs.is_empty() || !foreach_items.is_empty() {
+        events.push(Event::RunsDeleted { runs: runs.clone(), foreach_items: foreach_items.clone() });
     }
     if !tasks.is_empty() {
         events.push(Event::TasksDeleted(tasks.clone()));

@@ -112,7 +112,7 @@ impl StepContext<'_> {
                     let reason = || Text::from(format!("{} was skipped", name()));
                     match needed.skip {
                         Some(Skip::Chosen) => {}
-                        Some(Skip::Gated) if self.run.goes_to(self.place, steps) => {}
+                        Some(Skip::Gated) if self.run.goto_target(self.place, steps) => {}
                         Some(Skip::Gated) => verdict = worse(verdict, Needs::Gated(reason())),
                         Some(Skip::Failure) | None => verdict = worse(verdict, Needs::Failed(reason())),
                     }

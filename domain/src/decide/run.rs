@@ -154,7 +154,7 @@ pub(super) fn terminate(state: &State, id: RunId, reason: &Text) -> Decided {
         events.extend(terminate(state, child, reason)?);
     }
     for (place, step) in (0..).zip(&run.steps) {
-        if step.is_at_work() {
+        if step.is_executing() {
             let task = task::wind_down(state, TaskId::Step(id, place), reason);
             events
                 .extend(task.into_iter().filter(|event| matches!(event, Event::TaskCancelRequested { .. })));

@@ -54,7 +54,7 @@ pub(super) fn check(spec: &ScheduleSpec) -> Result<(), Rejection> {
 }
 
 pub(super) fn within_limit(count: usize) -> Result<(), Rejection> {
-    let limit = ScheduleSpec::KEPT_MAX;
+    let limit = ScheduleSpec::COUNT_MAX;
     if count > limit as usize {
         return Err(Rejection::LimitExceeded { what: Limited::Schedules, limit });
     }
@@ -95,7 +95,7 @@ pub(super) fn trigger(state: &State, id: &ScheduleId, run: RunId) -> Decided {
     if state.runs.len() >= limit as usize {
         return Err(Rejection::LimitExceeded { what: Limited::Runs, limit });
     }
-    start(state, schedule, state.meta.now, DueReason::Hand, run)
+    start(state, schedule, state.meta.now, DueReason::Manual, run)
 }
 
 /// The next occurrence, as the leader computed it.
@@ -225,7 +225,7 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
     let workflow =
         state.workflows.get(&schedule.spec.workflow).expect("a schedule is deleted with its workflow");
     // Schedule names need no JSON escaping. Times are numbers, as in the `run` variable of expressions.
-    let by_hand = turn == DueReason::Hand;
+    let by_hand = turn == DueReason::Manual;
     let trigger =
         format!(r#"{{"type":"cron","schedule":"{id}","scheduledAt":{},"manual":{by_hand}}}"#, instant.0);
     let origin = Origin {

@@ -53,7 +53,7 @@ fn start_each<'a>(steps: impl Iterator<Item = StepContext<'a>>) -> Vec<Event> {
     let (mut events, mut has_written, mut is_busy) = (Vec::new(), false, None);
     for context in steps {
         let is_busy = is_busy.get_or_insert_with(|| {
-            is_serial(context.state) && context.run.steps.iter().any(Step::is_at_work)
+            is_serial(context.state) && context.run.steps.iter().any(Step::is_executing)
         });
         let writes = matches!(context.step().kind, StepKind::State { .. });
         if !(*is_busy || writes && has_written) {
@@ -100,7 +100,7 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
     let is_group = matches!(step.kind, StepKind::Parallel { .. });
     let (why, reason) = match context.needs() {
         Needs::Open => return Vec::new(),
-        _ if step.asks_after_failure() => return vec![context.await_evaluation()],
+        _ if step.runs_after_failure() => return vec![context.await_evaluation()],
         Needs::Met if run.error.is_none() || ignores_run_failure(context) => return context.begin(),
         Needs::Met => (Skip::Failure, Text::from(RUN_FAILED)),
         Needs::Failed(reason)
@@ -183,7 +183,7 @@ fn start_or_skip(context: StepContext<'_>) -> Vec<Event> {
     let step = context.step();
     let pending = context.run.steps[usize::from(context.place)].status == StepStatus::Pending;
     let group = matches!(step.kind, StepKind::Parallel { .. });
-    if pending && !step.asks_after_failure() && !group && matches!(context.needs(), Needs::Open) {
+    if pending && !step.runs_after_failure() && !group && matches!(context.needs(), Needs::Open) {
         let reason = Text::from(RUN_FAILED);
         return vec![context.ended(StepOutcome::Skipped { why: Skip::Failure, reason })];
     }
@@ -331,7 +331,7 @@ fn outdated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Eve
     if state.rules() == Rules::V0 {
         return None;
     }
-    if !run.status.is_at_work() {
+    if !run.status.is_executing() {
         return Some(vec![Event::StepHeld { run: run.id, step: place }]);
     }
     let Evaluation::OfState { versions, .. } = evaluation else { return None };
@@ -399,7 +399,7 @@ fn evaluated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Ev
         (Evaluation::ContinuedChild(child), _) => StepInput::Child(&child.start, Some(child)),
         (Evaluation::Cacheable { key, config }, _) => StepInput::Cacheable(*key, config.as_ref()),
     };
-    if context.run.error.is_some() && !context.step().asks_after_failure() && !ignores_run_failure(context) {
+    if context.run.error.is_some() && !context.step().runs_after_failure() && !ignores_run_failure(context) {
         let reason = Text::from(RUN_FAILED);
         return Some(vec![context.ended(StepOutcome::Skipped { why: Skip::Failure, reason })]);
     }

@@ -30,8 +30,8 @@ pub(super) fn apply(state: &State, apply: &ApplyWorkflow) -> Decided {
     if definition.steps.is_empty() {
         return Err(Rejection::Invalid("a workflow needs at least one step".to_string()));
     }
-    if known.is_none() && state.workflows.len() >= Workflow::KEPT_MAX as usize {
-        return Err(Rejection::LimitExceeded { what: Limited::Workflows, limit: Workflow::KEPT_MAX });
+    if known.is_none() && state.workflows.len() >= Workflow::COUNT_MAX as usize {
+        return Err(Rejection::LimitExceeded { what: Limited::Workflows, limit: Workflow::COUNT_MAX });
     }
     let version = known.map_or(0, |known| known.version) + 1;
     if version > u64::from(Workflow::VERSIONS_MAX) {

@@ -5,8 +5,8 @@ use alloc::{boxed::Box, collections::BTreeMap, format, sync::Arc, vec::Vec};
 use crate::{
     model::{
         child::{
-            CHUNK_ITEMS, ForEachItem, ForEachItems, ForEachProgress, Handling, Item, Job, KeptItems, Parent,
-            Role, chunk_of, place_in_chunk,
+            CHUNK_ITEMS, ForEachItem, ForEachItems, ForEachProgress, Handling, Item, Job, Parent,
+            ReusedItems, Role, chunk_of, place_in_chunk,
         },
         ids::{RunId, StepIx, Text},
         run::Conclusion,
@@ -61,11 +61,11 @@ pub(super) fn foreach_started(state: &mut State, id: RunId, place: StepIx, items
     let total = u32::try_from(all.len()).expect("a foreach has at most 10,000 items");
     for (number, chunk) in (0..).zip(all.chunks(CHUNK_ITEMS as usize)) {
         let key = chunk_of(id, place, number * CHUNK_ITEMS);
-        state.fans.insert(key, ForEachItems { items: chunk.to_vec() });
+        state.foreach_items.insert(key, ForEachItems { items: chunk.to_vec() });
     }
     let progress = ForEachProgress { total, next: 0, running: 0, ended, failed: 0, bytes };
     state.set_work(id, place, Work::ForEach(progress));
-    state.change_run(id, |run| run.kept.retain(|kept: &KeptItems| kept.step != place));
+    state.change_run(id, |run| run.kept.retain(|kept: &ReusedItems| kept.step != place));
 }
 
 pub(super) fn item_ended(state: &mut State, run: RunId, step: StepIx, index: u32, outcome: &StepOutcome) {
@@ -83,7 +83,7 @@ pub(super) fn item_ended(state: &mut State, run: RunId, step: StepIx, index: u32
 /// Moves the items of an ended step to the archive.
 pub(super) fn foreach_ended(state: &mut State, run: RunId, step: StepIx, progress: ForEachProgress) {
     for number in 0..progress.total.div_ceil(CHUNK_ITEMS) {
-        state.fans.archive(&chunk_of(run, step, number * CHUNK_ITEMS));
+        state.foreach_items.archive(&chunk_of(run, step, number * CHUNK_ITEMS));
     }
 }
 
@@ -94,7 +94,7 @@ fn change_item(
     index: u32,
     change: impl FnOnce(&mut ForEachItem),
 ) {
-    state.fans.update(&chunk_of(run, step, index), |chunk| {
+    state.foreach_items.update(&chunk_of(run, step, index), |chunk| {
         if let Some(item) = chunk.items.get_mut(place_in_chunk(index)) {
             change(item);
         }

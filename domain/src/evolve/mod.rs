@@ -77,7 +77,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::StateChanged(change) => key::changed(state, change),
         Event::Snapshot(event) => key::snapshot_changed(state, event),
         Event::Message(event) => message::changed(state, event),
-        Event::Trouble(_) => {} // only for subscribers
+        Event::Health(_) => {} // only for subscribers
         Event::RulesRaised(rules) => {
             state.meta.version = rules.number();
             state.restore_indexes(); // index entries depend on the rules
@@ -134,9 +134,11 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
                 idle::wake_all(state);
             }
         }
-        Event::RunsDeleted { runs, fans } => {
+        Event::RunsDeleted { runs, foreach_items } => {
             runs.iter().for_each(|run| state.runs.forget_archived(*run));
-            fans.iter().for_each(|fan| state.fans.forget_archived(*fan));
+            foreach_items
+                .iter()
+                .for_each(|foreach_progress| state.foreach_items.forget_archived(*foreach_progress));
         }
         Event::TasksDeleted(tasks) => tasks.iter().for_each(|task| {
             state.drop_dead(task);

@@ -237,7 +237,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
     state.drop_task(&task_id);
     let Some(run) = state.runs.get(&id) else { return };
     let step = step_def(state, run, place);
-    let progress = run.steps[usize::from(place)].fan().copied();
+    let progress = run.steps[usize::from(place)].foreach_progress().copied();
     let forgiven = step.continue_on_error;
     let gates = match state.rules() {
         Rules::V0 => matches!(step.kind, StepKind::Condition { on_false: OnFalse::Skip, .. }),

@@ -67,7 +67,7 @@ fn leave(schedule: &mut Schedule, instant: Timestamp, turn: DueReason) {
     match turn {
         DueReason::Due => (schedule.after, schedule.next) = (instant, None),
         DueReason::Waited => schedule.waiting.retain(|waiting| *waiting != instant),
-        DueReason::Hand => {}
+        DueReason::Manual => {}
     }
 }
 

@@ -20,7 +20,7 @@ pub struct CachedOutput {
 
 impl CachedOutput {
     /// Maximum number of cached outputs.
-    pub const KEPT_MAX: usize = 10_000;
+    pub const COUNT_MAX: usize = 10_000;
     /// Maximum size of all cached outputs together.
     pub const BYTES_MAX: usize = 64 * 1024 * 1024;
 

@@ -87,7 +87,7 @@ pub enum Repeat {
 
 /// Results of an earlier run's `foreach` that can be reused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptItems {
+pub struct ReusedItems {
     pub step: StepIx,
     /// The index, value and output of each item.
     pub items: Vec<(u32, Item, Json)>,

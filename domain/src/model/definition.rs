@@ -198,17 +198,17 @@ impl StepDef {
     }
 
     /// Whether the step's `if` must be evaluated even after a failure.
-    pub fn asks_after_failure(&self) -> bool {
+    pub fn runs_after_failure(&self) -> bool {
         self.only_if.as_ref().is_some_and(|text| text.contains("failure()") || text.contains("always()"))
     }
 
     /// Whether this step is a condition that blocks its direct `follower` when false.
     pub fn gates(&self, follower: StepIx) -> bool {
-        matches!(self.kind, StepKind::Condition { .. }) && self.goes_to() != Some(follower)
+        matches!(self.kind, StepKind::Condition { .. }) && self.goto_target() != Some(follower)
     }
 
     /// The step at which the run continues if this condition is false.
-    pub fn goes_to(&self) -> Option<StepIx> {
+    pub fn goto_target(&self) -> Option<StepIx> {
         let StepKind::Condition { on_false: OnFalse::Goto(place), .. } = self.kind else { return None };
         Some(place)
     }

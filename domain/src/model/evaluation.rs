@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     cache::CacheKey,
-    child::{Item, KeptItems},
+    child::{Item, ReusedItems},
     definition::Definition,
     ids::{DefinitionId, Json, Labels, RunId, StateKey, StepIx, Timestamp},
     run::{Failure, Group},
@@ -79,5 +79,5 @@ pub struct ContinuedChild {
     /// The steps whose results are reused.
     pub carried: Vec<(StepIx, Step)>,
     /// The `foreach` items whose results are reused.
-    pub kept: Vec<KeptItems>,
+    pub kept: Vec<ReusedItems>,
 }

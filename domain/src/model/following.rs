@@ -12,7 +12,7 @@ use crate::model::{
 /// The leader's event cursor. Events up to this position have been matched against triggers and waiting
 /// steps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Followed {
+pub struct EventCursor {
     /// The sequence number of the last processed event, which is always the last event of its log entry.
     pub seq: u64,
     /// The log index of the last processed event.
@@ -39,9 +39,9 @@ pub struct AwaitedEvent {
 /// The leader's event cursor, and the steps that are waiting for an event.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Following {
-    pub followed: Followed,
+    pub followed: EventCursor,
     /// The latest recorded event.
-    pub last: Followed,
+    pub last: EventCursor,
     pub awaited: Vec<AwaitedEvent>,
 }
 

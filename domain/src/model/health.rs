@@ -10,7 +10,7 @@ use crate::model::{
 
 /// The run, task and component that an error refers to.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Concerned {
+pub struct ErrorContext {
     pub run: Option<RunId>,
     pub task: Option<TaskId>,
     pub component: Option<ComponentId>,
@@ -18,13 +18,13 @@ pub struct Concerned {
 
 /// An error, a recovery from an error, or a health check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TroubleEvent {
+pub enum HealthEvent {
     /// A run, task or component failed permanently.
     Raised {
         /// `WORKFLOW_FAILED`, `TASK_FAILED` or `COMPONENT_TIMEOUT`.
         code: Text,
         message: Text,
-        concerned: Concerned,
+        concerned: ErrorContext,
         /// Number of occurrences since the last report.
         count: u32,
     },

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     command::request::CreateRun,
     model::{
-        child::{Earlier, Handling, KeptItems, Parent, Role},
+        child::{Earlier, Handling, Parent, ReusedItems, Role},
         definition::{Definition, OnConflict, OnFalse, StepDef, StepKind},
         ids::{BlockIx, DefinitionId, Json, Labels, Priority, RunId, StepIx, Text, Timestamp},
         step::{Step, StepStatus},
@@ -101,7 +101,7 @@ pub struct Run {
     /// The deduplication key. While this run is live, the workflow starts no other run with the same key.
     pub dedupe: Option<Text>,
     /// Results from an earlier run, to be reused by `foreach` steps that have not started yet.
-    pub kept: Vec<KeptItems>,
+    pub kept: Vec<ReusedItems>,
     pub origin: Origin,
     /// How long the run is retained after it ends. Defaults to the cluster's setting.
     pub retention: Option<Duration>,
@@ -119,10 +119,10 @@ pub struct Group {
 
 impl Run {
     /// Whether the step at `place` is the `goto` target of a condition that was false.
-    pub fn goes_to(&self, place: StepIx, steps: &[StepDef]) -> bool {
+    pub fn goto_target(&self, place: StepIx, steps: &[StepDef]) -> bool {
         let mut defined = steps.iter().zip(&self.steps);
         defined.any(|(def, step)| {
-            def.goes_to() == Some(place) && step.status == StepStatus::Completed && step.is_false()
+            def.goto_target() == Some(place) && step.status == StepStatus::Completed && step.is_false()
         })
     }
 
@@ -278,7 +278,7 @@ impl RunStatus {
 
     /// Whether the run may execute steps and handlers. Such a run counts towards `maxConcurrentWorkflows`,
     /// unless it is a child run.
-    pub fn is_at_work(self) -> bool {
+    pub fn is_executing(self) -> bool {
         matches!(self, RunStatus::Running | RunStatus::Cancelling)
     }
 

@@ -41,7 +41,7 @@ pub struct ScheduleSpec {
 
 impl ScheduleSpec {
     /// Maximum number of schedules in a cluster.
-    pub const KEPT_MAX: u32 = 10_000;
+    pub const COUNT_MAX: u32 = 10_000;
     /// Lower bound of `catch_up`.
     pub const CATCH_UP_MIN: Duration = Duration::from_secs(10);
 
@@ -167,7 +167,7 @@ pub enum DueReason {
     /// The occurrence was queued behind a run that has now ended.
     Waited,
     /// A user triggered the schedule.
-    Hand,
+    Manual,
 }
 
 /// Why an occurrence started no run.

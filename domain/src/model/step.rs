@@ -47,12 +47,12 @@ impl Step {
     }
 
     /// Whether the step has started and has not ended.
-    pub fn is_at_work(&self) -> bool {
+    pub fn is_executing(&self) -> bool {
         matches!(self.status, StepStatus::Evaluating | StepStatus::Running | StepStatus::Waiting)
     }
 
     /// Returns the progress of a `foreach` step, once its items are known.
-    pub fn fan(&self) -> Option<&ForEachProgress> {
+    pub fn foreach_progress(&self) -> Option<&ForEachProgress> {
         match self.work.as_deref() {
             Some(Work::ForEach(progress)) => Some(progress),
             Some(

@@ -30,7 +30,7 @@ pub struct Workflow {
 
 impl Workflow {
     /// Maximum number of workflows in a cluster.
-    pub const KEPT_MAX: u32 = 10_000;
+    pub const COUNT_MAX: u32 = 10_000;
     /// Maximum number of versions of one workflow.
     pub const VERSIONS_MAX: u32 = 1_000;
 }

@@ -30,7 +30,7 @@ pub trait Listed {
     const STATUSES: &'static [&'static str];
 
     /// The name that users see.
-    fn status_word(&self) -> &'static str;
+    fn status_name(&self) -> &'static str;
     /// `None` while the row is live.
     fn ended_at(&self) -> Option<Timestamp>;
     /// Whether the row appears in listings. Child runs do not, and are found through their parents.
@@ -54,7 +54,7 @@ pub trait Listed {
 
     /// Position of the row's status in [`Listed::STATUSES`].
     fn status_number(&self) -> u8 {
-        let word = self.status_word();
+        let word = self.status_name();
         let place = Self::STATUSES.iter().position(|known| *known == word);
         place.and_then(|place| u8::try_from(place).ok()).expect("every status is in the list")
     }
@@ -81,7 +81,7 @@ impl Listed for Run {
         "timed_out",
     ];
 
-    fn status_word(&self) -> &'static str {
+    fn status_name(&self) -> &'static str {
         self.shown_status()
     }
 
@@ -110,7 +110,7 @@ impl Listed for Task {
     const STATUSES: &'static [&'static str] =
         &["blocked", "queued", "running", "retrying", "completed", "failed", "cancelled", "timed_out"];
 
-    fn status_word(&self) -> &'static str {
+    fn status_name(&self) -> &'static str {
         self.status.name()
     }
 

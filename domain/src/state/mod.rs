@@ -24,7 +24,7 @@ use crate::{
         component::Component,
         config::ClusterConfig,
         definition::Definition,
-        following::{AwaitedEvent, Followed, Following},
+        following::{AwaitedEvent, EventCursor, Following},
         ids::{
             ActionName, ComponentId, DefinitionId, RunId, StateKey, StepIx, TaskId, Text, Timestamp, Token,
         },
@@ -71,7 +71,7 @@ pub struct State {
     /// definitions.
     pub definitions: Table<DefinitionId, Definition>,
     /// The items of running `foreach` steps. They move to the archive when their step ends.
-    pub fans: Table<ForEachItemsKey, ForEachItems>,
+    pub foreach_items: Table<ForEachItemsKey, ForEachItems>,
     pub workflows: Table<WorkflowName, Workflow>,
     /// The versions of workflows. These rows exist only in the archive.
     pub workflow_versions: Table<(WorkflowName, u64), WorkflowVersion>,
@@ -109,7 +109,7 @@ pub struct Meta {
     /// The number of tasks that were evicted because the dead-letter list was full.
     pub dead_overflowed: u64,
     /// How far the leader has processed the events for triggers and waiting steps.
-    pub followed: Followed,
+    pub followed: EventCursor,
     /// Number of the last durable message.
     pub messages_sent: u64,
     /// Number of the last named snapshot.
@@ -198,7 +198,7 @@ impl State {
             Some(AwaitedEvent { run, step, wait: wait.clone() })
         };
         let awaited = self.indexes.event_waits().filter_map(awaited).collect();
-        let last = Followed { seq: self.meta.seq, rev: self.meta.rev };
+        let last = EventCursor { seq: self.meta.seq, rev: self.meta.rev };
         Following { followed: self.meta.followed, last, awaited }
     }
 
@@ -215,8 +215,8 @@ impl State {
     }
 
     /// The top-level runs that count towards `maxConcurrentWorkflows`, oldest first.
-    pub fn runs_at_work(&self) -> impl Iterator<Item = RunId> + '_ {
-        self.indexes.runs_at_work()
+    pub fn executing_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.indexes.executing_runs()
     }
 
     /// The workload of each action that has live tasks or free slots, or is paused.
@@ -245,7 +245,7 @@ impl State {
             + self.keys.waiting()
             + self.versions.waiting()
             + self.definitions.waiting()
-            + self.fans.waiting()
+            + self.foreach_items.waiting()
             + self.dead.waiting()
             + self.workflows.waiting()
             + self.workflow_versions.waiting()

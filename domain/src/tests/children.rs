@@ -3,7 +3,7 @@
 use crate::tests::*;
 
 /// A `foreach` with these steps as its body, followed by another step.
-fn fan(parallel_max: u32, fail_fast: bool, body: Vec<StepDef>) -> Definition {
+fn foreach(parallel_max: u32, fail_fast: bool, body: Vec<StepDef>) -> Definition {
     let each = each("inputs.list", parallel_max, fail_fast);
     let steps = linked(vec![step("each", &[], each), step("after", &[0], does("b"))]);
     Definition { steps, blocks: vec![linked(body)], ..(*definition(7, vec![])).clone() }
@@ -53,7 +53,7 @@ impl Cluster {
 fn items_run_in_parallel_up_to_the_limit_and_keep_their_order() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    cluster.start(1, fan(2, true, work()));
+    cluster.start(1, foreach(2, true, work()));
     cluster.give(1, 3);
     let first = cluster.children(1);
     assert_eq!(first.len(), 2, "no more than maxParallel at once");
@@ -65,7 +65,7 @@ fn items_run_in_parallel_up_to_the_limit_and_keep_their_order() {
     cluster.complete_child(next[1], "\"c\"");
     cluster.complete_child(first[0], "\"a\"");
     assert_eq!(cluster.output(1, 0), Some("[\"a\",\"b\",\"c\"]"));
-    assert!(cluster.state.fans.is_empty(), "items of an ended foreach leave memory");
+    assert!(cluster.state.foreach_items.is_empty(), "items of an ended foreach leave memory");
     cluster.complete(step_task(1, 1), "1");
     assert_eq!(cluster.run(1).status, RunStatus::Completed);
 }
@@ -74,7 +74,7 @@ fn items_run_in_parallel_up_to_the_limit_and_keep_their_order() {
 fn child_runs_do_not_copy_inputs() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    let definition = Arc::new(fan(2, true, work()));
+    let definition = Arc::new(foreach(2, true, work()));
     let origin = Origin { trigger: Some("{\"large\":1}".into()), ..Origin::default() };
     let given =
         CreateRun { inputs: "{\"large\":2}".into(), origin, ..CreateRun::new(run_id(1), definition.id) };
@@ -90,7 +90,7 @@ fn child_runs_do_not_copy_inputs() {
 fn an_empty_foreach_returns_an_empty_list() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
-    cluster.start(1, fan(2, true, work()));
+    cluster.start(1, foreach(2, true, work()));
     cluster.give(1, 0);
     assert_eq!((cluster.output(1, 0), cluster.steps(1)), (Some("[]"), vec!["completed", "running"]));
 }
@@ -99,7 +99,7 @@ fn an_empty_foreach_returns_an_empty_list() {
 fn fail_fast_cancels_the_other_items() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    cluster.start(1, fan(2, true, work()));
+    cluster.start(1, foreach(2, true, work()));
     cluster.give(1, 5);
     let items = cluster.children(1);
     cluster.fail(TaskId::Step(items[0], 0), "BROKEN");
@@ -114,7 +114,7 @@ fn fail_fast_cancels_the_other_items() {
 fn without_fail_fast_all_items_finish() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    cluster.start(1, fan(5, false, work()));
+    cluster.start(1, foreach(5, false, work()));
     cluster.give(1, 3);
     let items = cluster.children(1);
     cluster.fail(TaskId::Step(items[1], 0), "BROKEN");
@@ -130,7 +130,7 @@ fn without_fail_fast_all_items_finish() {
 fn outputs_too_large_together_fail_the_step() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    cluster.start(1, fan(5, false, work()));
+    cluster.start(1, foreach(5, false, work()));
     cluster.give(1, 3);
     let large = alloc::format!("\"{}\"", "x".repeat(100 * 1024));
     for item in cluster.children(1) {
@@ -158,11 +158,11 @@ fn reads_much(cluster: &mut Cluster) -> StepKind {
 fn large_reads_of_items_use_separate_entries_and_bounded_storage() {
     let mut cluster = Cluster::new();
     let read = reads_much(&mut cluster);
-    cluster.start(1, fan(10, false, vec![step("read", &[], read)]));
+    cluster.start(1, foreach(10, false, vec![step("read", &[], read)]));
     cluster.give(1, 40);
     assert_eq!(cluster.children(1).len(), 10, "no item ends in the log entry that started it");
     while let Some(item) = cluster.children(1).first() {
-        let kept = cluster.state.fans.iter().flat_map(|(_, chunk)| &chunk.items);
+        let kept = cluster.state.foreach_items.iter().flat_map(|(_, chunk)| &chunk.items);
         let kept = kept.filter(|item| matches!(item.outcome, Some(StepOutcome::Completed(_))));
         assert!(kept.count() <= 1, "only the first output is stored");
         cluster.evaluated(item.0.as_u128(), 0, Evaluation::Proceed { config: None });
@@ -189,7 +189,7 @@ fn the_total_output_size_of_a_run_is_limited() {
 fn a_pause_holds_items_and_a_cancel_ends_them() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 1, vec![]);
-    cluster.start(1, fan(2, true, work()));
+    cluster.start(1, foreach(2, true, work()));
     cluster.give(1, 4);
     let items = cluster.children(1);
     cluster.ok(Command::PauseRun { run: run_id(1) });
@@ -202,14 +202,18 @@ fn a_pause_holds_items_and_a_cancel_ends_them() {
     assert_eq!(cluster.run(1).status, RunStatus::Cancelling);
     cluster.pass(Duration::from_secs(10));
     assert_eq!(cluster.run(1).status, RunStatus::Cancelled);
-    assert!(cluster.state.runs.is_empty() && cluster.state.tasks.is_empty() && cluster.state.fans.is_empty());
+    assert!(
+        cluster.state.runs.is_empty()
+            && cluster.state.tasks.is_empty()
+            && cluster.state.foreach_items.is_empty()
+    );
 }
 
 #[test]
 fn a_step_that_takes_longer_than_its_limit_ends_its_children() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    let mut definition = fan(2, true, work());
+    let mut definition = foreach(2, true, work());
     definition.steps[0].limit = Some(Duration::from_secs(5));
     cluster.start(1, definition);
     cluster.give(1, 4);
@@ -224,12 +228,12 @@ fn a_step_that_takes_longer_than_its_limit_ends_its_children() {
 fn a_retry_does_not_repeat_completed_items() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    let definition = Arc::new(fan(5, true, work()));
+    let definition = Arc::new(foreach(5, true, work()));
     let kept = |index, value: &str| (index, Item::new(value), Json::from("\"kept\""));
     let create = CreateRun {
         body: Some(definition.clone()),
         earlier: Some(Earlier { run: run_id(9), how: Repeat::Retry }),
-        kept: vec![KeptItems { step: 0, items: vec![kept(0, "0"), kept(1, "another"), kept(2, "2")] }],
+        kept: vec![ReusedItems { step: 0, items: vec![kept(0, "0"), kept(1, "another"), kept(2, "2")] }],
         ..CreateRun::new(run_id(1), definition.id)
     };
     cluster.ok(Command::CreateRun(Box::new(create)));
@@ -244,12 +248,12 @@ fn a_retry_does_not_repeat_completed_items() {
 fn items_with_a_key_are_reused_in_any_position() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    let definition = Arc::new(fan(5, true, work()));
+    let definition = Arc::new(foreach(5, true, work()));
     let item = |value: &str, key: &str| Item { key: Some(key.into()), ..Item::new(value) };
     let kept = |index, key: &str| (index, item("0", key), Json::from(alloc::format!("\"old {key}\"")));
     let create = CreateRun {
         body: Some(definition.clone()),
-        kept: vec![KeptItems { step: 0, items: vec![kept(0, "a"), kept(1, "b"), kept(2, "gone")] }],
+        kept: vec![ReusedItems { step: 0, items: vec![kept(0, "a"), kept(1, "b"), kept(2, "gone")] }],
         ..CreateRun::new(run_id(1), definition.id)
     };
     cluster.ok(Command::CreateRun(Box::new(create)));
@@ -266,7 +270,7 @@ fn an_item_that_ends_with_a_group_returns_the_members_outputs() {
     cluster.connect(ANN, 10, vec![]);
     let group = StepKind::Parallel { children: vec![0, 1] };
     let body = vec![step("one", &[], does("a")), step("two", &[], does("a")), step("both", &[0, 1], group)];
-    cluster.start(1, fan(1, true, body));
+    cluster.start(1, foreach(1, true, body));
     cluster.give(1, 1);
     let item = cluster.children(1)[0];
     cluster.complete_child_step(item, 0, "1");
@@ -295,10 +299,14 @@ fn steps_carried_over_from_an_earlier_run_stay_as_they_ended() {
 fn a_termination_ends_a_run_and_its_children_in_one_entry() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    cluster.start(1, fan(2, true, work()));
+    cluster.start(1, foreach(2, true, work()));
     cluster.give(1, 4);
     cluster.ok(Command::TerminateRun { run: run_id(1), reason: "now".into() });
-    assert!(cluster.state.runs.is_empty() && cluster.state.tasks.is_empty() && cluster.state.fans.is_empty());
+    assert!(
+        cluster.state.runs.is_empty()
+            && cluster.state.tasks.is_empty()
+            && cluster.state.foreach_items.is_empty()
+    );
     assert_eq!(cluster.effects.len(), 2, "both attempts are cancelled");
     assert_eq!(cluster.run(1).error.as_ref().map(|error| &*error.code), Some("TERMINATED"));
 }
@@ -307,7 +315,7 @@ fn items_run_one_at_a_time_at_the_run_limit() {
     let mut cluster = Cluster::new();
     cluster.configure(|config| config.runs_live_max = 1);
     cluster.connect(ANN, 10, vec![]);
-    cluster.start(1, fan(3, true, work()));
+    cluster.start(1, foreach(3, true, work()));
     cluster.give(1, 4);
     for left in [2, 1, 1, 0] {
         cluster.complete_child(cluster.children(1)[0], "1");
@@ -320,12 +328,12 @@ fn items_run_one_at_a_time_at_the_run_limit() {
 fn termination_during_output_evaluation_leaks_no_items() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    let mut whole = fan(1, true, work());
+    let mut whole = foreach(1, true, work());
     whole.steps[0].outputs = vec![("y".into(), "output".into())];
     cluster.start(1, whole);
     cluster.give(1, 1);
     cluster.complete_child(cluster.children(1)[0], "1");
     assert_eq!(cluster.steps(1)[0], "evaluating");
     cluster.ok(Command::TerminateRun { run: run_id(1), reason: "now".into() });
-    assert!(cluster.state.fans.is_empty());
+    assert!(cluster.state.foreach_items.is_empty());
 }

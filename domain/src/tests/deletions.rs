@@ -5,7 +5,7 @@ use crate::tests::*;
 fn delete(runs: &[u128], tasks: &[u128]) -> Command {
     Command::DeleteEnded(DeleteEnded {
         runs: runs.iter().map(|run| run_id(*run)).collect(),
-        fans: runs.iter().map(|run| (run_id(*run), 0, 0)).collect(),
+        foreach_items: runs.iter().map(|run| (run_id(*run), 0, 0)).collect(),
         tasks: tasks.iter().map(|task| TaskId::Single(Uuid::from_u128(*task))).collect(),
     })
 }
@@ -30,7 +30,7 @@ fn ended_rows_are_deleted_from_the_archive() {
     assert_eq!(cluster.event_names(), ["RunsDeleted", "TasksDeleted"]);
     let runs = cluster.state.runs.drain();
     assert!(matches!(runs.as_slice(), [Change::Forget(run)] if *run == run_id(1)), "{runs:?}");
-    assert!(matches!(cluster.state.fans.drain().as_slice(), [Change::Forget(_)]));
+    assert!(matches!(cluster.state.foreach_items.drain().as_slice(), [Change::Forget(_)]));
     assert!(matches!(cluster.state.tasks.drain().as_slice(), [Change::Forget(_)]));
 }
 

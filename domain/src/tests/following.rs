@@ -7,7 +7,7 @@ fn awaits() -> StepKind {
 }
 
 fn give(run: u128, step: StepIx, seq: u64, event: Result<Json, Failure>) -> Command {
-    Command::GiveEvent { run: run_id(run), step, seq, event }
+    Command::DeliverEvent { run: run_id(run), step, seq, event }
 }
 
 impl Cluster {
@@ -94,19 +94,19 @@ fn the_event_cursor_only_moves_forward() {
     let mut cluster = Cluster::new();
     let (seq, rev) = (cluster.happens(), cluster.rev);
     let follow = |seq, rev, skipped: Vec<SkippedStarts>| Command::FollowEvents {
-        upto: Followed { seq, rev },
+        upto: EventCursor { seq, rev },
         skipped,
     };
     let too_far = cluster.refused(follow(seq + 1, rev, vec![]));
     assert!(matches!(too_far, Rejection::Invalid(_)), "{too_far}");
     cluster.ok(follow(seq, rev, vec![]));
-    assert_eq!(cluster.state.meta.followed, Followed { seq, rev });
+    assert_eq!(cluster.state.meta.followed, EventCursor { seq, rev });
     assert_eq!(cluster.state.meta.seq, seq, "storing the position is not an event");
     let (next, rev) = (cluster.happens(), cluster.rev);
     cluster.ok(follow(next, rev, vec![skipped(next)]));
     cluster.ok(follow(next, rev, vec![skipped(next)]));
     cluster.ok(follow(seq, 1, vec![skipped(seq)]));
-    assert_eq!(cluster.state.meta.followed, Followed { seq: next, rev });
+    assert_eq!(cluster.state.meta.followed, EventCursor { seq: next, rev });
     let told = cluster.state.journal.events.iter().filter(|recorded| {
         matches!(&recorded.event, Event::Workflow(WorkflowEvent::StartsSkipped(told)) if *told == skipped(next))
     });

@@ -5,7 +5,7 @@ use crate::tests::{
     *,
 };
 
-fn goes_to(id: &str, place: StepIx) -> StepDef {
+fn goto_target(id: &str, place: StepIx) -> StepDef {
     step(id, &[], StepKind::Condition { expression: "x".into(), on_false: OnFalse::Goto(place) })
 }
 
@@ -47,7 +47,7 @@ fn a_false_condition_does_not_block_independent_steps() {
 #[test]
 fn a_goto_leads_past_steps_that_always_run() {
     let mut steps = sequence(&["check", "deploy", "log!", "report", "close"]);
-    steps[0] = goes_to("check", 3);
+    steps[0] = goto_target("check", 3);
     for rules in [Rules::V0, Rules::LATEST] {
         let (cluster, found) = rounds(rules, steps.clone(), &["check"]);
         assert_eq!(
@@ -60,7 +60,7 @@ fn a_goto_leads_past_steps_that_always_run() {
 #[test]
 fn a_goto_does_not_unblock_dependants_of_skipped_steps() {
     let mut steps = sequence(&["check", "deploy", "report", "sum"]);
-    steps[0] = goes_to("check", 2);
+    steps[0] = goto_target("check", 2);
     steps[3].needs = vec![1, 2];
     for rules in [Rules::V0, Rules::LATEST] {
         assert_eq!(rounds(rules, steps.clone(), &["check"]).1, ["report"]);
@@ -71,7 +71,7 @@ fn a_goto_does_not_unblock_dependants_of_skipped_steps() {
 fn a_goto_to_a_group_runs_its_members() {
     let group = StepKind::Parallel { children: vec![2, 3] };
     let steps = vec![
-        goes_to("check", 4),
+        goto_target("check", 4),
         step("deploy", &[0], does("a")),
         step("mail", &[1], does("a")),
         step("chat", &[1], does("a")),

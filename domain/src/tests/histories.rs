@@ -43,7 +43,7 @@ struct Replicas {
 fn rows(state: &State) -> String {
     let tables = (state.runs.iter().collect::<Vec<_>>(), state.tasks.iter().collect::<Vec<_>>());
     let more = (state.components.iter().collect::<Vec<_>>(), state.keys.iter().collect::<Vec<_>>());
-    let fans = state.fans.iter().collect::<Vec<_>>();
+    let foreach_items = state.foreach_items.iter().collect::<Vec<_>>();
     let dead = state.dead.iter().collect::<Vec<_>>();
     let definitions = state.definitions.iter().map(|(id, _)| *id).collect::<Vec<_>>();
     let labels = state.run_labels.iter().collect::<Vec<_>>();
@@ -55,7 +55,7 @@ fn rows(state: &State) -> String {
         (state.messages.iter().collect::<Vec<_>>(), state.dead_messages.iter().collect::<Vec<_>>());
     let Meta { seq, token, paused_actions, stuck, .. } = &state.meta;
     format!(
-        "{tables:?} {more:?} {workflows:?} {fans:?} {definitions:?} {dead:?} {outputs:?} {snapshots:?} {messages:?} {seq} {token:?} {paused_actions:?} {stuck:?}"
+        "{tables:?} {more:?} {workflows:?} {foreach_items:?} {definitions:?} {dead:?} {outputs:?} {snapshots:?} {messages:?} {seq} {token:?} {paused_actions:?} {stuck:?}"
     )
 }
 
@@ -164,12 +164,12 @@ fn check_wake_ups(state: &State) {
 /// that suspended runs and their children execute nothing.
 fn check_run_slots(state: &State) {
     let goes_on = |run: &RunId| state.runs.get(run).is_some_and(|run| !run.is_winding_down());
-    assert!(state.runs_at_work().filter(goes_on).count() <= state.config().runs_active_max as usize);
+    assert!(state.executing_runs().filter(goes_on).count() <= state.config().runs_active_max as usize);
     for (id, run) in state.runs.iter().filter(|(_, run)| run.status == RunStatus::Waiting) {
         let is_busy = |step: &Step| step.status == StepStatus::Evaluating && step.output.is_none();
         assert!(!run.steps.iter().any(is_busy), "{id}: {run:?}");
         let mut children = state.indexes.children(id).filter_map(|child| state.runs.get(&child));
-        let at_work = children.find(|child| child.status.is_at_work() || child.status == RunStatus::Woken);
+        let at_work = children.find(|child| child.status.is_executing() || child.status == RunStatus::Woken);
         assert!(at_work.is_none(), "{id} waits for {at_work:?}");
     }
 }

@@ -115,7 +115,7 @@ pub(super) fn random_command(rng: &mut Rng, state: &State, next: u128) -> Comman
         })),
         21 if rng.chance(40) => Command::DeleteEnded(DeleteEnded {
             runs: vec![run_id(used_id(rng, next))],
-            fans: vec![(run_id(used_id(rng, next)), 0, 0)],
+            foreach_items: vec![(run_id(used_id(rng, next)), 0, 0)],
             tasks: vec![TaskId::Single(Uuid::from_u128(used_id(rng, next)))],
         }),
         26..=27 => random_outside(rng, state, run),
@@ -185,7 +185,7 @@ fn random_workflow(rng: &mut Rng, state: &State, next: u128) -> Command {
         0 => Command::DeleteWorkflow { name, expect: Expect::Any },
         1 => Command::PauseWorkflow { name },
         2..=3 => Command::ResumeWorkflow { name },
-        4 if state.rules() >= Rules::V1 => Command::KeepWorkflow {
+        4 if state.rules() >= Rules::V1 => Command::ApplyLabelledWorkflow {
             apply: Box::new(crate::tests::workflows::apply_workflow(name.as_str(), u128::from(rng.below(3)))),
             labels: if rng.chance(70) { Labels::from([("a".into(), "b".into())]) } else { Labels::new() },
         },

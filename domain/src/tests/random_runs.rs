@@ -207,7 +207,7 @@ pub(super) fn random_outside(rng: &mut Rng, state: &State, run: RunId) -> Comman
     if let Some(AwaitedEvent { run, step, .. }) = rng.pick(&awaited).filter(|_| rng.chance(40)) {
         let failed = || Failure::new("EXPRESSION_FAILED", "unknown name");
         let event = if rng.chance(90) { Ok("{}".into()) } else { Err(failed()) };
-        return Command::GiveEvent { run, step, seq: state.meta.seq.saturating_sub(rng.below(20)), event };
+        return Command::DeliverEvent { run, step, seq: state.meta.seq.saturating_sub(rng.below(20)), event };
     }
     match rng.pick(&approvals) {
         Some((run, step)) if rng.chance(60) => Command::DecideApproval {
@@ -245,7 +245,7 @@ pub(super) fn awaited_from_outside(state: &State) -> Option<Command> {
                 }),
                 Work::Event(wait) if wait.since < state.meta.seq => {
                     let (seq, event) = (state.meta.seq, Ok("{}".into()));
-                    Some(Command::GiveEvent { run: *id, step: place, seq, event })
+                    Some(Command::DeliverEvent { run: *id, step: place, seq, event })
                 }
                 Work::Event(_) | Work::Message(_) | Work::Child(_) | Work::ForEach(_) => None,
             }

@@ -372,7 +372,7 @@ fn only_the_latest_replacement_run_starts() {
 #[test]
 fn runs_of_a_schedule_have_the_labels_of_their_workflow() {
     let labels = |value: &str| Labels::from([("team".into(), value.into())]);
-    let keep = |content, labels| Command::KeepWorkflow {
+    let keep = |content, labels| Command::ApplyLabelledWorkflow {
         apply: Box::new(apply_workflow("deploy", content)),
         labels,
     };

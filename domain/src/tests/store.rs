@@ -12,7 +12,7 @@ pub(super) struct Store {
     components: BTreeMap<ComponentId, Arc<Component>>,
     keys: BTreeMap<StateKey, Arc<KeyRecord>>,
     definitions: BTreeMap<DefinitionId, Arc<Definition>>,
-    fans: BTreeMap<ForEachItemsKey, Arc<ForEachItems>>,
+    foreach_items: BTreeMap<ForEachItemsKey, Arc<ForEachItems>>,
     dead: BTreeMap<TaskId, Arc<DeadTask>>,
     workflows: BTreeMap<WorkflowName, Arc<Workflow>>,
     run_labels: BTreeMap<WorkflowName, Arc<RunLabels>>,
@@ -52,7 +52,7 @@ impl Store {
         write(&mut self.components, &mut state.components);
         write(&mut self.keys, &mut state.keys);
         write(&mut self.definitions, &mut state.definitions);
-        write(&mut self.fans, &mut state.fans);
+        write(&mut self.foreach_items, &mut state.foreach_items);
         write(&mut self.dead, &mut state.dead);
         state.versions.drain();
         write(&mut self.workflows, &mut state.workflows);
@@ -76,7 +76,7 @@ impl Store {
         restore(&self.components, &mut state.components);
         restore(&self.keys, &mut state.keys);
         restore(&self.definitions, &mut state.definitions);
-        restore(&self.fans, &mut state.fans);
+        restore(&self.foreach_items, &mut state.foreach_items);
         restore(&self.dead, &mut state.dead);
         restore(&self.workflows, &mut state.workflows);
         restore(&self.run_labels, &mut state.run_labels);

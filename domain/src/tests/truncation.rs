@@ -62,8 +62,9 @@ fn a_foreach_over_scripts_that_print_much_completes() {
         let mut kept = 0;
         while let Some(child) = cluster.children(1).first().copied() {
             cluster.complete_child(child, &printed(bytes));
-            let fan = cluster.state.runs.get(&run_id(1)).and_then(|run| run.steps[0].fan().copied());
-            kept = kept.max(fan.map_or(0, |fan| fan.bytes));
+            let foreach =
+                cluster.state.runs.get(&run_id(1)).and_then(|run| run.steps[0].foreach_progress().copied());
+            kept = kept.max(foreach.map_or(0, |foreach| foreach.bytes));
         }
         assert_eq!(code(&cluster), expected, "{items} items of {bytes} bytes under {rules:?}");
         assert!(kept < 1 << 20, "{kept} bytes are kept");

@@ -119,7 +119,7 @@ impl From<TransferError> for Refusal {
             TransferError::NotAVoter { node } => Refusal::new(codes::INVALID_TRANSITION, detail)
                 .hint(format!("make it a voter first: POST /api/v1/cluster/nodes/node-{node}/promote")),
             TransferError::LeadsAlready { .. } => Refusal::new(codes::INVALID_TRANSITION, detail),
-            TransferError::NobodyElse => {
+            TransferError::NoOtherVoter => {
                 Refusal::new(codes::INVALID_TRANSITION, detail).hint("add nodes: orc server --join HOST:PORT")
             }
             TransferError::Silent { .. } | TransferError::Behind { .. } => {

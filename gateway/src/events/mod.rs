@@ -23,7 +23,7 @@ use crate::{
     },
     tasks::create::PAYLOAD_MAX,
 };
-use orc_workflow::definition::own_event_type;
+use orc_workflow::definition::custom_event_type;
 
 /// The maximum number of reads from the event log for one page.
 const READ_ATTEMPTS_MAX: usize = 32;
@@ -59,7 +59,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `POST /events`: records a custom event, which may start runs.
 pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: PostEvent = call.json()?;
-    let kind = own_event_type(&body.kind).map_err(|message| Refusal::invalid("/type", message))?;
+    let kind = custom_event_type(&body.kind).map_err(|message| Refusal::invalid("/type", message))?;
     let data = body.data.as_ref().map_or("null", |data| data.get());
     if data.len() > PAYLOAD_MAX {
         let detail = format!("the data of an event has at most {PAYLOAD_MAX} bytes");

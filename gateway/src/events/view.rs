@@ -1,10 +1,10 @@
 //! The public name and data of every event. The matches are exhaustive, so a new event must be added here.
 
 use orc_domain::{
-    CacheEvent, ChangeOrigin, ClusterConfig, Concerned, CreateRun, DueReason, EvalPoint, Event, Failure,
-    KeyChange, MessageEvent, MessageId, MessagePlace, Parent, Priority, Recorded, RegisterComponent, Role,
-    RunId, RunStatus, ScheduleEvent, ScheduleId, SessionEnd, Skip, SnapshotEvent, SnapshotId, StepIx,
-    StepOutcome, Task, TaskId, Timestamp, TroubleEvent, WorkflowEvent, WorkflowName,
+    CacheEvent, ChangeOrigin, ClusterConfig, CreateRun, DueReason, ErrorContext, EvalPoint, Event, Failure,
+    HealthEvent, KeyChange, MessageEvent, MessageId, MessagePlace, Parent, Priority, Recorded,
+    RegisterComponent, Role, RunId, RunStatus, ScheduleEvent, ScheduleId, SessionEnd, Skip, SnapshotEvent,
+    SnapshotId, StepIx, StepOutcome, Task, TaskId, Timestamp, WorkflowEvent, WorkflowName,
 };
 
 use crate::{
@@ -86,7 +86,7 @@ pub fn kind(event: &Event) -> &str {
         Event::StateChanged(_) => "state.changed",
         Event::Snapshot(event) => snapshot_kind(event),
         Event::Message(event) => message_kind(event),
-        Event::Trouble(event) => trouble_kind(event),
+        Event::Health(event) => trouble_kind(event),
         Event::Configured(_) => "cluster.configured",
         Event::RulesRaised(_) => "cluster.rulesRaised",
         Event::RunsDeleted { .. } => "workflow.deleted",
@@ -180,7 +180,7 @@ fn describe(event: &Event, names: &dyn Names) -> EventContent {
         Event::StateChanged(change) => describe_change(change),
         Event::Snapshot(event) => describe_snapshot(event),
         Event::Message(event) => describe_message(event),
-        Event::Trouble(event) => describe_trouble(event, names),
+        Event::Health(event) => describe_trouble(event, names),
         Event::ForEachStarted { run, step, items } => {
             of_step(*run, *step, names).and(|data| data.with("items", items.len()))
         }
@@ -483,13 +483,13 @@ fn message_kind(event: &MessageEvent) -> &'static str {
 
 /// The type of an event about an error, a recovery or a health check. The JavaScript orchestrator API has the
 /// same names in camel case.
-fn trouble_kind(event: &TroubleEvent) -> &'static str {
+fn trouble_kind(event: &HealthEvent) -> &'static str {
     match event {
-        TroubleEvent::Raised { .. } => "error",
-        TroubleEvent::Recovered { .. } => "error.recovered",
-        TroubleEvent::RecoveryFailed { .. } => "error.recoveryFailed",
-        TroubleEvent::HealthChecked(report) if report.unhealthy.is_empty() => "health.checkPassed",
-        TroubleEvent::HealthChecked(_) => "health.checkFailed",
+        HealthEvent::Raised { .. } => "error",
+        HealthEvent::Recovered { .. } => "error.recovered",
+        HealthEvent::RecoveryFailed { .. } => "error.recoveryFailed",
+        HealthEvent::HealthChecked(report) if report.unhealthy.is_empty() => "health.checkPassed",
+        HealthEvent::HealthChecked(_) => "health.checkFailed",
     }
 }
 
@@ -558,7 +558,7 @@ fn describe_message(event: &MessageEvent) -> EventContent {
     }
 }
 
-fn of_concerned(concerned: &Concerned, names: &dyn Names) -> EventContent {
+fn of_concerned(concerned: &ErrorContext, names: &dyn Names) -> EventContent {
     let description = match (concerned.run, concerned.task, &concerned.component) {
         (_, Some(task), _) => of_task(task, names),
         (Some(run), None, _) => of_run(run, names),
@@ -568,20 +568,20 @@ fn of_concerned(concerned: &Concerned, names: &dyn Names) -> EventContent {
     description.and(|data| data.maybe("componentId", concerned.component.as_ref().map(ToString::to_string)))
 }
 
-fn describe_trouble(event: &TroubleEvent, names: &dyn Names) -> EventContent {
+fn describe_trouble(event: &HealthEvent, names: &dyn Names) -> EventContent {
     match event {
-        TroubleEvent::Raised { code, message, concerned, count } => {
+        HealthEvent::Raised { code, message, concerned, count } => {
             of_concerned(concerned, names).and(|data| {
                 // The JavaScript orchestrator API calls the id of a run `workflowId`.
                 let data = data.maybe("workflowId", concerned.run.map(|run| run.to_string()));
                 data.text("code", code).text("message", message).with("count", *count)
             })
         }
-        TroubleEvent::Recovered { task, failure, attempts } => of_task(*task, names).and(|data| {
+        HealthEvent::Recovered { task, failure, attempts } => of_task(*task, names).and(|data| {
             let data = data.text("code", &failure.code).text("message", &failure.message);
             data.with("attempts", *attempts)
         }),
-        TroubleEvent::RecoveryFailed { task, original, failure, attempts } => {
+        HealthEvent::RecoveryFailed { task, original, failure, attempts } => {
             of_task(*task, names).and(|data| {
                 let error = |failure| serde_json::to_value(crate::render::error(failure)).ok();
                 let data =
@@ -589,7 +589,7 @@ fn describe_trouble(event: &TroubleEvent, names: &dyn Names) -> EventContent {
                 data.with("attempts", *attempts)
             })
         }
-        TroubleEvent::HealthChecked(report) => of_cluster().and(|data| {
+        HealthEvent::HealthChecked(report) => of_cluster().and(|data| {
             let unhealthy: Vec<String> = report.unhealthy.iter().map(ToString::to_string).collect();
             let data = data.text("node", report.node).with("unhealthyComponents", unhealthy);
             data.carry("measured", Some(&report.measured))
@@ -616,7 +616,7 @@ pub fn component_of(event: &Event) -> Option<&orc_domain::ComponentId> {
             | MessageEvent::DeadLettered { place, .. },
         ) => Some(&place.0),
         Event::Message(MessageEvent::Queued(message)) => Some(&message.component),
-        Event::Trouble(TroubleEvent::Raised { concerned, .. }) => concerned.component.as_ref(),
+        Event::Health(HealthEvent::Raised { concerned, .. }) => concerned.component.as_ref(),
         _ => None,
     }
 }
@@ -679,7 +679,7 @@ fn describe_schedule(event: &ScheduleEvent) -> EventContent {
             data.text("instant", time(*instant)).maybe("missed", missed.as_ref().map(|missed| missed.count))
         }),
         ScheduleEvent::Fired { schedule, instant, turn, run } => of_schedule(schedule).and(|data| {
-            let data = data.text("instant", time(*instant)).with("manual", *turn == DueReason::Hand);
+            let data = data.text("instant", time(*instant)).with("manual", *turn == DueReason::Manual);
             data.text("runId", run)
         }),
         ScheduleEvent::Skipped { schedule, instant, cause, .. } => {

@@ -9,9 +9,9 @@ use orc_raft::{replica::Leadership, status::Progress};
 
 use crate::health::{
     disk::DiskProbe,
+    disk_space::Stage,
     memory::Memory,
     report::{Check, Subject},
-    room::Stage,
 };
 
 /// The maximum number of committed log entries that are not applied yet. An entry holds up to some hundred
@@ -156,7 +156,7 @@ mod tests {
     use orc_domain::NodeId;
 
     use super::{
-        super::room::{Room, RoomLimits},
+        super::disk_space::{DiskLimits, DiskSpace},
         *,
     };
 
@@ -194,7 +194,7 @@ mod tests {
     fn a_healthy_disk_is_fast_and_has_free_space() {
         let probed = |sync, room| DiskProbe { sync, room };
         let room =
-            |free| Ok(Room::new(free, 1 << 40, RoomLimits { low_percent: 0, ..RoomLimits::default() }));
+            |free| Ok(DiskSpace::new(free, 1 << 40, DiskLimits { low_percent: 0, ..DiskLimits::default() }));
         let broken = || Error::other("broken");
         let good = probed(Ok(SECOND), room(512 << 20));
         check(&disk_latency(&good, SECOND), true, Some(1_000_000), "1.0s");

@@ -10,7 +10,7 @@ use std::{
 
 use tokio::sync::Semaphore;
 
-use crate::health::room::{Room, RoomLimits};
+use crate::health::disk_space::{DiskLimits, DiskSpace};
 
 /// The size of the file that a probe writes, in bytes. Each probe overwrites the file, so it does not grow.
 const PROBE_BYTES: usize = 4_096;
@@ -21,7 +21,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct Disk {
     folder: PathBuf,
-    limits: RoomLimits,
+    limits: DiskLimits,
     /// Has a single permit, which each probe holds until it is done. So while a probe hangs, no second one
     /// starts.
     place: Arc<Semaphore>,
@@ -31,11 +31,11 @@ pub struct Disk {
 pub struct DiskProbe {
     /// How long it took to write a small file and sync it.
     pub sync: Result<Duration>,
-    pub room: Result<Room>,
+    pub room: Result<DiskSpace>,
 }
 
 impl Disk {
-    pub fn new(folder: PathBuf, limits: RoomLimits) -> Disk {
+    pub fn new(folder: PathBuf, limits: DiskLimits) -> Disk {
         Disk { folder, limits, place: Arc::new(Semaphore::new(1)) }
     }
 
@@ -44,7 +44,7 @@ impl Disk {
         let Ok(place) = self.place.clone().try_acquire_owned() else { return hangs() };
         let (folder, limits) = (self.folder.clone(), self.limits);
         let probing = orc_runtime::blocking(move || {
-            let probed = DiskProbe { sync: write(&folder), room: Room::look(&folder, limits) };
+            let probed = DiskProbe { sync: write(&folder), room: DiskSpace::measure(&folder, limits) };
             drop(place);
             probed
         });
@@ -77,7 +77,7 @@ mod tests {
     #[tokio::test]
     async fn a_probe_writes_one_small_file_and_measures() {
         let folder = tempfile::tempdir().expect("a folder");
-        let disk = Disk::new(folder.path().to_owned(), RoomLimits::default());
+        let disk = Disk::new(folder.path().to_owned(), DiskLimits::default());
         for _ in 0..3 {
             let probed = disk.probe().await;
             assert!(probed.sync.is_ok_and(|took| took > Duration::ZERO));
@@ -89,7 +89,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_probe_reports_failures_and_does_not_wait_for_another_probe() {
-        let disk = Disk::new(PathBuf::from("/dev/null/nowhere"), RoomLimits::default());
+        let disk = Disk::new(PathBuf::from("/dev/null/nowhere"), DiskLimits::default());
         let probed = disk.probe().await;
         assert!(probed.sync.is_err() && probed.room.is_err());
         let _held = disk.place.clone().acquire_owned().await.expect("the semaphore is never closed");

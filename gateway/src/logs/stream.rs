@@ -118,7 +118,7 @@ impl Follower {
         }
         loop {
             // Subscribe first, in case the run or task ends right after the check.
-            let end = self.gateway.waiters.listen(self.log.subject).heard();
+            let end = self.gateway.waiters.listen(self.log.subject).ended();
             let Ok(ended) = self.gateway.log_has_ended(&self.log).await else { return StreamEnd };
             if let Err(over) = self.catch_up(ended).await {
                 return over;

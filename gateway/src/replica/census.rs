@@ -62,7 +62,7 @@ pub struct Census {
     /// Some of the running tasks.
     pub tasks_running: Vec<TaskId>,
     /// Some of the runs that count against `maxConcurrentWorkflows`.
-    pub runs_at_work: Vec<RunId>,
+    pub executing_runs: Vec<RunId>,
     /// Actions whose tasks are not assigned.
     pub paused_actions: Arc<BTreeSet<ActionName>>,
     /// The runs and tasks that were reported as deadlocked.
@@ -84,7 +84,7 @@ impl Census {
         Census {
             counts: state.counts(),
             tasks_running: running.values().flatten().take(HOLDERS_MAX).copied().collect(),
-            runs_at_work: state.runs_at_work().take(HOLDERS_MAX).collect(),
+            executing_runs: state.executing_runs().take(HOLDERS_MAX).collect(),
             paused_actions: state.meta.paused_actions.clone(),
             stuck: state.meta.stuck.clone(),
             dead_overflowed: state.meta.dead_overflowed,

@@ -250,8 +250,11 @@ impl Cluster {
     }
 
     /// Looks up a live or archived row of `foreach` items.
-    pub async fn find_fan(&self, key: ForEachItemsKey) -> Result<Option<Arc<ForEachItems>>, ReadError> {
-        self.reader().find_fan(key).await
+    pub async fn find_foreach_items(
+        &self,
+        key: ForEachItemsKey,
+    ) -> Result<Option<Arc<ForEachItems>>, ReadError> {
+        self.reader().find_foreach_items(key).await
     }
 
     /// Lists the steps that are waiting for an approval, sorted by run and starting at `from`.
@@ -427,7 +430,7 @@ impl Cluster {
         }
         for key in item_row_keys(run) {
             let (_, step, number) = key;
-            let Some(chunk) = self.find_fan(key).await? else { continue };
+            let Some(chunk) = self.find_foreach_items(key).await? else { continue };
             let items = (u32::from(number) * CHUNK_ITEMS..).zip(&chunk.items);
             let started = items.filter_map(|(index, item)| Some((index, item.run?)));
             children.extend(started.map(|(index, child)| (child, Role::Item { step, index })));
@@ -446,9 +449,9 @@ impl Cluster {
         for _ in 0..ORIGINS_MAX {
             let at = earlier_one.as_deref().unwrap_or(run);
             let work = at.steps.get(usize::from(step_index)).and_then(|step| step.work.as_deref());
-            let Some(Work::ForEach(fan)) = work else { return Ok(None) };
-            if fan.total == 0 || self.chunk(at.id, step_index, 0).await?.is_some() {
-                return Ok(Some((at.id, fan.total)));
+            let Some(Work::ForEach(foreach_progress)) = work else { return Ok(None) };
+            if foreach_progress.total == 0 || self.chunk(at.id, step_index, 0).await?.is_some() {
+                return Ok(Some((at.id, foreach_progress.total)));
             }
             let Some(earlier) = at.earlier else { return Ok(None) };
             let Some(earlier) = self.find_run(earlier.run).await? else { return Ok(None) };
@@ -465,7 +468,7 @@ impl Cluster {
         number: u32,
     ) -> Result<Option<Arc<ForEachItems>>, ReadError> {
         let Ok(number) = u16::try_from(number) else { return Ok(None) };
-        self.find_fan((run, step_index, number)).await
+        self.find_foreach_items((run, step_index, number)).await
     }
 
     /// Builds the commands that delete ended runs with their child runs and items. The commands must be
@@ -491,7 +494,7 @@ impl Cluster {
             for row in rows {
                 match row {
                     RowToDelete::Run(run) => command.runs.push(*run),
-                    RowToDelete::ForEach(fan) => command.fans.push(*fan),
+                    RowToDelete::ForEach(foreach_progress) => command.foreach_items.push(*foreach_progress),
                 }
             }
             commands.push(command);
@@ -503,7 +506,11 @@ impl Cluster {
 /// The keys of all rows that store `foreach` items of this run.
 fn item_row_keys(run: &Run) -> impl Iterator<Item = ForEachItemsKey> {
     (0..).zip(&run.steps).flat_map(move |(step, state)| {
-        let total = if let Some(Work::ForEach(fan)) = state.work.as_deref() { fan.total } else { 0 };
+        let total = if let Some(Work::ForEach(foreach_progress)) = state.work.as_deref() {
+            foreach_progress.total
+        } else {
+            0
+        };
         let rows = u16::try_from(total.div_ceil(CHUNK_ITEMS)).unwrap_or(u16::MAX);
         (0..rows).map(move |number| (run.id, step, number))
     })

@@ -208,7 +208,7 @@ impl Gateway {
             }
             let waits = async {
                 tokio::select! {
-                    () = woken.heard() => true,
+                    () = woken.ended() => true,
                     () = &mut draining => false,
                 }
             };
@@ -237,8 +237,8 @@ impl Gateway {
         async move {
             let mut waits = false;
             for (step_index, step) in (0..).zip(&run.steps) {
-                let is_at_work = matches!(step.status, StepStatus::Running | StepStatus::Evaluating);
-                if run.status != RunStatus::Running || !(is_at_work || step.status == StepStatus::Waiting) {
+                let is_executing = matches!(step.status, StepStatus::Running | StepStatus::Evaluating);
+                if run.status != RunStatus::Running || !(is_executing || step.status == StepStatus::Waiting) {
                     continue;
                 }
                 waits = match step.work.as_deref() {

@@ -2,7 +2,7 @@
 
 use orc_api::codes;
 use orc_domain::{
-    CHUNK_ITEMS, ChildStart, Conclusion, ContinuedChild, ForEachItem, Item, Json, KeptItems, Run, RunId,
+    CHUNK_ITEMS, ChildStart, Conclusion, ContinuedChild, ForEachItem, Item, Json, ReusedItems, Run, RunId,
     Step, StepDef, StepIx, StepKind, Work, shorten_printed,
 };
 
@@ -24,7 +24,7 @@ pub struct Progress {
     pub carried: Vec<(StepIx, Step)>,
     /// The completed items of the steps that run again. An entry without items marks a `workflow` step that
     /// continues its earlier child run.
-    pub kept: Vec<KeptItems>,
+    pub kept: Vec<ReusedItems>,
 }
 
 impl Progress {
@@ -45,10 +45,10 @@ impl Progress {
                 continue;
             }
             if matches!(step.kind, StepKind::Workflow { detach: false, .. }) {
-                progress.kept.push(KeptItems { step: step_index, items: Vec::new() });
+                progress.kept.push(ReusedItems { step: step_index, items: Vec::new() });
             } else if matches!(step.kind, StepKind::ForEach { .. }) {
                 let items = completed_items(cluster, run, step_index, start).await?;
-                progress.kept.extend((!items.is_empty()).then_some(KeptItems { step: step_index, items }));
+                progress.kept.extend((!items.is_empty()).then_some(ReusedItems { step: step_index, items }));
                 progress.fit()?;
             }
         }
@@ -131,7 +131,8 @@ async fn reopen_gated_items(cluster: &Cluster, items: &mut [ForEachItem]) -> Res
 /// Fails if the child's results cannot be read or do not fit into a log entry.
 pub async fn continued_call(
     cluster: &Cluster,
-    (run, step_index): (RunId, StepIx),
+    run: RunId,
+    step_index: StepIx,
     start: &ChildStart,
 ) -> Result<Option<ContinuedChild>, Refusal> {
     let Some(run) = cluster.find_run(run).await? else { return Ok(None) };

@@ -50,7 +50,7 @@ impl Waiters {
     }
 
     /// Wakes the calls that wait for the run or task that ended with this event.
-    pub fn tell(&self, event: &Event) {
+    pub fn notify(&self, event: &Event) {
         if let Some(run) = event.ended_run() {
             self.wake(Subject::Run(run));
         }
@@ -62,7 +62,7 @@ impl Waiters {
 
 impl EndWaiter {
     /// Waits until the state should be read again.
-    pub async fn heard(mut self) {
+    pub async fn ended(mut self) {
         if let Some(receiver) = &mut self.receiver {
             // Nothing is sent; the wait ends when the sender is dropped.
             let _ = receiver.changed().await;
@@ -87,7 +87,7 @@ pub async fn follow(gateway: Arc<Gateway>, mut events: broadcast::Receiver<Arc<[
             Ok(batch) if batch.is_empty() => gateway.waiters.wake_all(),
             Ok(batch) => {
                 for recorded in batch.iter() {
-                    gateway.waiters.tell(&recorded.event);
+                    gateway.waiters.notify(&recorded.event);
                 }
             }
             Err(broadcast::error::RecvError::Lagged(_)) => gateway.waiters.wake_all(),
@@ -115,9 +115,9 @@ mod tests {
         let second = waiters.listen(Subject::Run(other));
         drop(gone);
         assert_eq!(waiters.0.lock().len(), 2, "other callers still wait");
-        waiters.tell(&ended(one));
-        first.heard().await;
-        too.heard().await;
+        waiters.notify(&ended(one));
+        first.ended().await;
+        too.ended().await;
         assert_eq!(waiters.0.lock().len(), 1);
         drop(second);
         assert!(waiters.0.lock().is_empty(), "a cancelled wait leaves no entry");

@@ -167,7 +167,7 @@ impl WaitContext {
                     return grouped;
                 }
                 let limit = self.config.runs_active_max;
-                let on = held_by("maxConcurrentWorkflows", &self.census.runs_at_work);
+                let on = held_by("maxConcurrentWorkflows", &self.census.executing_runs);
                 Some(WaitingFor {
                     on,
                     ..reason("limit", format!("{limit} runs are at work, which is maxConcurrentWorkflows"))

@@ -49,7 +49,7 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
         let task = gateway.task(id).await?;
         let waits = async {
             tokio::select! {
-                () = woken.heard() => true,
+                () = woken.ended() => true,
                 () = &mut draining => false,
             }
         };

@@ -16,7 +16,7 @@ use futures::{
     stream::{self, FuturesOrdered},
 };
 use orc_api::codes;
-use orc_domain::{Command, Followed, Idempotency, Outcome, Recorded};
+use orc_domain::{Command, EventCursor, Idempotency, Outcome, Recorded};
 use orc_raft::{
     error::ReadError,
     store::{Events, EventsError},
@@ -191,7 +191,7 @@ impl<'g> Follower<'g> {
                 first_seq, "events were deleted before their triggers were checked: they start no runs"
             );
         }
-        self.progress.jump_to(Followed { seq, rev });
+        self.progress.jump_to(EventCursor { seq, rev });
         Ok(())
     }
 
@@ -265,10 +265,10 @@ impl<'g> Follower<'g> {
 }
 
 /// Returns the position of an event. The log index is 0 if the event has been deleted.
-async fn position_of(gateway: &Gateway, seq: u64) -> Result<Followed, Stop> {
+async fn position_of(gateway: &Gateway, seq: u64) -> Result<EventCursor, Stop> {
     match gateway.cluster.events_since(seq.saturating_sub(1), 1, |_| true).await {
-        Ok(page) => Ok(Followed { seq, rev: page.events.first().map_or(0, |event| event.rev) }),
-        Err(EventsError::Compacted { .. }) => Ok(Followed { seq, rev: 0 }),
+        Ok(page) => Ok(EventCursor { seq, rev: page.events.first().map_or(0, |event| event.rev) }),
+        Err(EventsError::Compacted { .. }) => Ok(EventCursor { seq, rev: 0 }),
         Err(EventsError::Read(error)) => Err(error.into()),
     }
 }

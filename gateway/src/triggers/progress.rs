@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use orc_domain::{Followed, Recorded, SkippedStartCause, SkippedStarts, Text, WorkflowName};
+use orc_domain::{EventCursor, Recorded, SkippedStartCause, SkippedStarts, Text, WorkflowName};
 use tokio::time::Instant;
 
 /// How soon progress is recorded after an event has started a run or woken a step. A new leader handles the
@@ -16,11 +16,11 @@ const AHEAD_MAX: u64 = 10_000;
 
 pub(super) struct Progress {
     /// The position recorded in the state.
-    recorded: Followed,
+    recorded: EventCursor,
     /// The last event that was read.
-    at: Followed,
+    at: EventCursor,
     /// The last event of the last log entry that was read completely. Only such positions are recorded.
-    entry_end: Followed,
+    entry_end: EventCursor,
     /// The time of the oldest unrecorded progress.
     ahead_since: Option<Instant>,
     /// The time of the oldest unrecorded reaction.
@@ -30,7 +30,7 @@ pub(super) struct Progress {
 
 impl Progress {
     /// Starts at a position that is the end of a log entry.
-    pub(super) fn at_entry_end(recorded: Followed, at: Followed) -> Progress {
+    pub(super) fn at_entry_end(recorded: EventCursor, at: EventCursor) -> Progress {
         Progress {
             recorded,
             at,
@@ -42,11 +42,11 @@ impl Progress {
     }
 
     /// Starts at a position that may be in the middle of a log entry.
-    pub(super) fn inside_entry(recorded: Followed, at: Followed) -> Progress {
+    pub(super) fn inside_entry(recorded: EventCursor, at: EventCursor) -> Progress {
         Progress { entry_end: recorded, ..Progress::at_entry_end(recorded, at) }
     }
 
-    pub(super) fn at(&self) -> Followed {
+    pub(super) fn at(&self) -> EventCursor {
         self.at
     }
 
@@ -55,7 +55,7 @@ impl Progress {
         if event.rev > self.at.rev {
             self.mark_entry_end();
         }
-        self.at = Followed { seq: event.seq, rev: event.rev };
+        self.at = EventCursor { seq: event.seq, rev: event.rev };
     }
 
     /// Marks the last event as the end of its log entry.
@@ -66,7 +66,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn jump_to(&mut self, at: Followed) {
+    pub(super) fn jump_to(&mut self, at: EventCursor) {
         self.at = at;
         self.mark_entry_end();
     }
@@ -103,7 +103,7 @@ impl Progress {
     }
 
     /// Returns the unrecorded position and reports, and marks them as recorded.
-    pub(super) fn take_unrecorded(&mut self) -> Option<(Followed, Vec<SkippedStarts>)> {
+    pub(super) fn take_unrecorded(&mut self) -> Option<(EventCursor, Vec<SkippedStarts>)> {
         if self.entry_end <= self.recorded {
             return None;
         }
@@ -130,8 +130,8 @@ mod tests {
         Recorded { seq, rev, at: Timestamp(0), event: Event::RunStarted { run: RunId(Uuid::nil()) } }
     }
 
-    fn position(seq: u64, rev: u64) -> Followed {
-        Followed { seq, rev }
+    fn position(seq: u64, rev: u64) -> EventCursor {
+        EventCursor { seq, rev }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use orc_domain::{Command, Failure, Json, Outcome, Recorded, Rejection, RunId, StepIx, StepKind};
-use orc_workflow::expression::{Family, RESULT_BYTES_MAX, ReadKey, awaits};
+use orc_workflow::expression::{RESULT_BYTES_MAX, ReadKey, RunAncestry, awaits};
 use tracing::{debug, warn};
 
 use crate::{
@@ -48,15 +48,15 @@ impl Gateway {
             }
             None
         };
-        let command = Command::GiveEvent { run, step, seq, event: given };
+        let command = Command::DeliverEvent { run, step, seq, event: given };
         Next::Propose(Box::new(Planned { key: None, command, body: None, on_outcome: Box::new(on_outcome) }))
     }
 
     /// Loads a live run and those of its ancestors that share its definition.
-    fn family(&self, run: RunId) -> Option<Family> {
+    fn family(&self, run: RunId) -> Option<RunAncestry> {
         let cluster = self.cluster.clone();
         let key: ReadKey = Arc::new(move |key| cluster.key(&key.parse().ok()?)?.value.clone());
-        Family::of(&run, |run| self.cluster.run(run), |id| self.cluster.definition(id), key)
+        RunAncestry::of(&run, |run| self.cluster.run(run), |id| self.cluster.definition(id), key)
     }
 }
 

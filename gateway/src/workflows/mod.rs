@@ -135,7 +135,7 @@ impl Gateway {
             let apply = Box::new(ApplyWorkflow { name: name.clone(), definition, expect, schedules, others });
             let command = match self.cluster.rules() {
                 Rules::V0 => Command::ApplyWorkflow(apply),
-                _ => Command::KeepWorkflow { apply, labels: compiled.labels.clone() },
+                _ => Command::ApplyLabelledWorkflow { apply, labels: compiled.labels.clone() },
             };
             match self.command(call, command).await {
                 Err(refusal) if expect != given && refusal.code() == codes::VERSION_CONFLICT => {}

@@ -3,13 +3,13 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use orc_domain::{ClusterConfig, NodeId, Rules};
-use orc_raft::store::EventsKept;
+use orc_raft::store::EventRetention;
 use serde_json::Value;
 use uuid::Uuid;
 
 use super::{ConfigErrors, Layers, Preset, reader::Reader};
 use orc_cli::logging::LogFormat;
-use orc_gateway::health::{RoomLimits, default_memory_max};
+use orc_gateway::health::{DiskLimits, default_memory_max};
 use orc_gateway::settings::{Browsers, canonical_origin, host_name, merge_cluster_config};
 use orc_gateway::task_logs::LogLimits;
 
@@ -42,10 +42,10 @@ pub struct ServerConfig {
     /// Limits for stored task logs.
     pub task_logs: LogLimits,
     /// Retention of events.
-    pub events: EventsKept,
+    pub events: EventRetention,
     /// Two thresholds of free disk space. Below the first, the node rejects new work. Below the second, it
     /// stops.
-    pub disk: RoomLimits,
+    pub disk: DiskLimits,
     /// The node rejects new work while it uses more than this many bytes of memory.
     pub memory_max: u64,
     /// A file of `NAME=value` lines.
@@ -326,17 +326,17 @@ impl Reader<'_> {
         }
     }
 
-    fn events(&mut self) -> EventsKept {
-        let default = EventsKept::default();
-        EventsKept {
+    fn events(&mut self) -> EventRetention {
+        let default = EventRetention::default();
+        EventRetention {
             count: self.number("events.count", 1_000..=1_000_000_000).unwrap_or(default.count),
             age: self.duration_from("events.age", Duration::from_secs(60), default.age),
         }
     }
 
-    fn disk(&mut self) -> RoomLimits {
-        let default = RoomLimits::default();
-        let limits = RoomLimits {
+    fn disk(&mut self) -> DiskLimits {
+        let default = DiskLimits::default();
+        let limits = DiskLimits {
             low_percent: self.number("disk.low-percent", 0..=90).unwrap_or(default.low_percent),
             low_bytes: self.size("disk.low-bytes", default.low_bytes, "0", "1024GiB"),
             out_percent: self.number("disk.full-percent", 0..=50).unwrap_or(default.out_percent),
@@ -404,7 +404,7 @@ mod tests {
         );
         assert_eq!((config.limits.connections, config.limits.body), (1_024, 1 << 20));
         assert_eq!((config.limits.connections_per_peer, config.limits.write_timeout.as_secs()), (512, 30));
-        let disk = RoomLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 };
+        let disk = DiskLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 };
         assert_eq!(config.disk, disk);
         let millis = [config.raft.heartbeat, config.raft.election_min, config.raft.election_max]
             .map(|time| time.as_millis());
@@ -521,7 +521,7 @@ mod tests {
         );
         let off = [("disk.low-percent", "0"), ("disk.low-bytes", "0"), ("disk.full-percent", "0")];
         let config = configured(vec![flags(&PLAIN), flags(&off)]);
-        assert_eq!(config.disk, RoomLimits { low_percent: 0, low_bytes: 0, out_percent: 0 });
+        assert_eq!(config.disk, DiskLimits { low_percent: 0, low_bytes: 0, out_percent: 0 });
     }
 
     #[test]

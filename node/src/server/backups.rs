@@ -10,7 +10,7 @@ use orc_domain::NodeId;
 use orc_raft::{backup, replica::Replica};
 use tokio::{fs, sync::watch, time::sleep};
 
-use orc_gateway::health::Room;
+use orc_gateway::health::DiskSpace;
 use orc_gateway::replica::Cluster;
 
 /// How often to check whether a backup is due.
@@ -32,8 +32,8 @@ pub async fn remove_unfinished(data: &Path, node: NodeId) {
 }
 
 /// Writes a backup into `folder` whenever the newest one is older than the interval, until the node stops.
-pub async fn run(cluster: Cluster, folder: PathBuf, room: watch::Receiver<Room>) {
-    let prefix = backup::name_begins(cluster.replica().cluster());
+pub async fn run(cluster: Cluster, folder: PathBuf, room: watch::Receiver<DiskSpace>) {
+    let prefix = backup::name_prefix(cluster.replica().cluster());
     loop {
         sleep(INTERVAL).await;
         let config = cluster.config();
@@ -56,7 +56,7 @@ async fn back_up_if_due(
     prefix: &str,
     interval: Duration,
     count_max: usize,
-    room: Room,
+    room: DiskSpace,
 ) -> io::Result<()> {
     // Deleting old backups first may free the space that the new one needs.
     delete_old(folder, prefix, count_max).await?;
@@ -75,7 +75,7 @@ async fn is_due(folder: &Path, prefix: &str, interval: Duration) -> io::Result<b
     Ok(age.map_or(true, |age| age >= interval))
 }
 
-async fn back_up(replica: &Replica, folder: &Path, room: Room) -> io::Result<()> {
+async fn back_up(replica: &Replica, folder: &Path, room: DiskSpace) -> io::Result<()> {
     let backup = replica.backup().await.map_err(io::Error::other)?;
     fits(backup.size(), room)?;
     let rev = backup.manifest().rev();
@@ -86,7 +86,7 @@ async fn back_up(replica: &Replica, folder: &Path, room: Room) -> io::Result<()>
 
 /// Checks that the disk has space for a new backup, because a node stops when its disk is full. Old backups
 /// are deleted only after the new backup is complete.
-fn fits(size: u64, room: Room) -> io::Result<()> {
+fn fits(size: u64, room: DiskSpace) -> io::Result<()> {
     if room.free < room.low.saturating_add(size) {
         let message = format!("{room}, too little for another backup of {size} bytes");
         return Err(io::Error::new(io::ErrorKind::StorageFull, message));
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_backup_does_not_start_if_disk_space_is_low() {
-        let room = |free| Room { free, total: 1000, low: 100, out: 30 };
+        let room = |free| DiskSpace { free, total: 1000, low: 100, out: 30 };
         assert!(fits(100, room(200)).is_ok());
         assert!(fits(100, room(199)).is_err());
     }

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, path::PathBuf};
 use orc_domain::Rejection;
 use orc_raft::replica::StartFailure;
 
-use orc_gateway::health::Room;
+use orc_gateway::health::DiskSpace;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
@@ -33,7 +33,7 @@ pub enum ServerError {
          again, nothing has to be repaired",
         .room.out >> 20
     )]
-    DiskFull { folder: PathBuf, room: Room },
+    DiskFull { folder: PathBuf, room: DiskSpace },
     /// The first configuration of a new cluster is invalid.
     #[error("the cluster refuses its first configuration: {0}")]
     Settings(Rejection),

@@ -34,7 +34,7 @@ pub use error::ServerError;
 use crate::config::{ServerConfig, Start};
 use crate::health::Monitor;
 use orc_cli::logging::LogFormat;
-use orc_gateway::health::{Room, Stage, follow_memory, follow_room};
+use orc_gateway::health::{DiskSpace, Stage, follow_memory, watch_disk_space};
 use orc_gateway::metrics::Metrics;
 use orc_gateway::replica::Cluster;
 use orc_gateway::settings::Secrets;
@@ -62,7 +62,7 @@ pub async fn run(
     let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
     let http_addr = advertised_address(&config, socket.local_addr().unwrap_or(address));
     backups::remove_unfinished(&config.data_dir, config.node_id).await;
-    let room = follow_room(config.data_dir.clone(), config.disk).await;
+    let room = watch_disk_space(config.data_dir.clone(), config.disk).await;
     check_disk_space(&config, *room.borrow())?;
     let starting = Replica::start(replica_options(&config, http_addr));
     let replica = tokio::select! {
@@ -82,7 +82,7 @@ pub async fn run(
 }
 
 /// Fails if the disk is full, because the next write would terminate the process.
-fn check_disk_space(config: &ServerConfig, room: Room) -> Result<(), ServerError> {
+fn check_disk_space(config: &ServerConfig, room: DiskSpace) -> Result<(), ServerError> {
     match room.stage() {
         Stage::Plenty | Stage::Low => Ok(()),
         Stage::Out => Err(ServerError::DiskFull { folder: config.data_dir.clone(), room }),
@@ -124,8 +124,8 @@ fn replica_options(config: &ServerConfig, http_addr: String) -> ReplicaOptions {
     };
     options.limits = Limits {
         snapshot_every: config.snapshot.every_entries,
-        records_kept: config.snapshot.keep_entries,
-        events_kept: config.events,
+        entries_retained: config.snapshot.keep_entries,
+        event_retention: config.events,
         ..Limits::default()
     };
     options
@@ -157,7 +157,7 @@ struct Node {
     gateway: Arc<Gateway>,
     handles: Handles,
     monitor: Arc<Monitor>,
-    room: watch::Receiver<Room>,
+    room: watch::Receiver<DiskSpace>,
     address: SocketAddr,
     http: JoinHandle<()>,
     background_tasks: Vec<JoinHandle<()>>,
@@ -169,7 +169,7 @@ impl Node {
         secrets: Secrets,
         replica: Replica,
         socket: TcpListener,
-        room: watch::Receiver<Room>,
+        room: watch::Receiver<DiskSpace>,
         logs: Arc<LogStore>,
     ) -> Result<Node, ServerError> {
         let address = socket.local_addr().unwrap_or(config.listen);

@@ -1,5 +1,4 @@
-//! Implements the interfaces of `orc-actors` to the replicated state and to other nodes with `orc-raft`. It
-//! only translates.
+//! Connects the actors to the Raft replica: implements the traits `ReplicatedState` and `Peers`.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -147,7 +146,7 @@ impl ReplicatedState for ReplicaAdapter {
         Box::pin(async move {
             let start = catalog.child(&call.name, call.version, &call.inputs).await?;
             if cluster.rules() >= Rules::V2 {
-                match progress::continued_call(&cluster, (call.run, call.step), &start).await {
+                match progress::continued_call(&cluster, call.run, call.step, &start).await {
                     Ok(Some(child)) => return Ok(Evaluation::ContinuedChild(Box::new(child))),
                     Ok(None) => {}
                     Err(refusal) => {
@@ -193,9 +192,9 @@ impl Peers for ReplicaAdapter {
         &self,
         node: NodeId,
         request: Vec<u8>,
-        patience: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'static, Result<Vec<u8>, Unavailable>> {
         let replica = self.replica.clone();
-        Box::pin(async move { replica.ask(node, request, patience).await })
+        Box::pin(async move { replica.ask(node, request, timeout).await })
     }
 }

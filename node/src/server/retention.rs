@@ -10,7 +10,7 @@ use orc_actors::ProposerHandle;
 use orc_domain::{Command, DeleteEnded, RunId, TaskId, Timestamp};
 use orc_raft::{
     error::ReadError,
-    store::{Kept, RetentionCursor},
+    store::{RetentionCursor, RetentionLimits},
 };
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -85,7 +85,7 @@ async fn overdue(cluster: &Cluster, progress: &mut SearchProgress) -> Result<Vec
     let since = |kept_for: Duration| {
         Timestamp(now.0.saturating_sub(u64::try_from(kept_for.as_millis()).unwrap_or(u64::MAX)))
     };
-    let kept = |time, max| Kept { ended_since: since(time), max, now };
+    let kept = |time, max| RetentionLimits { ended_since: since(time), max, now };
     // Tasks on the dead-letter list may still be requeued. They are not deleted and do not count towards the
     // maximum.
     let dead = reader.inspect(|state| state.counts().tasks_dead).await? as u64;

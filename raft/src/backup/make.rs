@@ -28,7 +28,7 @@ const SYNC_BYTES: u64 = 8 << 20;
 const UNFINISHED: &str = ".part";
 
 /// The prefix of the file names that [`Backup::write_into`] gives to the backups of a cluster.
-pub fn name_begins(cluster: Uuid) -> String {
+pub fn name_prefix(cluster: Uuid) -> String {
     format!("orc-{:08x}-", cluster.as_fields().0)
 }
 
@@ -144,7 +144,7 @@ impl Backup {
     /// file name contains the cluster id and the log index, so backups sort by index. The file gets its final
     /// name only after it is completely on the disk.
     pub async fn write_into(mut self, folder: &Path) -> Result<PathBuf, BackupError> {
-        let own = name_begins(self.manifest.cluster_id);
+        let own = name_prefix(self.manifest.cluster_id);
         let path = folder.join(format!("{own}{:020}.backup", self.manifest.rev()));
         let unfinished = Unfinished::begin(folder, self.manifest.node_id).await?;
         let wrap = || file(&unfinished.path);

@@ -13,7 +13,7 @@ mod restore;
 
 pub use self::{
     error::BackupError,
-    make::{Backup, name_begins, remove_unfinished},
+    make::{Backup, name_prefix, remove_unfinished},
     read::verify,
     restore::{Restored, restore},
 };

@@ -1,4 +1,4 @@
-//! A log entry from its proposal to the answers for the callers of its proposals.
+//! Proposes one log entry to openraft, and sends the outcomes to the callers.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -45,7 +45,7 @@ pub(super) struct Caller {
 
 type Applied = oneshot::Receiver<ClientWriteResult<TypeConfig>>;
 
-/// The fate of a log entry when openraft's core is asked about it, after the core has processed the proposal.
+/// The status of a log entry right after openraft has processed the proposal.
 pub(super) enum Verdict {
     Refused,
     Appended(Applied),
@@ -54,7 +54,7 @@ pub(super) enum Verdict {
 }
 
 impl Verdict {
-    /// `None` if the fate is unknown: after another vote, the log entry may have been appended and truncated
+    /// `None` if the status is unknown: after another vote, the log entry may have been appended and truncated
     /// again, which looks like a rejection.
     fn of(mut applied: Applied, has_voted: bool) -> Option<Verdict> {
         match applied.try_recv() {
@@ -69,15 +69,15 @@ impl Verdict {
 /// Proposes a log entry to openraft. A rejection means "never executed" only if it comes before the append:
 /// an entry that a new leader truncated on this node may still exist on another one, and be committed there.
 pub(super) async fn propose(raft: &Raft, batch: Batch) -> oneshot::Receiver<Verdict> {
-    let (tell, verdict) = oneshot::channel();
+    let (sender, verdict) = oneshot::channel();
     let vote = raft.server_metrics().borrow().vote;
     let Ok(applied) = raft.client_write_ff(batch).await else {
-        let _ = tell.send(Verdict::Refused);
+        let _ = sender.send(Verdict::Refused);
         return verdict;
     };
     raft.external_request(move |state| {
         if let Some(seen) = Verdict::of(applied, *state.vote_ref() != vote) {
-            let _ = tell.send(seen);
+            let _ = sender.send(seen);
         }
     });
     verdict
@@ -135,18 +135,18 @@ mod tests {
     async fn an_entry_that_is_applied_at_once_is_answered() {
         let load = Arc::new(Load::default());
         let slot = Arc::new(Semaphore::new(1)).acquire_owned().await.expect("the semaphore is open");
-        let (tell, verdict) = oneshot::channel();
+        let (sender, verdict) = oneshot::channel();
         let (core, applied) = oneshot::channel();
         let log_id = LogId::new(LeaderId::new(1, 1), 7);
         let answered = ClientWriteResponse { log_id, data: BatchOutcome(Vec::new()), membership: None };
         assert!(
             core.send(Ok(answered)).is_ok()
-                && tell.send(Verdict::of(applied, false).expect("it runs")).is_ok()
+                && sender.send(Verdict::of(applied, false).expect("it runs")).is_ok()
         );
-        let (reply, heard) = oneshot::channel();
+        let (reply, received) = oneshot::channel();
         let callers = vec![Caller { count: 0, reply }];
         answer(callers, verdict, Duration::from_secs(10), InFlight::new(slot, load)).await;
-        assert_eq!(heard.await, Ok(Ok(Vec::new())));
+        assert_eq!(received.await, Ok(Ok(Vec::new())));
     }
 
     #[test]

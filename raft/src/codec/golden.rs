@@ -10,12 +10,12 @@ use std::{collections::BTreeMap, fmt::Write, sync::Arc, time::Duration};
 use orc_domain::{
     Answer, AnswerRecord, ApplyWorkflow, CacheEvent, CacheKey, ChangeOrigin, ChildStart, ClusterConfig,
     Command, ContinuedChild, CreateRun, DeadMessage, DeadMessages, DeadSelection, DeadTask, DefinitionId,
-    DeleteEnded, DueReason, EvalPoint, Evaluation, Event, Expect, Followed, Idempotency, IdempotencyKey,
-    Json, KeptItems, KeyWrite, MessageCommand, MessageEvent, Meta, Missed, NewMessage, NewSnapshot, NodeId,
-    Origin, Priority, Proposal, Recorded, RestoreSnapshot, Rules, Run, RunLabels, RunStatus, SavedKey,
-    ScheduleEvent, SessionId, SkipCause, SkippedStartCause, SkippedStarts, SnapshotEvent, StartedBy, Step,
-    StepCache, TaskId, Timestamp, Token, Transaction, TroubleEvent, VersionRecord, Workflow, WorkflowEvent,
-    WorkflowRef, WorkflowVersion,
+    DeleteEnded, DueReason, EvalPoint, Evaluation, Event, EventCursor, Expect, HealthEvent, Idempotency,
+    IdempotencyKey, Json, KeyWrite, MessageCommand, MessageEvent, Meta, Missed, NewMessage, NewSnapshot,
+    NodeId, Origin, Priority, Proposal, Recorded, RestoreSnapshot, ReusedItems, Rules, Run, RunLabels,
+    RunStatus, SavedKey, ScheduleEvent, SessionId, SkipCause, SkippedStartCause, SkippedStarts,
+    SnapshotEvent, StartedBy, Step, StepCache, TaskId, Timestamp, Token, Transaction, VersionRecord,
+    Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,
 };
 use uuid::Uuid;
 
@@ -46,7 +46,7 @@ fn events() -> EventRow {
         Event::RunStarted { run: id(1) },
         Event::StateChanged(change()),
         Event::Configured(Box::default()),
-        Event::RunsDeleted { runs: vec![id(1)], fans: vec![(id(1), 2, 3)] },
+        Event::RunsDeleted { runs: vec![id(1)], foreach_items: vec![(id(1), 2, 3)] },
         Event::TasksDeleted(vec![TaskId::Single(Uuid::from_u128(5))]),
         Event::Emitted { run: id(1), step: 2, kind: "a.b".into(), data: Json::null() },
         Event::DeadTasksDropped { tasks: vec![TaskId::Single(Uuid::from_u128(6))], overflow: true },
@@ -55,7 +55,7 @@ fn events() -> EventRow {
         Event::Schedule(ScheduleEvent::Skipped {
             schedule: spec().id,
             instant: Timestamp(5),
-            turn: DueReason::Hand,
+            turn: DueReason::Manual,
             cause: SkipCause::GroupBusy,
         }),
         Event::Schedule(ScheduleEvent::Queued { schedule: spec().id, instant: Timestamp(5) }),
@@ -66,8 +66,8 @@ fn events() -> EventRow {
         Event::Snapshot(SnapshotEvent::Deleted { snapshot: snapshot().id, number: 3, overflow: true }),
         Event::Message(MessageEvent::Queued(Box::new(message()))),
         Event::Message(MessageEvent::Dropped { messages: vec![message().id], overflow: false }),
-        Event::Trouble(trouble()),
-        Event::Trouble(TroubleEvent::HealthChecked(health())),
+        Event::Health(trouble()),
+        Event::Health(HealthEvent::HealthChecked(health())),
     ];
     let record = |(seq, event)| Arc::new(Recorded { seq, rev: 300, at: Timestamp(4), event });
     EventRow((1..).zip(events).map(record).collect())
@@ -93,7 +93,7 @@ fn keep_workflow() -> Command {
         schedules: vec![spec()],
         others: vec![],
     };
-    Command::KeepWorkflow { apply: Box::new(apply), labels: labels() }
+    Command::ApplyLabelledWorkflow { apply: Box::new(apply), labels: labels() }
 }
 
 fn evaluation_of_state() -> Command {
@@ -111,7 +111,7 @@ fn evaluation_of_continued_call() -> Command {
         labels: labels(),
         group: None,
     };
-    let kept = vec![KeptItems { step: 2, items: Vec::new() }];
+    let kept = vec![ReusedItems { step: 2, items: Vec::new() }];
     let continued = ContinuedChild { start, earlier: id(9), carried: vec![(1, Step::pending())], kept };
     let evaluation = Evaluation::ContinuedChild(Box::new(continued));
     Command::RecordEvaluation { run: id(1), point: EvalPoint::Step(2), evaluation }
@@ -175,7 +175,7 @@ pub(super) fn proposals() -> Vec<Proposal> {
         Command::Configure(Box::default()),
         Command::DeleteEnded(DeleteEnded {
             runs: vec![id(1)],
-            fans: vec![(id(1), 2, 3)],
+            foreach_items: vec![(id(1), 2, 3)],
             tasks: vec![TaskId::Single(Uuid::from_u128(5))],
         }),
         Command::FinishMessage { run: id(1), step: 2, reply: Ok(Json::null()) },
@@ -190,8 +190,8 @@ pub(super) fn proposals() -> Vec<Proposal> {
             missed: Some(Missed { count: 1, last: Timestamp(5) }),
         },
         Command::CreateRun(Box::new(after)),
-        Command::GiveEvent { run: id(1), step: 2, seq: 300, event: Ok(Json::null()) },
-        Command::FollowEvents { upto: Followed { seq: 300, rev: 9 }, skipped: vec![skipped()] },
+        Command::DeliverEvent { run: id(1), step: 2, seq: 300, event: Ok(Json::null()) },
+        Command::FollowEvents { upto: EventCursor { seq: 300, rev: 9 }, skipped: vec![skipped()] },
         Command::Transact(Box::new(Transaction {
             compare: vec![(key(), Expect::Absent)],
             writes: vec![KeyWrite {
@@ -269,7 +269,7 @@ fn forms() -> Vec<(&'static str, String)> {
         paused_actions: Arc::new(["train".into()].into()),
         stuck: Arc::new(["w".into()].into()),
         dead_overflowed: 9,
-        followed: Followed { seq: 4, rev: 3 },
+        followed: EventCursor { seq: 4, rev: 3 },
         messages_sent: 300,
         snapshots_made: 7,
         version_forgotten: 8,
@@ -314,7 +314,7 @@ fn forms() -> Vec<(&'static str, String)> {
         ("key", stored(&record())),
         ("version", stored(&version)),
         ("definition", stored(&definition())),
-        ("fan", stored(&fan())),
+        ("fan", stored(&foreach())),
         ("workflow", stored(&workflow)),
         ("workflow version", stored(&workflow_version)),
         ("schedule", stored(&schedule())),

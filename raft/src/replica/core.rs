@@ -75,7 +75,7 @@ pub(super) enum LeaderRoute {
 }
 
 impl Core {
-    pub(super) fn way(&self) -> LeaderRoute {
+    pub(super) fn leader_route(&self) -> LeaderRoute {
         let Leadership { leader, is_leader, .. } = *self.leadership.borrow();
         match leader {
             _ if self.gate.is_closed() => LeaderRoute::Nowhere,
@@ -108,7 +108,7 @@ impl Core {
     }
 
     /// The deadline for a call that starts waiting for a leader now.
-    pub(super) fn give_up(&self) -> Instant {
+    pub(super) fn leader_deadline(&self) -> Instant {
         Instant::now() + self.timings.leader_timeout
     }
 
@@ -138,13 +138,13 @@ impl Core {
         if planted(Bug::StaleRead) {
             return Ok(self.reader.applied().borrow().map_or(0, |id| id.index));
         }
-        let give_up = self.give_up();
+        let leader_deadline = self.leader_deadline();
         let index = loop {
             if self.is_stopping() {
                 return Err(Unavailable::ShuttingDown);
             }
             match self.read_index().await {
-                Err(Unavailable::NoLeader) if Instant::now() < give_up => self.pause().await,
+                Err(Unavailable::NoLeader) if Instant::now() < leader_deadline => self.pause().await,
                 result => break result?,
             }
         };
@@ -153,7 +153,7 @@ impl Core {
     }
 
     async fn read_index(&self) -> ReadIndex {
-        match self.way() {
+        match self.leader_route() {
             LeaderRoute::Here => prove_leadership(&self.raft, &self.gate).await,
             LeaderRoute::Nowhere => Err(Unavailable::NoLeader),
             LeaderRoute::To(leader) => {

@@ -43,7 +43,7 @@ pub enum TransferError {
     #[error("node-{node} leads already")]
     LeadsAlready { node: u64 },
     #[error("there is no other voter that could lead")]
-    NobodyElse,
+    NoOtherVoter,
     #[error("node-{node} does not answer the leader")]
     Silent { node: u64 },
     /// The successor lacks log entries that may be committed.
@@ -65,7 +65,7 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
     }
     tracing::info!(node = %core.node, "node stops");
     match transfer(core, None).await {
-        Ok(_) | Err(TransferError::NotLeader | TransferError::NobodyElse) => {}
+        Ok(_) | Err(TransferError::NotLeader | TransferError::NoOtherVoter) => {}
         Err(error) => tracing::warn!(%error, "leadership was not transferred"),
     }
     wait_until_idle(core).await;
@@ -167,7 +167,7 @@ fn choose(
             let others = lags.keys().copied().filter(|node| *node != me);
             // A voter that does not answer is the last choice.
             let best = others.min_by_key(|node| lag(*node).unwrap_or(u64::MAX));
-            best.ok_or(TransferError::NobodyElse)?
+            best.ok_or(TransferError::NoOtherVoter)?
         }
     };
     match lag(node) {
@@ -266,6 +266,6 @@ mod tests {
         check(None, [None, None], Err(TransferError::Silent { node: 2 }));
         let alone = Membership::new(vec![BTreeSet::from([1])], ());
         let lags = BTreeMap::from([(1, Some(0))]);
-        assert_eq!(choose(1, None, &alone, &lags), Err(TransferError::NobodyElse));
+        assert_eq!(choose(1, None, &alone, &lags), Err(TransferError::NoOtherVoter));
     }
 }

@@ -103,7 +103,7 @@ pub(super) async fn announce(core: Arc<Core>, joins: Vec<String>) {
     let request = Request::Join(joiner.clone());
     while !core.members.has_applied(node, &core.me) {
         sleep(ANNOUNCE_EVERY).await;
-        if core.way() == LeaderRoute::Here {
+        if core.leader_route() == LeaderRoute::Here {
             let _ = core.members.change(Change::Add(joiner.clone())).await;
             continue;
         }

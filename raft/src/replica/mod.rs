@@ -230,9 +230,9 @@ impl Replica {
 
     async fn change(&self, change: Change) -> Result<(), MembershipError> {
         let core = &self.inner.core;
-        let give_up = core.give_up();
+        let leader_deadline = core.leader_deadline();
         loop {
-            let result = match core.way() {
+            let result = match core.leader_route() {
                 LeaderRoute::Here => core.members.change(change.clone()).await,
                 LeaderRoute::Nowhere => Err(MembershipError::NotLeader),
                 LeaderRoute::To(leader) => {
@@ -249,7 +249,9 @@ impl Replica {
                 }
             };
             match (&change, result) {
-                (_, Err(MembershipError::NotLeader)) if Instant::now() < give_up => core.pause().await,
+                (_, Err(MembershipError::NotLeader)) if Instant::now() < leader_deadline => {
+                    core.pause().await
+                }
                 // A leader that removes itself may stop before it has answered.
                 (Change::Remove(node), Err(MembershipError::Unknown))
                     if core.members.wait_until_removed(*node, REMOVAL_TIMEOUT).await =>
@@ -266,9 +268,9 @@ impl Replica {
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let core = &self.inner.core;
         let to = to.map(|node| node.0);
-        let give_up = core.give_up();
+        let leader_deadline = core.leader_deadline();
         let new_leader = loop {
-            let result = match core.way() {
+            let result = match core.leader_route() {
                 LeaderRoute::Here => handover::transfer(core, to).await,
                 LeaderRoute::Nowhere => Err(TransferError::NotLeader),
                 LeaderRoute::To(leader) => {
@@ -282,7 +284,7 @@ impl Replica {
                 }
             };
             match result {
-                Err(TransferError::NotLeader) if Instant::now() < give_up => core.pause().await,
+                Err(TransferError::NotLeader) if Instant::now() < leader_deadline => core.pause().await,
                 result => break result?,
             }
         };

@@ -9,7 +9,7 @@ use crate::{
     batcher::BatchLimits,
     error::{EXIT_DATA, FatalHandler, StartError, exit_when_fatal},
     membership::MembershipError,
-    store::EventsKept,
+    store::EventRetention,
 };
 
 #[derive(Clone)]
@@ -92,8 +92,8 @@ pub struct Limits {
     pub snapshot_every: u64,
     /// How many log entries are kept although a snapshot covers them. They let a node catch up after a short
     /// outage without a snapshot.
-    pub records_kept: u64,
-    pub events_kept: EventsKept,
+    pub entries_retained: u64,
+    pub event_retention: EventRetention,
 }
 
 impl Default for Limits {
@@ -101,8 +101,8 @@ impl Default for Limits {
         Limits {
             batch: BatchLimits::default(),
             snapshot_every: 20_000,
-            records_kept: 5_000,
-            events_kept: EventsKept::default(),
+            entries_retained: 5_000,
+            event_retention: EventRetention::default(),
         }
     }
 }
@@ -124,7 +124,7 @@ pub(super) fn raft_config(timings: &Timings, limits: &Limits) -> Result<Arc<Conf
         max_payload_entries: APPEND_ENTRIES_MAX,
         install_snapshot_timeout: SNAPSHOT_INSTALL_MS,
         snapshot_policy: SnapshotPolicy::Never, // see `make_snapshots`
-        max_in_snapshot_log_to_keep: limits.records_kept,
+        max_in_snapshot_log_to_keep: limits.entries_retained,
         replication_lag_threshold: limits.snapshot_every.saturating_mul(2),
         ..Config::default()
     };

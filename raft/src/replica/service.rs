@@ -105,7 +105,7 @@ impl NodeService {
             }
             Request::PreVote(pre_vote) => Response::PreVote(self.core.elections.would_vote(&pre_vote).await),
             Request::Elect => {
-                if self.core.way() == LeaderRoute::To(from) {
+                if self.core.leader_route() == LeaderRoute::To(from) {
                     raft.trigger().elect().await.map_err(io::Error::other)?;
                 }
                 Response::Done
@@ -114,7 +114,7 @@ impl NodeService {
                 self.core.elections.postpone();
                 Response::Done
             }
-            Request::ReadIndex => Response::ReadIndex(match self.core.way() {
+            Request::ReadIndex => Response::ReadIndex(match self.core.leader_route() {
                 LeaderRoute::Here if !self.core.is_stopping() => self.proofs.get().await,
                 LeaderRoute::Here | LeaderRoute::To(_) | LeaderRoute::Nowhere => Err(Unavailable::NoLeader),
             }),
@@ -165,7 +165,7 @@ impl NodeService {
     /// The leader admits the node. Other nodes forward the request to the leader, but only if it comes from
     /// the joining node itself.
     async fn admit_joiner(&self, from: u64, joiner: Joiner) -> Result<(), MembershipError> {
-        match self.core.way() {
+        match self.core.leader_route() {
             LeaderRoute::To(leader) if from == joiner.node && leader != joiner.node => {
                 let request = Request::Join(joiner);
                 match self.core.peers.call(leader, &request, FORWARD_TIMEOUT).await {

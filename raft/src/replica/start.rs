@@ -125,7 +125,7 @@ async fn open(options: &ReplicaOptions) -> Result<Opened, StartFailure> {
     let store = OpenOptions {
         cluster_id,
         fatal: options.fatal.clone(),
-        events_kept: options.limits.events_kept,
+        event_retention: options.limits.event_retention,
         ..OpenOptions::new(options.node.0)
     };
     let opened = orc_runtime::blocking(move || store::open(&data, store)).await;
@@ -197,7 +197,7 @@ async fn watch_consensus(core: Arc<Core>, fatal: FatalHandler) {
 
 /// Makes a snapshot at regular intervals of log entries, so that the log can be purged. Snapshots are delayed
 /// while a peer is catching up, because the peer still needs the old entries.
-async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, records_kept, .. }: Limits) {
+async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, entries_retained, .. }: Limits) {
     let mut tick = ticker::every(CLOCK_READ_INTERVAL);
     loop {
         tick.tick().await;
@@ -206,7 +206,7 @@ async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, records
             [now.last_applied, now.snapshot, now.purged].map(|id| id.map_or(0, |id| id.index));
         let catches_up = |(node, matched): (&u64, &Option<LogId>)| {
             let has = matched.map_or(0, |id| id.index);
-            core.members.answered_recently(*node) && has >= purged && has + records_kept < applied
+            core.members.answered_recently(*node) && has >= purged && has + entries_retained < applied
         };
         let is_needed =
             core.peers.transfers().try_write().is_err() || now.replication.iter().flatten().any(catches_up);
@@ -227,7 +227,7 @@ async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, records
 async fn catch_up(core: Arc<Core>) {
     loop {
         let has_all = core.clone().barrier().await.is_ok();
-        if has_all && (core.way() == LeaderRoute::Here || ask_leader_for_time(&core).await) {
+        if has_all && (core.leader_route() == LeaderRoute::Here || ask_leader_for_time(&core).await) {
             break;
         }
         sleep(CATCH_UP_PAUSE).await;
@@ -243,7 +243,7 @@ async fn catch_up(core: Arc<Core>) {
 
 /// Returns whether the leader answered with the time.
 async fn ask_leader_for_time(core: &Core) -> bool {
-    let (LeaderRoute::To(leader), asked) = (core.way(), core.clock.ticks()) else { return false };
+    let (LeaderRoute::To(leader), asked) = (core.leader_route(), core.clock.ticks()) else { return false };
     let answer = core.peers.call(leader, &Request::Time, TIME_REQUEST_TIMEOUT).await;
     let Ok(Response::Time(now)) = answer else { return false };
     core.clock.adopt(now, asked);

@@ -57,7 +57,7 @@ fn send(core: &Core, job: Vec<Bytes>) -> Sent {
     if core.is_stopping() {
         return Sent::Failed(Unavailable::ShuttingDown);
     }
-    match core.way() {
+    match core.leader_route() {
         LeaderRoute::Here => Sent::Here(core.batcher.submit(job)),
         LeaderRoute::Nowhere => Sent::Failed(Unavailable::NoLeader),
         LeaderRoute::To(leader) => match core.peers.send(leader, &Request::Propose(join_proposals(&job))) {
@@ -68,10 +68,10 @@ fn send(core: &Core, job: Vec<Bytes>) -> Sent {
 }
 
 async fn conclude(core: &Core, job: Vec<Bytes>, mut sent: Sent, until: Instant) -> JobResult {
-    let give_up = core.give_up().min(until);
+    let leader_deadline = core.leader_deadline().min(until);
     loop {
         match answer(core, sent, until).await {
-            Err(Unavailable::NoLeader) if Instant::now() < give_up => {
+            Err(Unavailable::NoLeader) if Instant::now() < leader_deadline => {
                 core.pause().await;
                 sent = send(core, job.clone());
             }
@@ -109,7 +109,7 @@ fn unavailable(core: &Core, error: &CallError) -> Unavailable {
 pub(super) fn serve(core: &Core, joined: Bytes) -> BoxFuture<JobResult> {
     let Some(job) = split_proposals(joined) else { return Box::pin(async { Err(Unavailable::Unknown) }) };
     // A stopping leader answers that it does not lead, so that the other nodes look for the next one.
-    if core.is_stopping() || core.way() != LeaderRoute::Here {
+    if core.is_stopping() || core.leader_route() != LeaderRoute::Here {
         return Box::pin(async { Err(Unavailable::NoLeader) });
     }
     let result = core.batcher.submit(job);

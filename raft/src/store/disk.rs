@@ -77,7 +77,7 @@ impl StateDisk {
         self.restore(&mut state.components, keys::COMPONENTS, &mut hashes)?;
         self.restore(&mut state.keys, keys::KEYS, &mut hashes)?;
         self.restore(&mut state.definitions, keys::DEFINITIONS, &mut hashes)?;
-        self.restore(&mut state.fans, keys::FANS, &mut hashes)?;
+        self.restore(&mut state.foreach_items, keys::FOREACH_ITEMS, &mut hashes)?;
         self.restore(&mut state.dead, keys::DEAD, &mut hashes)?;
         self.restore(&mut state.workflows, keys::WORKFLOWS, &mut hashes)?;
         self.restore(&mut state.schedules, keys::SCHEDULES, &mut hashes)?;

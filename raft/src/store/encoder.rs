@@ -18,7 +18,7 @@ use super::{
     hash::row_hash,
     index::{self, CountChanges, Indexed},
     keys::{self, RowKey, Rows},
-    open::EventsKept,
+    open::EventRetention,
 };
 use crate::{
     codec::{self, AnswerRow, EventRow, Gone, Position, Stored},
@@ -41,7 +41,7 @@ pub struct Changes {
     pub keys: Vec<Change<StateKey, KeyRecord>>,
     pub versions: Vec<Change<(StateKey, u64), VersionRecord>>,
     pub definitions: Vec<Change<DefinitionId, Definition>>,
-    pub fans: Vec<Change<ForEachItemsKey, ForEachItems>>,
+    pub foreach_items: Vec<Change<ForEachItemsKey, ForEachItems>>,
     pub dead: Vec<Change<TaskId, DeadTask>>,
     pub workflows: Vec<Change<WorkflowName, Workflow>>,
     pub workflow_versions: Vec<Change<(WorkflowName, u64), WorkflowVersion>>,
@@ -69,7 +69,7 @@ impl Changes {
             keys: state.keys.drain(),
             versions: state.versions.drain(),
             definitions: state.definitions.drain(),
-            fans: state.fans.drain(),
+            foreach_items: state.foreach_items.drain(),
             dead: state.dead.drain(),
             workflows: state.workflows.drain(),
             workflow_versions: state.workflow_versions.drain(),
@@ -148,7 +148,7 @@ impl Encoder {
         &mut self,
         disk: &StateDisk,
         changes: &Changes,
-        events_kept: EventsKept,
+        event_retention: EventRetention,
     ) -> Result<WriteBatch, ReadError> {
         let mut batch = WriteBatch::default();
         self.table(disk, &mut batch, keys::RUNS, &changes.runs)?;
@@ -158,7 +158,7 @@ impl Encoder {
         self.table(disk, &mut batch, keys::VERSIONS, &changes.versions)?;
         self.table(disk, &mut batch, keys::DEFINITIONS, &changes.definitions)?;
         index::write_counts(&disk.db, &mut batch, std::mem::take(&mut self.counts))?;
-        self.table(disk, &mut batch, keys::FANS, &changes.fans)?;
+        self.table(disk, &mut batch, keys::FOREACH_ITEMS, &changes.foreach_items)?;
         self.table(disk, &mut batch, keys::DEAD, &changes.dead)?;
         self.table(disk, &mut batch, keys::WORKFLOWS, &changes.workflows)?;
         self.table(disk, &mut batch, keys::WORKFLOW_VERSIONS, &changes.workflow_versions)?;
@@ -173,7 +173,7 @@ impl Encoder {
         self.key.extend_from_slice(&keys::META);
         self.put_live(&mut batch, &changes.meta);
         self.journal(&mut batch, changes);
-        self.trim_events(disk, &mut batch, &changes.meta, events_kept)?;
+        self.trim_events(disk, &mut batch, &changes.meta, event_retention)?;
         self.trim_answers(&mut batch, changes.answers_rev_min);
         let AppliedPosition { applied, membership, gone } = &changes.applied_position;
         self.position.advance(*applied, membership);
@@ -304,7 +304,7 @@ impl Encoder {
         disk: &StateDisk,
         batch: &mut WriteBatch,
         meta: &Meta,
-        EventsKept { count, age }: EventsKept,
+        EventRetention { count, age }: EventRetention,
     ) -> Result<(), ReadError> {
         let mut first = self.events_first;
         let wanted = (meta.seq + 1).saturating_sub(count);

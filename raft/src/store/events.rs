@@ -193,7 +193,7 @@ mod tests {
     async fn a_reader_can_tell_that_an_event_was_deleted() {
         let folder = tempfile::tempdir().unwrap();
         let mut options = OpenOptions::new(1);
-        (options.drain_interval, options.events_kept.count) = (Duration::from_secs(3_600), 10);
+        (options.flush_interval, options.event_retention.count) = (Duration::from_secs(3_600), 10);
         let Opened { mut machine, reader, log: _log, .. } = open(folder.path(), options).unwrap();
         for index in 1..=15 {
             machine.apply([record(index, 1)]).await.unwrap();

@@ -19,7 +19,7 @@ use super::{
     enqueue,
     files::remove_folder,
     guard::PanicGuard,
-    open::EventsKept,
+    open::EventRetention,
     published::Published,
     rocks::settle,
 };
@@ -53,7 +53,7 @@ pub struct Flusher {
     pub fatal: FatalHandler,
     /// The longest time that a change waits to be written.
     pub interval: Duration,
-    pub events_kept: EventsKept,
+    pub event_retention: EventRetention,
 }
 
 /// The thread must end, because the apply thread has ended or a write has failed.
@@ -126,7 +126,7 @@ impl Flusher {
         }
         let changes = self.take().await?;
         let disk = self.disk.read().clone();
-        let batch = match self.encoder.encode(&disk, &changes, self.events_kept) {
+        let batch = match self.encoder.encode(&disk, &changes, self.event_retention) {
             Ok(batch) => batch,
             Err(error) => {
                 if let Some(fatal) = Fatal::of(error) {
@@ -173,7 +173,7 @@ impl Flusher {
         view.keys.settle(&changes.keys, |_| ());
         view.versions.settle(&changes.versions, |_| ());
         view.definitions.settle(&changes.definitions, |_| ());
-        view.fans.settle(&changes.fans, |_| ());
+        view.foreach_items.settle(&changes.foreach_items, |_| ());
         view.dead.settle(&changes.dead, |_| ());
         view.workflows.settle(&changes.workflows, |_| ());
         view.workflow_versions.settle(&changes.workflow_versions, |_| ());

@@ -62,7 +62,7 @@ pub const DEFINITIONS: Rows = Rows { live: b'd', archive: b'D', index: None };
 pub const DEAD: Rows = Rows { live: b'x', archive: b'X', index: None };
 
 /// Items of `foreach` steps.
-pub const FANS: Rows = Rows { live: b'i', archive: b'I', index: None };
+pub const FOREACH_ITEMS: Rows = Rows { live: b'i', archive: b'I', index: None };
 
 pub const WORKFLOWS: Rows = Rows { live: b'w', archive: b'W', index: None };
 pub const WORKFLOW_VERSIONS: Rows = Rows { live: b'n', archive: b'N', index: None };
@@ -87,7 +87,7 @@ pub const TABLES: [Rows; 17] = [
     VERSIONS,
     DEFINITIONS,
     DEAD,
-    FANS,
+    FOREACH_ITEMS,
     WORKFLOWS,
     WORKFLOW_VERSIONS,
     SCHEDULES,

@@ -36,8 +36,8 @@ pub struct OpenOptions {
     /// Called with the error that stops this node.
     pub fatal: FatalHandler,
     /// The longest time that a change of the state waits to be written.
-    pub drain_interval: Duration,
-    pub events_kept: EventsKept,
+    pub flush_interval: Duration,
+    pub event_retention: EventRetention,
     /// The size of the cache for the latest log entries.
     pub log_cache_bytes: usize,
 }
@@ -49,8 +49,8 @@ impl OpenOptions {
             node_id,
             cluster_id: None,
             fatal: exit_when_fatal(),
-            drain_interval: Duration::from_millis(100),
-            events_kept: EventsKept::default(),
+            flush_interval: Duration::from_millis(100),
+            event_retention: EventRetention::default(),
             log_cache_bytes: 64 << 20,
         }
     }
@@ -58,16 +58,16 @@ impl OpenOptions {
 
 /// The retention limits for events on the disk. The oldest events are deleted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EventsKept {
+pub struct EventRetention {
     /// The number of newest events to keep. Events are deleted in batches, so more may remain for a while.
     pub count: u64,
     /// The maximum age of an event, measured in cluster time.
     pub age: Duration,
 }
 
-impl Default for EventsKept {
-    fn default() -> EventsKept {
-        EventsKept { count: 1_000_000, age: Duration::from_secs(7 * 86_400) }
+impl Default for EventRetention {
+    fn default() -> EventRetention {
+        EventRetention { count: 1_000_000, age: Duration::from_secs(7 * 86_400) }
     }
 }
 
@@ -138,8 +138,8 @@ fn start(disk: StateDisk, loaded: Loaded, options: &OpenOptions) -> std::io::Res
         jobs: jobs.clone(),
         published: published.clone(),
         fatal: options.fatal.clone(),
-        interval: options.drain_interval,
-        events_kept: options.events_kept,
+        interval: options.flush_interval,
+        event_retention: options.event_retention,
     };
     let (requests, flush_thread) = flusher.start()?;
     Ok(Core {

@@ -16,7 +16,7 @@ use super::{
     events::{self, EventPage, EventsError},
     keys::{self, RowKey, Rows},
     lists::{self, Page},
-    retention::{self, Kept, RetentionCursor},
+    retention::{self, RetentionCursor, RetentionLimits},
     search::{self, Found, Query, Sources},
     snapshot::Snapshots,
     view::{Ledger, Shards, Span, View},
@@ -220,8 +220,11 @@ impl StateReader {
     }
 
     /// Finds a chunk of the items of a `foreach` step, whether the step is live or has ended.
-    pub async fn find_fan(&self, key: ForEachItemsKey) -> Result<Option<Arc<ForEachItems>>, ReadError> {
-        self.find(|view| &view.fans, keys::FANS, key).await
+    pub async fn find_foreach_items(
+        &self,
+        key: ForEachItemsKey,
+    ) -> Result<Option<Arc<ForEachItems>>, ReadError> {
+        self.find(|view| &view.foreach_items, keys::FOREACH_ITEMS, key).await
     }
 
     /// Finds a version of a state key. Returns `None` if the version is no longer stored.
@@ -258,7 +261,7 @@ impl StateReader {
     /// call [`StateReader::flush`] before the next search.
     pub async fn overdue_runs(
         &self,
-        kept: Kept,
+        kept: RetentionLimits,
         reached: RetentionCursor<RunId>,
         limit: usize,
     ) -> Result<(Vec<RunId>, RetentionCursor<RunId>), ReadError> {
@@ -268,7 +271,7 @@ impl StateReader {
     /// Like [`StateReader::overdue_runs`], for tasks.
     pub async fn overdue_tasks(
         &self,
-        kept: Kept,
+        kept: RetentionLimits,
         reached: RetentionCursor<TaskId>,
         limit: usize,
     ) -> Result<(Vec<TaskId>, RetentionCursor<TaskId>), ReadError> {
@@ -278,7 +281,7 @@ impl StateReader {
     async fn overdue<K: RowKey, V: Stored + Listed>(
         &self,
         rows: Rows,
-        kept: Kept,
+        kept: RetentionLimits,
         mut reached: RetentionCursor<K>,
         limit: usize,
     ) -> Result<(Vec<K>, RetentionCursor<K>), ReadError> {

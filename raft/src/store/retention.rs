@@ -15,7 +15,7 @@ use crate::{codec::Stored, error::ReadError};
 
 /// The retention limits for archived rows.
 #[derive(Debug, Clone, Copy)]
-pub struct Kept {
+pub struct RetentionLimits {
     /// Rows that ended before this time have expired, unless they have their own retention time.
     pub ended_since: Timestamp,
     /// The maximum number of rows to keep. Above this limit, the rows that ended first expire.
@@ -43,7 +43,7 @@ impl<K> Default for RetentionCursor<K> {
 pub(super) fn overdue<K: RowKey, V: Stored + Listed>(
     disk: &StateDisk,
     rows: Rows,
-    kept: Kept,
+    kept: RetentionLimits,
     reached: &mut RetentionCursor<K>,
     limit: usize,
 ) -> Result<Vec<K>, ReadError> {

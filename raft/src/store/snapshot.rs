@@ -28,7 +28,7 @@ use crate::{
 /// The file name of the manifest in a snapshot folder.
 pub const MANIFEST: &str = "ORC-MANIFEST";
 /// Two snapshots are kept, because one may still be sent to a peer while the next is built.
-const KEPT_MAX: usize = 2;
+const COUNT_MAX: usize = 2;
 const NAME: &str = "snap-";
 
 pub struct Snapshots {
@@ -128,7 +128,7 @@ impl Snapshots {
         // Names begin with the log index.
         finished.sort_unstable_by(|one, other| other.cmp(one));
         let current = self.current.lock().as_ref().map(|(_, path)| path.clone());
-        let old = finished.into_iter().filter(|path| Some(path) != current.as_ref()).skip(KEPT_MAX - 1);
+        let old = finished.into_iter().filter(|path| Some(path) != current.as_ref()).skip(COUNT_MAX - 1);
         old.into_iter().try_for_each(|path| remove_folder(&path))
     }
 

@@ -254,7 +254,7 @@ pub struct View {
     pub run_ledger: Ledger<RunId>,
     pub task_ledger: Ledger<TaskId>,
     /// Items of `foreach` steps.
-    pub fans: Shards<ForEachItemsKey, ForEachItems>,
+    pub foreach_items: Shards<ForEachItemsKey, ForEachItems>,
     /// The dead-letter list.
     pub dead: Shards<TaskId, DeadTask>,
     pub workflows: Shards<WorkflowName, Workflow>,
@@ -279,7 +279,7 @@ impl View {
         self.keys.set(state.keys.take_fresh());
         self.versions.set(state.versions.take_fresh());
         self.definitions.set(state.definitions.take_fresh());
-        self.fans.set(state.fans.take_fresh());
+        self.foreach_items.set(state.foreach_items.take_fresh());
         self.dead.set(state.dead.take_fresh());
         self.workflows.set(state.workflows.take_fresh());
         self.workflow_versions.set(state.workflow_versions.take_fresh());
@@ -302,7 +302,7 @@ impl View {
         self.definitions.replace(&state.definitions);
         self.run_ledger.replace(&state.runs);
         self.task_ledger.replace(&state.tasks);
-        self.fans.replace(&state.fans);
+        self.foreach_items.replace(&state.foreach_items);
         self.dead.replace(&state.dead);
         self.workflows.replace(&state.workflows);
         self.workflow_versions.replace(&state.workflow_versions);

@@ -84,7 +84,7 @@ async fn leadership_can_be_transferred_among_five_voters() {
 async fn a_leader_stays_if_its_successor_cannot_lead() {
     let mut cluster = Cluster::of(1).await;
     let alone = cluster.places[cluster.leader().await].node().clone();
-    assert_eq!(alone.transfer_leadership(None).await, Err(TransferError::NobodyElse));
+    assert_eq!(alone.transfer_leadership(None).await, Err(TransferError::NoOtherVoter));
     assert_eq!(
         alone.transfer_leadership(Some(NodeId(1))).await,
         Err(TransferError::LeadsAlready { node: 1 })

@@ -113,7 +113,7 @@ async fn acknowledged_writes_survive_the_death_of_the_leader() {
 async fn a_follower_behind_a_purged_log_gets_a_snapshot_while_writes_go_on() {
     let mut cluster = Cluster::tuned(3, |options| {
         options.limits.snapshot_every = 50;
-        options.limits.records_kept = 10;
+        options.limits.entries_retained = 10;
     })
     .await;
     let follower = cluster.follower().await;
@@ -150,7 +150,7 @@ async fn a_leader_with_a_damaged_snapshot_stops() {
     static DAMAGE: OnceLock<String> = OnceLock::new();
     let mut cluster = Cluster::tuned(3, |options| {
         options.limits.snapshot_every = 50;
-        options.limits.records_kept = 10;
+        options.limits.entries_retained = 10;
         options.fatal = Arc::new(|fatal| drop(DAMAGE.set(Chain(fatal).to_string())));
     })
     .await;

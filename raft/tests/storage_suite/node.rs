@@ -24,7 +24,7 @@ use uuid::Uuid;
 pub fn options(node_id: u64) -> OpenOptions {
     OpenOptions {
         fatal: Arc::new(|fatal| panic!("fatal: {}", Chain(fatal))),
-        drain_interval: Duration::from_secs(3_600),
+        flush_interval: Duration::from_secs(3_600),
         ..OpenOptions::new(node_id)
     }
 }

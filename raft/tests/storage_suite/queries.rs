@@ -192,7 +192,7 @@ async fn events_come_from_memory_and_disk_without_gaps() {
 async fn events_beyond_the_limit_are_deleted() {
     let folder = tempfile::tempdir().unwrap();
     let mut options = options(1);
-    options.events_kept.count = 100;
+    options.event_retention.count = 100;
     let mut node = Node::open_with(folder.path(), options.clone()).await.unwrap();
     for round in 0..40 {
         node.add_history(round, 1).await;
@@ -219,7 +219,7 @@ async fn events_deleted_during_a_read_do_not_look_like_the_end() {
     }
     drop(node);
     let mut options = options(1);
-    options.events_kept.count = 100;
+    options.event_retention.count = 100;
     let mut node = Node::open_with(folder.path(), options).await.unwrap();
     node.add_history(40, 1).await;
     let (reader, runtime) = (node.reader.clone(), tokio::runtime::Handle::current());
@@ -242,7 +242,7 @@ async fn events_deleted_during_a_read_do_not_look_like_the_end() {
 async fn old_events_are_deleted() {
     let folder = tempfile::tempdir().unwrap();
     let mut options = options(1);
-    options.events_kept.age = std::time::Duration::from_millis(1);
+    options.event_retention.age = std::time::Duration::from_millis(1);
     let mut node = Node::open_with(folder.path(), options).await.unwrap();
     let mut kept = Vec::new();
     for round in 0..10 {

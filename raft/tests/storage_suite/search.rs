@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, path::Path, sync::Arc};
 use orc_domain::{
     Command, CreateRun, DefinitionId, DeleteEnded, Facet, Labels, Listed, Run, RunId, TaskId, Timestamp,
 };
-use orc_raft::store::{Found, Group, Kept, Order, Query, RetentionCursor};
+use orc_raft::store::{Found, Group, Order, Query, RetentionCursor, RetentionLimits};
 use rocksdb::{DB, IteratorMode, Options};
 use uuid::Uuid;
 
@@ -277,7 +277,7 @@ async fn expired_rows_are_listed_by_end_time() {
     let ends: Vec<(Timestamp, TaskId)> =
         all.rows.iter().map(|task| (task.ended_at.unwrap(), task.id)).collect();
     let ids = |ends: &[(Timestamp, TaskId)]| ends.iter().map(|(_, id)| *id).collect::<Vec<_>>();
-    let kept = |ended_since, max| Kept { ended_since, max, now: Timestamp(0) };
+    let kept = |ended_since, max| RetentionLimits { ended_since, max, now: Timestamp(0) };
     let overdue = async |ended_since: Timestamp, max: u64| {
         node.reader.overdue_tasks(kept(ended_since, max), RetentionCursor::default(), 20).await.unwrap()
     };

@@ -101,7 +101,7 @@ async fn an_installed_snapshot_is_the_same_state() {
 async fn reads_during_a_snapshot_installation_are_not_newer_than_reported() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut few_events = options(1);
-    few_events.events_kept.count = 100;
+    few_events.event_retention.count = 100;
     let mut leader = Node::open_with(folders[0].path(), few_events).await.unwrap();
     let mut follower = Node::open(folders[1].path()).await;
     follower.add_history(0, 1).await;

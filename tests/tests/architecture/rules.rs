@@ -54,9 +54,9 @@ pub fn test_names(text: &str) -> Vec<&str> {
     text.lines().flat_map(|line| line.split('`').skip(1).step_by(2)).filter(is_name).collect()
 }
 
-/// The names in the lists of `keeps!(scene; …)`.
+/// The names in the lists of `run_tests!(fixture; …)`.
 pub fn promises(text: &str) -> Vec<&str> {
-    let lists = text.split("keeps!(").skip(1).filter_map(|rest| rest.split(");").next());
+    let lists = text.split("run_tests!(").skip(1).filter_map(|rest| rest.split(");").next());
     let names = lists.filter_map(|list| list.split_once(';')).flat_map(|(_, names)| names.split(','));
     names.map(str::trim).filter(|name| !name.is_empty()).collect()
 }
@@ -81,9 +81,8 @@ mod tests {
     }
 
     #[test]
-    fn promises_are_those_that_are_kept() {
-        let text =
-            "keeps!(&scene;\n    one_is,\n    two_is,\n);\nkeeps!(&mut scene; three_is);\nother(four);";
+    fn promises_are_read_from_the_macro_calls() {
+        let text = "run_tests!(&fixture;\n    one_is,\n    two_is,\n);\nrun_tests!(&mut fixture; three_is);\nother(four);";
         assert_eq!(promises(text), ["one_is", "two_is", "three_is"]);
     }
 

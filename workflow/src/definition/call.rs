@@ -209,11 +209,11 @@ pub(super) fn emit(reader: &mut Reader<'_>, node: &Node) -> StepKind {
 
 fn event_type(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
     let text = reader.text(node, "`type`")?;
-    own_event_type(text).map_err(|message| reader.report.at(node, code::BAD_VALUE, message)).ok()
+    custom_event_type(text).map_err(|message| reader.report.at(node, code::BAD_VALUE, message)).ok()
 }
 
 /// Validates the type of a custom event. The error says what is wrong.
-pub fn own_event_type(text: &str) -> Result<Text, String> {
+pub fn custom_event_type(text: &str) -> Result<Text, String> {
     let legal_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'-';
     let legal = text.len() <= EVENT_TYPE_MAX
         && text.split('.').all(|part| !part.is_empty() && part.bytes().all(legal_byte));

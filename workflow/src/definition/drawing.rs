@@ -73,7 +73,7 @@ fn block(out: &mut String, how: Drawing, steps: &[StepOutline<'_>], prefix: &str
         for need in &step.step.needs {
             writeln!(out, "{indent}{prefix}{need} {} {prefix}{place}{}", arrow.0, arrow.1).ok();
         }
-        if let Some(target) = step.step.goes_to() {
+        if let Some(target) = step.step.goto_target() {
             match how {
                 Drawing::Mermaid => writeln!(out, "{indent}{prefix}{place} -->|false| {prefix}{target}").ok(),
                 Drawing::Dot => {

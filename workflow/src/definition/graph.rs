@@ -100,7 +100,7 @@ struct FlatStep<'n> {
     upstream: Upstream<'n>,
     children: Option<Vec<usize>>,
     /// For a condition with a `goto`, the index of the target step.
-    goes_to: Option<usize>,
+    goto_target: Option<usize>,
 }
 
 /// A flat list of steps. For each step, `needs` holds the indexes of its dependencies.
@@ -122,9 +122,9 @@ impl<'n> List<'n> {
             .collect();
         list.needs = list.nodes.iter().map(|node| resolve(report, ids, node, &positions)).collect();
         report_cycles(report, &list.nodes, &list.needs);
-        let goes_to: Vec<_> =
-            (0..list.nodes.len()).map(|position| list.goes_to(report, position, &positions)).collect();
-        list.nodes.iter_mut().zip(goes_to).for_each(|(node, goes_to)| node.goes_to = goes_to);
+        let goto_target: Vec<_> =
+            (0..list.nodes.len()).map(|position| list.goto_target(report, position, &positions)).collect();
+        list.nodes.iter_mut().zip(goto_target).for_each(|(node, goto_target)| node.goto_target = goto_target);
         list
     }
 
@@ -143,7 +143,7 @@ impl<'n> List<'n> {
     }
 
     /// Resolves the `goto` of a false condition, which must name a later step in the same list.
-    fn goes_to(
+    fn goto_target(
         &self,
         report: &mut Report,
         position: usize,
@@ -206,7 +206,7 @@ impl<'n> List<'n> {
                 Some(positions)
             }
         };
-        self.nodes.push(FlatStep { draft, upstream, children, goes_to: None });
+        self.nodes.push(FlatStep { draft, upstream, children, goto_target: None });
         self.nodes.len() - 1
     }
 
@@ -220,10 +220,10 @@ impl<'n> List<'n> {
         let steps = self.nodes.into_iter().zip(self.needs).zip(followers);
         steps
             .map(|((step, needs), followers)| {
-                let FlatStep { draft, children, goes_to, .. } = step;
+                let FlatStep { draft, children, goto_target, .. } = step;
                 let kind = match (draft.body, children) {
                     (Body::Single(StepKind::Condition { expression, on_false }), _) => {
-                        let on_false = goes_to.map_or(on_false, |target| OnFalse::Goto(index(&target)));
+                        let on_false = goto_target.map_or(on_false, |target| OnFalse::Goto(index(&target)));
                         StepKind::Condition { expression, on_false }
                     }
                     (Body::Single(kind), _) => kind,

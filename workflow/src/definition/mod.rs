@@ -38,7 +38,7 @@ use crate::expression;
 use orc_domain::{ClusterConfig, Definition, Labels, Text};
 
 pub use cache::Definitions;
-pub use call::own_event_type;
+pub use call::custom_event_type;
 use error::Report;
 pub use error::{DefinitionError, DefinitionErrors, code};
 pub use inputs::InputSchema;

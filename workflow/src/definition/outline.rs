@@ -47,7 +47,7 @@ fn block<'d>(definition: &'d Definition, place: BlockIx) -> Vec<StepOutline<'d>>
         let StepDef { id, name, needs, kind, compensate, .. } = step;
         let each = if let StepKind::ForEach { block, .. } = kind { Some(*block) } else { None };
         let inside = |place: Option<BlockIx>| place.map(|place| block(definition, place)).unwrap_or_default();
-        let goto = step.goes_to().and_then(|place| steps.get(usize::from(place))).map(|step| &*step.id);
+        let goto = step.goto_target().and_then(|place| steps.get(usize::from(place))).map(|step| &*step.id);
         StepOutline {
             id,
             name,

@@ -7,7 +7,7 @@ use super::{
     binding::{Bindings, listed},
     cache,
     error::ExpressionError,
-    scope::{Family, Scope},
+    scope::{RunAncestry, Scope},
 };
 
 /// Evaluates a trigger's filter, which can use only `trigger`. An unknown name causes an error.
@@ -26,7 +26,12 @@ pub fn filter(source: &str, trigger: &Map<String, Value>) -> Result<bool, Expres
 
 /// Evaluates the filter of a step that waits for an event. The filter can use `event` in addition to the
 /// step's usual variables.
-pub fn awaits(family: &Family, place: StepIx, source: &str, event: &Value) -> Result<bool, ExpressionError> {
+pub fn awaits(
+    family: &RunAncestry,
+    place: StepIx,
+    source: &str,
+    event: &Value,
+) -> Result<bool, ExpressionError> {
     let scope = Scope::new(family, EvalPoint::Step(place));
     scope.bind(vec![("event".to_owned(), event.clone())]);
     let found = scope.evaluate(source)?;

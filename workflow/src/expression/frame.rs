@@ -220,7 +220,7 @@ impl<'a> Frame<'a> {
         };
         let step = &self.steps[usize::from(place)];
         let failed = || step.needs.iter().filter(|need| self.has_failed(**need));
-        if step.asks_after_failure() || failed().next().is_none() {
+        if step.runs_after_failure() || failed().next().is_none() {
             return false;
         }
         let source = parsed(&definition.source);

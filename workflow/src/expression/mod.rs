@@ -28,7 +28,7 @@ use serde_json::Value;
 pub use convert::{boolean_of, number_of, text_of, whole_number_of};
 pub use error::ExpressionError;
 pub use filter::{awaits, filter};
-pub use scope::{Family, ReadKey};
+pub use scope::{ReadKey, RunAncestry};
 pub use secret::fill_secrets;
 pub use step::{Evaluated, WorkflowCall, evaluate};
 pub use text::{group_of, text_before_run};

@@ -37,14 +37,14 @@ const FAMILY_MAX: usize = 64;
 
 /// A run and its ancestors that execute the same definition.
 #[derive(Clone)]
-pub struct Family {
+pub struct RunAncestry {
     /// The run itself comes first, followed by its ancestors up to the top-level run.
     pub runs: Vec<Arc<Run>>,
     pub definition: Arc<Definition>,
     pub key: ReadKey,
 }
 
-impl Family {
+impl RunAncestry {
     /// Collects an active run and the ancestors that share its definition. Returns `None` if any of these
     /// runs has ended.
     pub fn of(
@@ -52,7 +52,7 @@ impl Family {
         runs: impl Fn(&RunId) -> Option<Arc<Run>>,
         definitions: impl Fn(&DefinitionId) -> Option<Arc<Definition>>,
         key: ReadKey,
-    ) -> Option<Family> {
+    ) -> Option<RunAncestry> {
         let mut family = vec![runs(run)?];
         let definition = definitions(&family[0].definition)?;
         while let Some(parent) = family.last().filter(|run| run.block > 0).and_then(|run| run.parent.as_ref())
@@ -60,7 +60,7 @@ impl Family {
         {
             family.push(runs(&parent.run)?);
         }
-        Some(Family { runs: family, definition, key })
+        Some(RunAncestry { runs: family, definition, key })
     }
 }
 
@@ -103,8 +103,8 @@ impl Computed {
 }
 
 impl<'a> Scope<'a> {
-    pub(super) fn new(family: &'a Family, point: EvalPoint) -> Self {
-        let Family { runs, definition, key } = family;
+    pub(super) fn new(family: &'a RunAncestry, point: EvalPoint) -> Self {
+        let RunAncestry { runs, definition, key } = family;
         let own = runs.iter().take(1).map(|run| Frame::new(run, definition, point));
         let around = runs.windows(2).map(|pair| Frame::around(&pair[0], &pair[1], definition));
         Scope {

@@ -12,7 +12,7 @@ use super::{
     convert::number_of,
     error::ExpressionError,
     items::{ItemExpressions, items_of},
-    scope::{Family, Scope, parsed},
+    scope::{RunAncestry, Scope, parsed},
     template,
 };
 
@@ -44,7 +44,7 @@ impl From<Evaluation> for Evaluated {
 
 /// Evaluates the expressions at one point of a run. An error becomes [`Evaluation::Failed`] and is never
 /// treated as a false condition.
-pub fn evaluate(family: &Family, point: EvalPoint) -> Evaluated {
+pub fn evaluate(family: &RunAncestry, point: EvalPoint) -> Evaluated {
     let found = match point {
         EvalPoint::Step(step) => of_step(family, step),
         EvalPoint::Outputs => of_run(family).map(Evaluated::Known),
@@ -56,7 +56,7 @@ pub fn evaluate(family: &Family, point: EvalPoint) -> Evaluated {
     found.unwrap_or_else(|error| Evaluation::Failed(error.failure()).into())
 }
 
-fn of_step(family: &Family, place: StepIx) -> Result<Evaluated, ExpressionError> {
+fn of_step(family: &RunAncestry, place: StepIx) -> Result<Evaluated, ExpressionError> {
     let scope = Scope::new(family, EvalPoint::Step(place));
     let step = &family.definition.block(family.runs[0].block)[usize::from(place)];
     if scope.has_failed_need() {
@@ -164,7 +164,7 @@ fn time_of(scope: &Scope<'_>, expression: &str) -> Result<Timestamp, ExpressionE
     })
 }
 
-fn of_run(family: &Family) -> Result<Evaluation, ExpressionError> {
+fn of_run(family: &RunAncestry) -> Result<Evaluation, ExpressionError> {
     if family.definition.outputs.is_empty() {
         let last = family.runs[0].steps.last().and_then(|step| step.output.clone());
         return Ok(Evaluation::Outputs(last.unwrap_or_else(Json::null)));

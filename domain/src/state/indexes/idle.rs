@@ -24,7 +24,7 @@ pub(crate) struct IdleEntry {
 
 impl IdleEntry {
     pub fn of(run: &Run, rules: Rules) -> IdleEntry {
-        let is_busy = run.status.is_at_work() || run.status == RunStatus::Woken;
+        let is_busy = run.status.is_executing() || run.status == RunStatus::Woken;
         let parent = run.parent.as_ref().filter(|_| is_busy && rules >= Rules::V1).map(|parent| parent.run);
         IdleEntry { run: run.id, is_idle: rules >= Rules::V1 && is_idle(run), busy_parent: parent }
     }

@@ -421,7 +421,7 @@ impl Indexes {
     }
 
     /// The top-level runs that count towards `maxConcurrentWorkflows`.
-    pub(crate) fn runs_at_work(&self) -> impl Iterator<Item = RunId> + '_ {
+    pub(crate) fn executing_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.admission.executing().iter().copied()
     }
 

@@ -24,7 +24,7 @@ impl Outputs {
 
     /// The output to remove next, if the cache is over its limits.
     pub(crate) fn output_to_evict(&self) -> Option<CacheKey> {
-        let too_many = self.by_age.len() > CachedOutput::KEPT_MAX || self.bytes > CachedOutput::BYTES_MAX;
+        let too_many = self.by_age.len() > CachedOutput::COUNT_MAX || self.bytes > CachedOutput::BYTES_MAX;
         self.by_age.first().filter(|_| too_many).map(|(_, key)| *key)
     }
 }
@@ -43,7 +43,7 @@ mod tests {
         };
         let key = |number: u64| CacheKey((u128::from(number) << 64).to_be_bytes());
         let mut outputs = Outputs::default();
-        for number in 0..CachedOutput::KEPT_MAX as u64 {
+        for number in 0..CachedOutput::COUNT_MAX as u64 {
             outputs.add(key(number), &cached(number + 1));
         }
         assert_eq!(outputs.output_to_evict(), None);

@@ -22,7 +22,7 @@ impl Property for OneEnd {
                     self.open.insert(run);
                 }
                 // This event reports the end and changes nothing.
-                Event::Trouble(_) => {}
+                Event::Health(_) => {}
                 _ if self.ended.contains(&run) => {
                     return Err(format!("after the end of {run}: {:?}", recorded.event));
                 }

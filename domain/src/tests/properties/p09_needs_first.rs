@@ -63,12 +63,12 @@ impl NeedsFirst {
     }
 
     /// A `goto` to a group leads to all of its members.
-    fn goes_to(&mut self, run: RunId, target: StepIx, steps: &[StepDef]) {
+    fn goto_target(&mut self, run: RunId, target: StepIx, steps: &[StepDef]) {
         if !self.gone_to.insert((run, target)) || self.rules == Some(Rules::V0) {
             return;
         }
         if let Some(StepKind::Parallel { children }) = steps.get(usize::from(target)).map(|step| &step.kind) {
-            children.iter().for_each(|child| self.goes_to(run, *child, steps));
+            children.iter().for_each(|child| self.goto_target(run, *child, steps));
         }
     }
 
@@ -94,7 +94,7 @@ impl NeedsFirst {
         let was_false = self.decided.contains(&(run, place)) && matches!(outcome, StepOutcome::Completed(_));
         match &steps[usize::from(place)].kind {
             StepKind::Condition { on_false: OnFalse::Goto(target), .. } if was_false => {
-                self.goes_to(run, *target, steps);
+                self.goto_target(run, *target, steps);
             }
             StepKind::Condition { .. } | StepKind::ForEach { .. } | StepKind::Workflow { .. }
                 if was_false =>

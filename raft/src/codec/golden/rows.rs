@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use orc_domain::{
-    Assignment, Attempt, Cache, CacheKey, CachedOutput, ChangeOrigin, Component, Concerned, Conclusion,
-    Concurrency, Definition, DefinitionId, Earlier, EventWait, Failure, ForEachItem, ForEachItems,
-    ForEachProgress, Group, Handlers, Handling, HealthReport, Item, Job, Json, KeptItems, KeyChange,
+    Assignment, Attempt, Cache, CacheKey, CachedOutput, ChangeOrigin, Component, Conclusion, Concurrency,
+    Definition, DefinitionId, Earlier, ErrorContext, EventWait, Failure, ForEachItem, ForEachItems,
+    ForEachProgress, Group, Handlers, Handling, HealthEvent, HealthReport, Item, Job, Json, KeyChange,
     KeyRecord, Labels, MessageDelivery, MessageId, NodeId, OnConflict, OnFalse, Origin, Overlap, Parent,
-    Priority, QueuedMessage, Repeat, Retry, Role, Run, RunId, RunStatus, Schedule, ScheduleSpec, Session,
-    SessionId, Snapshot, SnapshotId, Started, StartedBy, Step, StepCache, StepDef, StepKind, StepOutcome,
-    Task, TaskId, TaskStatus, Timestamp, Token, TroubleEvent, Work, WorkflowRef,
+    Priority, QueuedMessage, Repeat, Retry, ReusedItems, Role, Run, RunId, RunStatus, Schedule, ScheduleSpec,
+    Session, SessionId, Snapshot, SnapshotId, Started, StartedBy, Step, StepCache, StepDef, StepKind,
+    StepOutcome, Task, TaskId, TaskStatus, Timestamp, Token, Work, WorkflowRef,
 };
 use uuid::Uuid;
 
@@ -171,7 +171,7 @@ pub(super) fn run() -> Run {
         signals: vec![("go".into(), Json::null())],
         group: Some(Group { name: "g".into(), limit: 1, on_conflict: OnConflict::Queue }),
         dedupe: Some("word".into()),
-        kept: vec![KeptItems { step: 1, items: vec![(2, Item::new("1"), Json::null())] }],
+        kept: vec![ReusedItems { step: 1, items: vec![(2, Item::new("1"), Json::null())] }],
         origin: origin(),
         retention: Some(Duration::from_secs(8)),
     }
@@ -229,7 +229,7 @@ pub(super) fn output() -> CachedOutput {
     CachedOutput { output: Json::from("1"), run: id(1), at: Timestamp(2), rev: 300 }
 }
 
-pub(super) fn fan() -> ForEachItems {
+pub(super) fn foreach() -> ForEachItems {
     let outcome = Some(StepOutcome::Completed(Json::null()));
     ForEachItems {
         items: vec![ForEachItem {
@@ -295,10 +295,10 @@ pub(super) fn message() -> QueuedMessage {
     }
 }
 
-pub(super) fn trouble() -> TroubleEvent {
+pub(super) fn trouble() -> HealthEvent {
     let concerned =
-        Concerned { run: Some(id(1)), task: Some(task().id), component: Some("c".parse().unwrap()) };
-    TroubleEvent::Raised { code: "TASK_FAILED".into(), message: "why".into(), concerned, count: 2 }
+        ErrorContext { run: Some(id(1)), task: Some(task().id), component: Some("c".parse().unwrap()) };
+    HealthEvent::Raised { code: "TASK_FAILED".into(), message: "why".into(), concerned, count: 2 }
 }
 
 pub(super) fn health() -> HealthReport {

@@ -61,8 +61,8 @@ fn definition() -> Definition {
     }
 }
 
-fn family(run: &Run, definition: &Definition) -> Family {
-    Family {
+fn family(run: &Run, definition: &Definition) -> RunAncestry {
+    RunAncestry {
         runs: vec![Arc::new(run.clone())],
         definition: Arc::new(definition.clone()),
         key: Arc::new(stored),

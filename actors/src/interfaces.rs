@@ -33,26 +33,26 @@ pub trait ReplicatedState: Send + Sync + 'static {
     /// Proposes in order and returns one answer for each proposal. Only the [`Proposer`](crate::Proposer)
     /// calls it.
     fn submit(&self, proposals: Vec<Proposal>) -> BoxFuture<'static, Vec<Result<Outcome, Unavailable>>>;
-    /// Effects from now on. A receiver that lags must read [`ReplicatedState::outstanding`].
+    /// Subscribes to new effects. A receiver that lags must read [`ReplicatedState::outstanding`].
     fn effects(&self) -> broadcast::Receiver<Effects>;
-    /// Events from now on.
+    /// Subscribes to new events.
     fn events(&self) -> broadcast::Receiver<Events>;
     fn leadership(&self) -> watch::Receiver<Leadership>;
     /// The earliest deadline in the state.
     fn next_due(&self) -> watch::Receiver<Option<Timestamp>>;
     /// All effects that are still to be carried out.
     fn outstanding(&self) -> BoxFuture<'static, Vec<Effect>>;
-    /// Descriptions of all work that nothing can wake; none if nothing has changed since the last report.
+    /// Describes all deadlocked work. Returns `None` if nothing has changed since the last report.
     fn new_stuck_report(&self) -> BoxFuture<'static, Option<BTreeSet<Text>>>;
-    /// Live runs only.
+    /// Returns `None` if the run has ended.
     fn run(&self, id: &RunId) -> Option<Arc<Run>>;
-    /// Live tasks only.
+    /// Returns `None` if the task has ended.
     fn task(&self, id: &TaskId) -> Option<Arc<Task>>;
     fn component(&self, id: &ComponentId) -> Option<Arc<Component>>;
     fn components(&self) -> Vec<Arc<Component>>;
     /// The first `limit` durable messages in the queue of a component.
     fn messages(&self, component: &ComponentId, limit: usize) -> Vec<Arc<QueuedMessage>>;
-    /// Definitions in use only.
+    /// Returns `None` if the definition is no longer in use.
     fn definition(&self, id: &DefinitionId) -> Option<Arc<Definition>>;
     /// A deleted key has a record without a value.
     fn key(&self, key: &StateKey) -> Option<Arc<KeyRecord>>;
@@ -77,11 +77,11 @@ pub trait ReplicatedState: Send + Sync + 'static {
 /// Requests between nodes that need no consensus, such as a message for a component connected to another
 /// node.
 pub trait Peers: Send + Sync + 'static {
-    /// Sends a request to a node and waits at most `patience` for the answer.
+    /// Sends a request to a node and waits at most `timeout` for the answer.
     fn ask(
         &self,
         node: NodeId,
         request: Vec<u8>,
-        patience: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'static, Result<Vec<u8>, Unavailable>>;
 }

@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The limits that separate the stages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RoomLimits {
+pub struct DiskLimits {
     /// Free space is low below this percentage of the disk, or below `low_bytes` if that is more.
     pub low_percent: u64,
     /// Free space is always low below this number of bytes.
@@ -25,11 +25,11 @@ pub struct RoomLimits {
     pub out_percent: u64,
 }
 
-impl Default for RoomLimits {
+impl Default for DiskLimits {
     /// `low_bytes` is 512 MiB, because the write-ahead logs of the two databases may grow to 256 MiB each
     /// before they shrink.
     fn default() -> Self {
-        RoomLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 }
+        DiskLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 }
     }
 }
 
@@ -44,7 +44,7 @@ pub enum Stage {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Room {
+pub struct DiskSpace {
     /// The number of bytes that this process may still write to the disk.
     pub free: u64,
     /// Size of the disk in bytes.
@@ -55,18 +55,18 @@ pub struct Room {
     pub out: u64,
 }
 
-impl Room {
-    pub fn new(free: u64, total: u64, limits: RoomLimits) -> Room {
+impl DiskSpace {
+    pub fn new(free: u64, total: u64, limits: DiskLimits) -> DiskSpace {
         let percent = |percent: u64| (total / 100).saturating_mul(percent);
         let low = percent(limits.low_percent).max(limits.low_bytes);
-        Room { free, total, low, out: percent(limits.out_percent) }
+        DiskSpace { free, total, low, out: percent(limits.out_percent) }
     }
 
     /// Measures the free space on the disk of a folder. The call blocks.
-    pub fn look(folder: &Path, limits: RoomLimits) -> Result<Room> {
+    pub fn measure(folder: &Path, limits: DiskLimits) -> Result<DiskSpace> {
         let found = rustix::fs::statvfs(folder)?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
-        Ok(Room::new(bytes(found.f_bavail), bytes(found.f_blocks), limits))
+        Ok(DiskSpace::new(bytes(found.f_bavail), bytes(found.f_blocks), limits))
     }
 
     pub fn stage(&self) -> Stage {
@@ -78,7 +78,7 @@ impl Room {
     }
 }
 
-impl fmt::Display for Room {
+impl fmt::Display for DiskSpace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} MiB are free", self.free >> 20, self.total >> 20)
     }
@@ -86,31 +86,31 @@ impl fmt::Display for Room {
 
 /// Measures the free space repeatedly until all receivers are dropped. The first measurement is done before
 /// the function returns. If a measurement fails, receivers keep the last value.
-pub async fn follow(folder: PathBuf, limits: RoomLimits) -> watch::Receiver<Room> {
-    let (told, room) = watch::channel(Room::default());
-    look(&told, &folder, limits).await;
+pub async fn follow(folder: PathBuf, limits: DiskLimits) -> watch::Receiver<DiskSpace> {
+    let (sender, room) = watch::channel(DiskSpace::default());
+    refresh(&sender, &folder, limits).await;
     tokio::spawn(async move {
-        while !told.is_closed() {
+        while !sender.is_closed() {
             sleep(POLL_INTERVAL).await;
-            look(&told, &folder, limits).await;
+            refresh(&sender, &folder, limits).await;
         }
     });
     room
 }
 
-async fn look(told: &watch::Sender<Room>, folder: &Path, limits: RoomLimits) {
+async fn refresh(sender: &watch::Sender<DiskSpace>, folder: &Path, limits: DiskLimits) {
     let folder = folder.to_owned();
     // If the disk hangs, only this task waits for it, and no further measurement starts.
-    let looking = orc_runtime::blocking(move || Room::look(existing(&folder), limits));
-    let Ok(Ok(found)) = looking.await else { return };
-    let (before, now) = (told.borrow().stage(), found.stage());
+    let measuring = orc_runtime::blocking(move || DiskSpace::measure(existing(&folder), limits));
+    let Ok(Ok(found)) = measuring.await else { return };
+    let (before, now) = (sender.borrow().stage(), found.stage());
     match now {
         _ if now == before => {}
         Stage::Plenty => tracing::info!(room = %found, "the disk has room again"),
         Stage::Low => tracing::warn!(room = %found, "the disk has little room: new work is refused"),
         Stage::Out => tracing::error!(room = %found, "the disk has no room to go on"),
     }
-    told.send_if_modified(|known| std::mem::replace(known, found) != found);
+    sender.send_if_modified(|known| std::mem::replace(known, found) != found);
 }
 
 /// The folder itself, or its closest existing ancestor.
@@ -127,7 +127,7 @@ mod tests {
     #[track_caller]
     fn check(free: u64, total: u64, expected: Stage) {
         assert_eq!(
-            Room::new(free * MIB, total * MIB, RoomLimits::default()).stage(),
+            DiskSpace::new(free * MIB, total * MIB, DiskLimits::default()).stage(),
             expected,
             "{free} of {total}"
         );
@@ -148,7 +148,7 @@ mod tests {
     #[tokio::test]
     async fn free_space_is_measured_before_the_folder_exists() {
         let folder = tempfile::tempdir().expect("a folder");
-        let room = *follow(folder.path().join("a/b"), RoomLimits::default()).await.borrow();
+        let room = *follow(folder.path().join("a/b"), DiskLimits::default()).await.borrow();
         assert!(room.free > 0 && room.free <= room.total, "{room:?}");
     }
 }
