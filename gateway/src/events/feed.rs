@@ -147,8 +147,8 @@ impl Feed {
     /// Sends stored events. When the reader's buffer is full, waits for room if `patient` is set, and returns
     /// otherwise.
     async fn catch_up(&mut self, patient: bool) -> Result<CatchUp, StreamEnd> {
-        let few = if patient { PIECE_BYTES } else { PIECE_BYTES / 16 };
-        let mut bytes = few;
+        let bytes_max = if patient { PIECE_BYTES } else { PIECE_BYTES / 16 };
+        let mut bytes = bytes_max;
         loop {
             let room = match patient {
                 true => Some(self.room(bytes, BATCH_MAX).await?),
@@ -157,8 +157,7 @@ impl Feed {
             let Some(room) = room else { return Ok(CatchUp::Behind) };
             let wanted = self.wanted.clone();
             let filter = move |recorded: &Recorded| wanted.accepts(&recorded.event);
-            let most = (BATCH_MAX, few);
-            match self.gateway.cluster.events_within(self.after, most, filter).await {
+            match self.gateway.cluster.events_within(self.after, BATCH_MAX, bytes_max, filter).await {
                 Ok(page) => {
                     let found = weight(&page.events);
                     if found > bytes {
@@ -172,7 +171,7 @@ impl Feed {
                     if !page.more {
                         return Ok(CatchUp::Live);
                     }
-                    bytes = few;
+                    bytes = bytes_max;
                 }
                 Err(EventsError::Compacted { first_seq }) => {
                     drop(room);

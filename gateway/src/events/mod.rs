@@ -106,8 +106,8 @@ impl Gateway {
         for _ in 0..READ_ATTEMPTS_MAX {
             let wanted = wanted.clone();
             let filter = move |recorded: &Recorded| wanted.accepts(&recorded.event);
-            let most = (limit - found.len(), paging::PAGE_BYTES.saturating_sub(bytes));
-            match self.cluster.events_within(after, most, filter).await {
+            let bytes_left = paging::PAGE_BYTES.saturating_sub(bytes);
+            match self.cluster.events_within(after, limit - found.len(), bytes_left, filter).await {
                 Ok(page) => {
                     bytes += page.events.iter().map(|event| event.weight()).sum::<usize>();
                     found.extend(page.events);
@@ -144,7 +144,7 @@ impl Gateway {
             while after < upto {
                 let (wanted, last) = (wanted.clone(), upto);
                 let filter = move |one: &Recorded| one.seq <= last && wanted.accepts(&one.event);
-                match self.cluster.events_within(after, (limit, paging::PAGE_BYTES), filter).await {
+                match self.cluster.events_within(after, limit, paging::PAGE_BYTES, filter).await {
                     Ok(page) => {
                         // A read may stop at its limit before the end of the part. The rest of the part must
                         // be read, too, because it has the newer events.

@@ -317,15 +317,16 @@ impl Cluster {
         self.reader().events_since(after, limit, filter).await
     }
 
-    /// Like [`Cluster::events_since`], but `most` limits both the number of events and their approximate size
-    /// in bytes. The first event is returned even if it is too large.
+    /// Like [`Cluster::events_since`], but `bytes_max` also limits the approximate size of the events.
+    /// The first event is returned even if it is too large.
     pub async fn events_within(
         &self,
         after: u64,
-        most: (usize, usize),
+        limit: usize,
+        bytes_max: usize,
         filter: impl Fn(&Recorded) -> bool + Send + 'static,
     ) -> Result<EventPage, EventsError> {
-        self.reader().events_within(after, most, filter).await
+        self.reader().events_within(after, limit, bytes_max, filter).await
     }
 
     /// Returns how far the triggers have processed the event log, and which steps are waiting for an event.
@@ -364,11 +365,12 @@ impl Cluster {
     /// first snapshot is compared with the current state.
     pub async fn key_differences(
         &self,
-        numbers: (u64, Option<u64>),
+        from: u64,
+        to: Option<u64>,
         wanted: Keys,
         limit: usize,
     ) -> Result<Vec<KeyDifference>, ReadError> {
-        self.reader().key_differences(numbers, wanted, limit).await
+        self.reader().key_differences(from, to, wanted, limit).await
     }
 
     /// Calls `with` for every key that has a value, in order, until `with` returns false. A final call with

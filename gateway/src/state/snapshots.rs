@@ -128,8 +128,8 @@ pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
             "in the query: `to` is older than the snapshot it is compared with",
         ));
     }
-    let numbers = (from.number, to.as_ref().map(|to| to.number));
-    let found = gateway.cluster.key_differences(numbers, wanted, limit + 1).await?;
+    let to_number = to.as_ref().map(|to| to.number);
+    let found = gateway.cluster.key_differences(from.number, to_number, wanted, limit + 1).await?;
     gateway.refuse_if_deleted(&from)?;
     to.iter().try_for_each(|to| gateway.refuse_if_deleted(to))?;
     let size = |found: &&KeyDifference| {
@@ -201,7 +201,7 @@ impl Gateway {
             }
             Some(KeyDifference { key: found.key, before, after })
         };
-        let found = self.cluster.key_differences((snapshot.number, None), wanted, usize::MAX).await?;
+        let found = self.cluster.key_differences(snapshot.number, None, wanted, usize::MAX).await?;
         self.refuse_if_deleted(snapshot)?;
         for change in found.into_iter().filter_map(count) {
             keys += 1;

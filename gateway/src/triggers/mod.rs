@@ -37,7 +37,8 @@ use crate::{
 };
 
 /// The maximum number of events and bytes to read at a time when catching up.
-const PAGE: (usize, usize) = (1_024, 4 << 20);
+const PAGE_EVENTS: usize = 1_024;
+const PAGE_BYTES: usize = 4 << 20;
 /// The maximum number of reactions evaluated concurrently. The same limit applies to pending proposals.
 const IN_FLIGHT_MAX: usize = 64;
 /// The initial delay before an unanswered proposal is retried.
@@ -155,7 +156,12 @@ impl<'g> Follower<'g> {
     /// Reads the events that were missed.
     async fn catch_up(&mut self) -> Result<(), Stop> {
         while self.gateway.cluster.leadership().is_leader {
-            match self.gateway.cluster.events_within(self.progress.at().seq, PAGE, |_| true).await {
+            match self
+                .gateway
+                .cluster
+                .events_within(self.progress.at().seq, PAGE_EVENTS, PAGE_BYTES, |_| true)
+                .await
+            {
                 Ok(page) => {
                     self.process(&page.events).await?;
                     if !page.more {

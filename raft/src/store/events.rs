@@ -177,7 +177,7 @@ mod tests {
         let weight = reader.events_since(0, 1, |_| true).await.unwrap().events[0].weight();
         let (mut after, mut lengths) = (0, Vec::new());
         loop {
-            let page = reader.events_within(after, (100, 4 * weight), |_| true).await.unwrap();
+            let page = reader.events_within(after, 100, 4 * weight, |_| true).await.unwrap();
             lengths.push(page.events.len());
             after = page.upto;
             if !page.more {
@@ -185,7 +185,7 @@ mod tests {
             }
         }
         assert_eq!((lengths, after), (vec![4, 4, 2], 10), "no event is left out");
-        let one = reader.events_within(0, (100, 1), |event| event.seq > 5).await.unwrap();
+        let one = reader.events_within(0, 100, 1, |event| event.seq > 5).await.unwrap();
         assert_eq!((one.events.len(), one.upto, one.more), (1, 6, true), "a page has at least one event");
     }
 

@@ -315,18 +315,18 @@ impl StateReader {
         limit: usize,
         filter: impl Fn(&Recorded) -> bool + Send + 'static,
     ) -> Result<EventPage, EventsError> {
-        self.events_within(after, (limit, usize::MAX), filter).await
+        self.events_within(after, limit, usize::MAX, filter).await
     }
 
-    /// Like [`StateReader::events_since`], but `most` limits both the number of events and their approximate
-    /// size in bytes. The first event is included even if it exceeds the size limit.
+    /// Like [`StateReader::events_since`], but `bytes_max` also limits the approximate size of the events.
+    /// The first event is included even if it exceeds the size limit.
     pub async fn events_within(
         &self,
         after: u64,
-        most: (usize, usize),
+        limit: usize,
+        bytes_max: usize,
         filter: impl Fn(&Recorded) -> bool + Send + 'static,
     ) -> Result<EventPage, EventsError> {
-        let (limit, bytes_max) = most;
         let read = move |core: &Core, disk: &StateDisk| match events::page(
             &core.published,
             disk,

@@ -160,16 +160,16 @@ impl StateReader {
         self.blocking(move |_, disk| read(disk)).await
     }
 
-    /// Returns at most `limit` keys that differ between two snapshots. If the second number is `None`, the
-    /// first snapshot is compared with the current state.
+    /// Returns at most `limit` keys that differ between two snapshots. If `to` is `None`, the snapshot
+    /// `from` is compared with the current state.
     pub async fn key_differences(
         &self,
-        numbers: (u64, Option<u64>),
+        from: u64,
+        to: Option<u64>,
         wanted: Keys,
         limit: usize,
     ) -> Result<Vec<KeyDifference>, ReadError> {
         self.flush().await?;
-        let (from, to) = numbers;
         self.blocking(move |_, disk| View::of(disk).differences(from, to, &wanted, limit)).await
     }
 
