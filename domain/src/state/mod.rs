@@ -16,6 +16,7 @@ use alloc::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    Outcome,
     command::{Idempotency, answer::Answer},
     event::Recorded,
     model::{
@@ -148,9 +149,10 @@ impl State {
         self.answers.insert(record);
     }
 
-    /// Whether the same call was answered before and its answer is still stored.
-    pub fn has_answered(&self, idempotency: &Idempotency) -> bool {
-        self.answers.get(&idempotency.key).is_some_and(|known| known.idempotency == *idempotency)
+    /// The outcome of an earlier, identical call, if its answer is still stored.
+    pub fn earlier_outcome(&self, idempotency: &Idempotency) -> Option<Outcome> {
+        let known = self.answers.get(&idempotency.key).filter(|known| known.idempotency == *idempotency)?;
+        Some(Outcome { rev: known.rev, replayed: true, result: Ok(known.answer.clone()) })
     }
 
     /// Rebuilds the indexes; must be called after all rows were restored.

@@ -47,7 +47,7 @@ impl Gateway {
     pub async fn was_answered(&self, call: &Call) -> Result<bool, Refusal> {
         let Some(idempotency) = call.idempotency()? else { return Ok(false) };
         self.await_consistency(call).await?;
-        Ok(self.cluster.was_answered(idempotency).await?)
+        Ok(self.cluster.earlier_outcome(idempotency).await?.is_some())
     }
 
     /// Proposes a command; a rejection becomes a refusal with the details that the archive has.

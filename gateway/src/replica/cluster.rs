@@ -6,8 +6,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use orc_domain::{
     ActionBacklog, ActionName, CHUNK_ITEMS, ClusterConfig, Component, ComponentId, DeadMessage, DeadTask,
     Definition, DefinitionId, DeleteEnded, Following, ForEachItems, ForEachItemsKey, Idempotency, KeyRecord,
-    MessageId, NodeId, QueuedMessage, Recorded, Role, Rules, Run, RunId, Schedule, ScheduleId, Snapshot,
-    State, StateKey, StepIx, Task, TaskId, Timestamp, Unavailable, VersionRecord, Work, Workflow,
+    MessageId, NodeId, Outcome, QueuedMessage, Recorded, Role, Rules, Run, RunId, Schedule, ScheduleId,
+    Snapshot, State, StateKey, StepIx, Task, TaskId, Timestamp, Unavailable, VersionRecord, Work, Workflow,
     WorkflowName, WorkflowVersion,
 };
 use orc_raft::{
@@ -87,9 +87,9 @@ impl Cluster {
         self.replica.wait_applied(rev, APPLY_TIMEOUT).await
     }
 
-    /// Whether an earlier call with this idempotency key was accepted.
-    pub async fn was_answered(&self, idempotency: Idempotency) -> Result<bool, ReadError> {
-        self.reader().inspect(move |state| state.has_answered(&idempotency)).await
+    /// The outcome of an earlier, identical call with this idempotency key.
+    pub async fn earlier_outcome(&self, idempotency: Idempotency) -> Result<Option<Outcome>, ReadError> {
+        self.reader().inspect(move |state| state.earlier_outcome(&idempotency)).await
     }
 
     /// The nodes of the cluster, including this one.

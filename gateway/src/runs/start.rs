@@ -248,12 +248,8 @@ impl Gateway {
         call: &Call,
         idempotency: Option<Idempotency>,
     ) -> Result<Option<Accepted>, Refusal> {
-        let Some(answered) = idempotency else { return Ok(None) };
-        if !self.cluster.was_answered(answered).await? {
-            return Ok(None);
-        }
-        // The domain replays the stored answer, so the content of this command does not matter.
-        let outcome = self.propose(idempotency, Command::ResumeRun { run: RunId(Uuid::nil()) }).await?;
+        let Some(idempotency) = idempotency else { return Ok(None) };
+        let Some(outcome) = self.cluster.earlier_outcome(idempotency).await? else { return Ok(None) };
         Ok(Some(self.accepted(call, outcome).await?))
     }
 
