@@ -64,10 +64,12 @@ pub trait ReplicatedState: Send + Sync + 'static {
     /// The version of the rules that the cluster has agreed on. It determines which commands may be proposed.
     fn rules(&self) -> Rules;
     /// On the leader: voters and learners that have not answered for at least this long.
-    fn silent_nodes(&self, longer_than: std::time::Duration) -> Vec<NodeId>;
+    fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId>;
+    /// Whether this node leads and no majority of voters has responded during the last `within`.
+    fn lacks_majority(&self, within: Duration) -> bool;
     /// How long this node has run without a pause such as a suspended machine. No component can have been
     /// silent for longer.
-    fn awake_for(&self) -> std::time::Duration;
+    fn awake_for(&self) -> Duration;
     /// The nodes of the cluster as this node knows them, including itself.
     fn members(&self) -> Vec<NodeId>;
     /// The leader's clock.

@@ -187,13 +187,9 @@ impl SessionRegistry {
         });
     }
 
-    /// Waits until this node is the leader and at least half of the cluster's nodes have stopped responding.
+    /// Waits until this node is the leader and no longer reaches a majority of voters.
     pub(crate) async fn majority_lost(&self) {
-        loop {
-            let (silent, members) = (self.state.silent_nodes(UNREACHABLE_AFTER), self.state.members());
-            if !silent.is_empty() && 2 * silent.len() >= members.len() {
-                return;
-            }
+        while !self.state.lacks_majority(UNREACHABLE_AFTER) {
             tokio::time::sleep(UNREACHABLE_AFTER / 10).await;
         }
     }

@@ -178,6 +178,10 @@ impl ReplicatedState for ReplicaAdapter {
         self.replica.silent_nodes(longer_than)
     }
 
+    fn lacks_majority(&self, within: Duration) -> bool {
+        self.replica.lacks_majority(within)
+    }
+
     fn members(&self) -> Vec<NodeId> {
         self.replica.members()
     }

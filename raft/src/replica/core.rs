@@ -22,7 +22,7 @@ use crate::{
     election::Elections,
     gate::Gate,
     log::LogStore,
-    membership::Members,
+    membership::{Members, is_quorum},
     reads::{ReadIndex, prove_leadership},
     store::StateReader,
     transport::{
@@ -95,12 +95,14 @@ impl Core {
         since.map(|(_, since)| since.elapsed())
     }
 
-    /// Whether this node is the leader and no majority has responded during the last `within`.
+    /// Whether this node is the leader and no majority of voters has responded during the last `within`.
     pub(super) fn lacks_majority(&self, within: Duration) -> bool {
-        let others = self.members.others(self.node.0);
-        let is_silent = |node: &&u64| self.peers.silent_for(**node).is_some_and(|silent| silent >= within);
-        let silent = others.keys().filter(is_silent).count();
-        self.leadership.borrow().is_leader && silent > 0 && 2 * silent > others.len()
+        let stored = self.raft.server_metrics().borrow().membership_config.clone();
+        let responds = |node: &u64| {
+            *node == self.node.0 || self.peers.silent_for(*node).is_none_or(|silent| silent < within)
+        };
+        let responding = stored.voter_ids().filter(responds).collect();
+        self.leadership.borrow().is_leader && !is_quorum(stored.membership(), &responding)
     }
 
     pub(super) fn is_stopping(&self) -> bool {

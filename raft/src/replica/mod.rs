@@ -154,6 +154,11 @@ impl Replica {
         core.members.others(core.node.0).into_keys().filter(silent).map(NodeId).collect()
     }
 
+    /// Whether this node leads and no majority of voters has responded during the last `within`.
+    pub fn lacks_majority(&self, within: Duration) -> bool {
+        self.inner.core.lacks_majority(within)
+    }
+
     /// The members of the cluster as this node knows them, itself included.
     pub fn members(&self) -> Vec<NodeId> {
         let core = &self.inner.core;

@@ -271,6 +271,10 @@ impl ReplicatedState for View {
         *self.world.awake_for.lock()
     }
 
+    fn lacks_majority(&self, _: Duration) -> bool {
+        false
+    }
+
     fn silent_nodes(&self, _: Duration) -> Vec<NodeId> {
         self.world.silent.lock().clone()
     }
