@@ -1,4 +1,4 @@
-# The image of an orc node: built from source, run as a user of its own on a slim base.
+# Builds an orc node from source. The node runs as a dedicated user on a slim base image.
 # Builds with BuildKit and with the legacy builder: docker build -f docker/Dockerfile -t orc .
 
 ARG BUILD_IMAGE=rust:1.95-bookworm
@@ -6,7 +6,7 @@ ARG RUNTIME_IMAGE=debian:bookworm-slim
 
 FROM ${BUILD_IMAGE} AS build
 WORKDIR /src
-# RocksDB depends on the manifests alone: this layer is built once per version, not per change of the code.
+# The RocksDB layer depends only on the manifests, so code changes do not rebuild it.
 COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo
 COPY tools/rocksdb.sh tools/rocksdb.sh
@@ -33,7 +33,7 @@ RUN ORC_CACHE=/rocksdb tools/rocksdb.sh \
  && strip --strip-debug target/release/orc -o /orc
 
 FROM ${RUNTIME_IMAGE}
-# A fixed uid, so that the owner of a volume is the same in every version of the image.
+# The uid is fixed so that the owner of a volume is the same in every version of the image.
 RUN groupadd --gid 10001 orc \
  && useradd --uid 10001 --gid orc --home-dir /var/lib/orc --create-home --shell /usr/sbin/nologin orc
 COPY --from=build /orc /usr/local/bin/orc

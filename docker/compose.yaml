@@ -8,13 +8,14 @@ x-node: &node
     dockerfile: docker/Dockerfile
   restart: always
   stop_grace_period: 40s
-  # The ports are published on loopback: no other names, so that no website can use the nodes under a name of its own.
+  # The ports are published on loopback only. Rejecting other host names prevents DNS rebinding attacks.
   environment: { ORC_HOSTS: localhost }
-  # A node refuses new work above three quarters of it.
+  # A node refuses new work when it uses more than three quarters of this limit.
   mem_limit: ${ORC_MEMORY:-2g}
 
 services:
-  # --bootstrap founds the cluster. Take it out after the first start: with a new volume it would found another one.
+  # --bootstrap creates the cluster. Remove the flag after the first start, or the node will create a second
+  # cluster if its volume is ever replaced.
   node1:
     <<: *node
     hostname: node1

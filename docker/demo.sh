@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# make docker-demo: three containers, a run completed, a node killed and back. Exit status 0 means all of it happened.
-# Without a registry the base image comes from debootstrap and the binary from the host's own build.
+# make docker-demo: starts three nodes in containers, completes a run, then kills and restarts the leader.
+# Exits with status 0 only if every step succeeds.
+# By default, the binary is built on the host. If no registry is reachable, debootstrap builds the base image.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -14,13 +15,13 @@ fail() { echo "docker-demo FAILED: $*" >&2; exit 1; }
 say() { echo "• ${SECONDS}s  $*"; }
 
 docker version --format '{{.Server.Version}}' >/dev/null 2>&1 || fail \
-  "no Docker Engine answers. Install and start one: apt-get install docker.io docker-compose debootstrap; dockerd &"
+  "cannot reach Docker Engine. Install and start it: apt-get install docker.io docker-compose debootstrap; dockerd &"
 if docker compose version >/dev/null 2>&1; then
   compose=(docker compose)
 elif command -v docker-compose >/dev/null; then
   compose=(docker-compose)
 else
-  fail "neither 'docker compose' nor docker-compose is here. Install it: apt-get install docker-compose"
+  fail "neither 'docker compose' nor docker-compose is installed. Run: apt-get install docker-compose"
 fi
 compose+=(-p "$project" -f docker/compose.yaml)
 
@@ -45,8 +46,8 @@ build_image() {
     if docker pull -q debian:bookworm-slim >/dev/null 2>&1; then
       docker tag debian:bookworm-slim "$base"
     else
-      command -v debootstrap >/dev/null || fail "no registry answers and debootstrap is missing: apt-get install debootstrap"
-      say "no registry answers: making the base image with debootstrap"
+      command -v debootstrap >/dev/null || fail "no registry is reachable and debootstrap is missing: apt-get install debootstrap"
+      say "no registry is reachable: building the base image with debootstrap"
       debootstrap --variant=minbase bookworm "$work/base-root" >"$work/debootstrap.log" 2>&1 \
         || { tail -n 20 "$work/debootstrap.log" >&2; fail "debootstrap"; }
       rm -rf "$work/base-root/var/cache/apt/archives" "$work/base-root/var/lib/apt/lists"
@@ -62,7 +63,7 @@ build_image() {
     || docker build -f docker/Dockerfile.host --build-arg "RUNTIME_IMAGE=$base" -t "$ORC_IMAGE" "$work/context"
 }
 
-# wait_for SECONDS WHAT COMMAND...: until the command succeeds.
+# wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds or the time is up.
 wait_for() {
   local limit=$((SECONDS + $1)) what=$2
   shift 2
@@ -76,7 +77,7 @@ health() { docker inspect --format '{{.State.Health.Status}}' "$1"; }
 is_healthy() { [ "$(health "${containers[$1]}")" = healthy ]; }
 is_running() { [ "$(docker inspect --format '{{.State.Running}}' "$1")" = true ]; }
 in_node() { local node=$1; shift; docker exec "${containers[$node]}" orc "$@"; }
-# From the host, through the loopback port of the node.
+# Queries the cluster status from the host, through a node's loopback port.
 cluster() { python3 - "http://127.0.0.1:$1/api/v1/cluster" "${@:2}" <<'PY'; }
 import json, sys, urllib.request
 status = json.load(urllib.request.urlopen(sys.argv[1], timeout=3))
@@ -88,7 +89,7 @@ elif sys.argv[2] == "voters":
 elif sys.argv[2] == "same":
     sys.exit(len({(node["applied"], node["stateHash"]) for node in nodes.values()}) != 1)
 PY
-# The output of `orc run` comes through a copy of the files, since the containers see nothing of the host.
+# Copies the workflow file into a container and runs it there, since containers cannot read the host's files.
 run_workflow() {
   local node=$1
   docker cp examples/data-processing.yaml "${containers[$node]}:/tmp/workflow.yaml" >/dev/null
@@ -109,10 +110,10 @@ user=$(docker exec "${containers[1]}" id -u)
 [ "$user" = 10001 ] || fail "the node runs as uid $user, not 10001"
 
 run_workflow 1 || fail "the first run did not complete"
-say "a run completed in the containers, seen from outside at $addresses"
+say "a run completed in the containers, which the host reaches at $addresses"
 
 docker kill "${containers[$leader]}" >/dev/null
-say "node-$leader, the leader, killed"
+say "killed the leader, node-$leader"
 other=$((leader % 3 + 1))
 ports=("" "$ORC_PORT_1" "$ORC_PORT_2" "$ORC_PORT_3")
 new_leader() { local now; now=$(cluster "${ports[$other]}" leader) && [[ "$now" =~ ^[1-3]$ ]] && [ "$now" != "$leader" ]; }
@@ -120,7 +121,7 @@ wait_for 30 "a new leader" new_leader
 run_workflow "$other" || fail "no run completed after the kill"
 say "node-$(cluster "${ports[$other]}" leader) leads; a run completed without node-$leader"
 
-# `docker kill` counts as the operator's wish, which no restart policy overrides: bring it back as an operator would.
+# Docker treats `docker kill` as a manual stop and ignores the restart policy, so start the node explicitly.
 sleep 1
 is_running "${containers[$leader]}" || docker start "${containers[$leader]}" >/dev/null
 wait_for 90 "node-$leader to be healthy again" is_healthy "$leader"

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""make bench: every work of `orc bench` and the criterion benches of the parts, as one dated report in target/bench.
+"""make bench: runs every `orc bench` workload and the criterion microbenchmarks.
 
-Each figure is the median of --rounds; every write is synced on a majority before its answer. Standard library only.
+Writes a dated report to target/bench. Each figure is the median over --rounds rounds. Every write is synced
+on a majority of nodes before it is acknowledged. Needs only Python's standard library.
 """
 
 import argparse
@@ -27,9 +28,9 @@ PATIENCE_S = 900
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=3, help="how often each work is measured (default 3)")
-    parser.add_argument("--seconds", type=int, default=5, help="how long each time (default 5)")
-    parser.add_argument("--skip-parts", action="store_true", help="leave the criterion benches out")
+    parser.add_argument("--rounds", type=int, default=3, help="rounds per workload (default 3)")
+    parser.add_argument("--seconds", type=int, default=5, help="seconds per round (default 5)")
+    parser.add_argument("--skip-parts", action="store_true", help="skip the criterion microbenchmarks")
     arguments = parser.parse_args()
     report = [*heading(arguments), *works(arguments)]
     if not arguments.skip_parts:
@@ -77,7 +78,7 @@ def crash(figures):
 
 
 def parts():
-    """Criterion's own lines: the name, and the middle of its three estimates."""
+    """Yields a table row for each criterion benchmark, with the middle of its three time estimates."""
     yield ""
     yield "| part | time |"
     yield "|---|---:|"

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Do bursts hold others up? Three nodes: a `foreach` over many items beside state writes, and many timers at one instant.
+"""Measures whether bursts delay other work on a cluster of three nodes.
 
-Items: the same paced state writes are timed without and beside one run over all items; its outputs must be in order.
-Timers: so many runs wait for one instant; each must end once, none before it, and the leader must stay the leader.
-Exit status 1 when something fails or a promise is broken.
+Items: times paced state writes, first alone and then during a large `foreach`. The outputs of the `foreach`
+must be in order.
+Timers: starts many runs that wait for the same instant. Each run must end exactly once and not early, and the
+leader must not change.
+Exits with status 1 if an operation or a check fails.
 """
 
 import argparse
@@ -21,8 +23,8 @@ from bench_growth import CREATORS, LIMITS, Cluster, ask, say
 from peers import install
 from peers.processes import Failed, Processes
 
-PACE_S = 0.01  # between state writes
-STALL_MS = 100  # what the p99 of a write may grow by
+PACE_S = 0.01  # interval between state writes
+STALL_MS = 100  # allowed increase in the p99 write latency
 END_WITHIN_S = 240
 
 
@@ -71,7 +73,7 @@ def items(cluster, orc, arguments):
     }  # fmt: skip
     whole = list(range(arguments.items))
     definition = {"name": "fan out", "inputs": {"items": {"type": "array"}}, "steps": [step]}
-    say(f"foreach over {arguments.items:,} items, {arguments.parallel} at once, beside the same writes")
+    say(f"foreach over {arguments.items:,} items, {arguments.parallel} at once, while the writes continue")
     beside, began = Writes(cluster), time.monotonic()
     run = cluster.call("POST", "/api/v1/runs", {"definition": definition, "inputs": {"items": whole}})["runId"]
     view = ended(cluster, run)
@@ -81,7 +83,7 @@ def items(cluster, orc, arguments):
         raise Failed(f"the run is {view['status']}: {view.get('error')}")
     outputs = [output["item"] for output in view["steps"][0]["output"]]
     if outputs != whole:
-        raise Failed("the outputs are not those of the items, in their order")
+        raise Failed("the outputs do not match the items or are out of order")
     print(f"\nforeach: {arguments.items:,} items in {took:.1f} s, {arguments.items / took:,.0f}/s\n")
     print("| state writes | count | p50 ms | p99 ms | max ms |\n|---|---:|---:|---:|---:|")
     for name, times in (("alone", alone), ("beside the foreach", beside)):
@@ -94,7 +96,7 @@ def items(cluster, orc, arguments):
 
 
 class Writes(threading.Thread):
-    """State writes, one after another and at most one each PACE_S, each timed in ms."""
+    """Writes a state key at most once every PACE_S seconds and records each latency in ms."""
 
     def __init__(self, cluster):
         super().__init__(daemon=True)
@@ -151,11 +153,11 @@ def timers(cluster, arguments):
         list(threads.map(create, range(CREATORS)))
     left = instant / 1e3 - time.time()
     if left < 2:
-        raise Failed(f"creating the runs took until {left:.1f} s before the instant: give it more with --ahead")
+        raise Failed(f"creating the runs took until {left:.1f} s before the instant: increase --ahead")
     wait_until = time.monotonic() + left + END_WITHIN_S
     while cluster.ended() < before[1] + arguments.timers and time.monotonic() < wait_until:
         time.sleep(0.2)
-    time.sleep(1)  # one that fires twice would be counted now
+    time.sleep(1)  # leaves time to detect a timer that fires twice
     runs = every(cluster, "/api/v1/runs?workflow=timer&limit=500")
     late = sorted(moment(run["endedAt"]) - instant for run in runs if run.get("endedAt"))
     completed = sum(run["status"] == "completed" for run in runs)
@@ -193,7 +195,7 @@ def moment(text):
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--items", type=int, default=10_000, help="items of the foreach (default 10000)")
-    parser.add_argument("--parallel", type=int, default=100, help="items at work at once (default 100)")
+    parser.add_argument("--parallel", type=int, default=100, help="items that run at once (default 100)")
     parser.add_argument("--timers", type=int, default=10_000, help="runs that wait for one instant (default 10000)")
     parser.add_argument("--ahead", type=int, default=40, help="seconds until the instant (default 40)")
     parser.add_argument("--seconds", type=int, default=10, help="how long writes are timed alone (default 10)")

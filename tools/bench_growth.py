@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Does cost grow? The same work beside more and more live runs, and on top of more and more ended ones, as two tables.
+"""Measures how the cost of a workload grows with the number of live and ended runs. Prints two tables.
 
-Live: three nodes, one cluster for all rows; beside the load, so many active runs whose only task nobody takes.
-Ended: one node, a new cluster for each row, filled to so many ended runs. Exit status 1 when something fails.
+Live: all rows use the same three-node cluster. Each live run has a single task that no worker accepts.
+Ended: each row uses a new single-node cluster, filled with the given number of ended runs.
+Exits with status 1 on any failure.
 """
 
 import argparse
@@ -20,7 +21,7 @@ from peers import install
 from peers.processes import Failed, Processes, call
 
 FEW_ENDED = 1_000
-RARE = 20  # cancelled runs with a label of their own: the oldest ones
+RARE = 20  # this many of the oldest runs are cancelled and have a special label
 NEVER = {"name": "never", "type": "task", "config": {"action": "nobody-serves-this"}}
 BYSTANDER = {"name": "bystander", "steps": [NEVER]}
 DAY_MS = 86_400_000
@@ -28,7 +29,7 @@ LIMITS = {
     "maxConcurrentWorkflows": 1_000_000, "maxLiveRuns": 10_000_000, "maxLiveTasks": 10_000_000,
     "workflow": {"workflowTimeout": DAY_MS, "stepTimeout": DAY_MS},
 }  # fmt: skip
-# Without a log behind its snapshot a node has to send the snapshot to one that joins, however small it is.
+# Keeping no log entries before the snapshot forces a joining node to receive the snapshot, however small.
 ENDED_FLAGS = ["--set", "snapshot.keep-entries=0"]
 PAGES = {
     "page ms": "",
@@ -43,7 +44,7 @@ PAGES = {
     "text, none ms": "&q=nothing-has-this",
 }
 CREATORS, LOOKS, RESTARTS, CHUNK_S = 48, 20, 3, 20
-BENCH_PATIENCE_S = 150  # beyond the measured time: workers, the warm-up, the end
+BENCH_PATIENCE_S = 150  # extra time allowed for starting workers, warm-up and shutdown
 STARTED = time.monotonic()
 
 
@@ -60,13 +61,13 @@ def main():
         print(f"error after {clock()}: {reason}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        print("\ninterrupted: every node was ended", file=sys.stderr)
+        print("\ninterrupted: all nodes were stopped", file=sys.stderr)
         return 130
     return 0
 
 
 class Cluster:
-    """Nodes of one cluster as processes, and their addresses."""
+    """Manages the processes and addresses of a cluster's nodes."""
 
     def __init__(self, processes, orc, nodes, flags=()):
         self.processes, self.orc, self.flags = processes, orc, flags
@@ -94,7 +95,7 @@ class Cluster:
         return call(method, f"http://127.0.0.1:{self.http[1]}{path}", body, within)
 
     def voters(self):
-        """Those that have applied all that the leader has; learners and nodes that lag are left out."""
+        """Returns the voters that have caught up with the leader."""
         nodes = {node["id"]: node for node in self.call("GET", "/api/v1/cluster")["nodes"]}
         leader = next((node for node in nodes.values() if node["role"] == "leader"), {})
         same = lambda node: all(node.get(field) == leader.get(field) for field in ("applied", "stateHash"))
@@ -104,21 +105,21 @@ class Cluster:
         return self.call("PUT", "/api/v1/state/keys/growth.probe", {"value": value}, within=1)
 
     def metric(self, name):
-        """Its sum over its labels, as the first node tells it."""
+        """Returns a metric of the first node, summed over all its labels."""
         connection = self.connect(1)
         lines = ask(connection, "GET", "/metrics").decode().splitlines()
         connection.close()
         return int(sum(float(line.rsplit(" ", 1)[1]) for line in lines if line.startswith((f"{name} ", f"{name}{{"))))
 
     def ended(self):
-        """Runs that have ended since the first node started."""
+        """Returns the number of runs that have ended since the first node started."""
         return self.metric("orc_workflow_runs_total")
 
     def connect(self, node):
         return HTTPConnection("127.0.0.1", self.http[node], timeout=30)
 
     def median_ms(self, path):
-        """Over one connection; the first look, which opens it, does not count."""
+        """Returns the median latency of a GET, excluding the first request, which opens the connection."""
         connection, times = self.connect(1), []
         for _ in range(LOOKS + 1):
             began = time.monotonic()
@@ -128,7 +129,7 @@ class Cluster:
         return median(times[1:])
 
     def memory_mib(self):
-        """Of the largest node."""
+        """Returns the highest resident memory of any node."""
         return max(resident_mib(self.processes.running[f"node-{node}"].pid) for node in self.running())
 
     def bench(self, work, seconds, *more):
@@ -140,7 +141,7 @@ class Cluster:
         return figures
 
 
-# Beside live runs.
+# Live runs.
 
 
 def live_rows(orc, arguments):
@@ -162,7 +163,10 @@ def live_rows(orc, arguments):
 
 
 def live_row(cluster, arguments):
-    """Before the load the live runs are the newest, after it they are behind what it has completed."""
+    """Measures one row of the table.
+
+    Before the load, the live runs are the newest runs. Afterwards, a list must skip many completed runs.
+    """
     row = {"list ms": cluster.median_ms("/api/v1/runs?limit=50")}
     row["list of none ms"] = cluster.median_ms("/api/v1/runs?limit=50&status=failed")
     for work in ("w1", "w3"):
@@ -173,7 +177,7 @@ def live_row(cluster, arguments):
 
 
 def create_runs(cluster, count):
-    """Runs created a second. Each thread keeps a connection to one of the nodes."""
+    """Creates runs and returns the rate per second. Each thread keeps a connection to one node."""
     body, began = json.dumps({"definition": BYSTANDER}), time.monotonic()
 
     def create(place):
@@ -187,7 +191,7 @@ def create_runs(cluster, count):
     return count / (time.monotonic() - began)
 
 
-# On top of ended runs.
+# Ended runs.
 
 
 def ended_counts(arguments):
@@ -219,7 +223,7 @@ def ended_row(orc, count, arguments):
 
 
 def fill(cluster, count):
-    """Completes at least so many runs; the id of one of the first."""
+    """Completes about `count` runs and returns the id of an early one."""
     for _ in range(RARE):
         body = {"definition": BYSTANDER, "labels": {"growth": "rare"}}
         run = cluster.call("POST", "/api/v1/runs", body)["runId"]
@@ -227,7 +231,7 @@ def fill(cluster, count):
     say(f"completing {count:,} runs")
     cluster.bench("w1", 1, "--rate", min(count, FEW_ENDED), "--warm-up", "0s")
     old = cluster.call("GET", "/api/v1/runs?limit=50")["items"][-1]["id"]
-    rate = count  # not known yet: the first load is short
+    rate = count  # overestimates the unknown rate, which keeps the first round short
     while (missing := count - cluster.ended()) > count // 100:
         seconds = max(1, min(CHUNK_S, int(missing / rate)))
         rate = cluster.bench("w1", seconds, "--in-flight", 256, "--warm-up", "0s")["rate"]
@@ -236,7 +240,7 @@ def fill(cluster, count):
 
 
 def restart_ms(cluster):
-    """From the start of the process to its first accepted write."""
+    """Restarts the node and returns the time from its start to its first accepted write."""
     cluster.stop(1)
     began = time.monotonic()
     cluster.start(1)
@@ -245,7 +249,7 @@ def restart_ms(cluster):
 
 
 def snapshot_ms(cluster):
-    """Of everything; the node looks every 50 ms whether it is there."""
+    """Times a snapshot of the whole state. The node checks for completion every 50 ms."""
     cluster.write("before the snapshot")
     began = time.monotonic()
     cluster.call("POST", "/api/v1/cluster/snapshot", within=70)
@@ -253,10 +257,10 @@ def snapshot_ms(cluster):
 
 
 def join_ms(cluster):
-    """From the start of a second node to its vote and the first node's state; it is removed again."""
+    """Measures how long a second node takes to become a voter and catch up, then removes it."""
     began = time.monotonic()
     cluster.start(2)
-    cluster.processes.wait_for("the second node's vote", lambda: "node-2" in cluster.voters(), 300, every=0.005)
+    cluster.processes.wait_for("node-2 to become a voter", lambda: "node-2" in cluster.voters(), 300, every=0.005)
     took = 1e3 * (time.monotonic() - began)
     if "a snapshot arrives" not in (cluster.processes.folder / "node-2.log").read_text(errors="replace"):
         raise Failed("the second node was sent the log, not a snapshot")
@@ -267,22 +271,22 @@ def join_ms(cluster):
 
 
 def data_mib(folder):
-    """A file with several names, as snapshots have, counts once."""
+    """Returns the disk usage of a folder. Hard-linked files, which snapshots use, count once."""
     sizes = {}
     for path in folder.rglob("*"):
         try:
             found = path.lstat()
         except FileNotFoundError:
-            continue  # compacted away meanwhile
+            continue  # a compaction has just deleted the file
         sizes[found.st_ino] = 512 * found.st_blocks
     return sum(sizes.values()) / 2**20
 
 
-# The rest: requests, words.
+# Requests and output.
 
 
 def ask(connection, method, path, body=None):
-    """The body of the answer; anything but a success is an OSError."""
+    """Returns the response body, or raises OSError if the request did not succeed."""
     connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
     answer = connection.getresponse()
     text = answer.read()
@@ -292,7 +296,7 @@ def ask(connection, method, path, body=None):
 
 
 def print_table(title, rows):
-    """The last line says how many times the smallest row's figure the largest row's is."""
+    """Prints the rows, followed by the ratio of the last row to the first."""
     if not rows:
         return
     print(f"\n{title}\n")
@@ -325,7 +329,7 @@ def parse_arguments():
     parser.add_argument("--live", type=numbers, default=[100, 10_000, 100_000], help="live runs; '' for none")
     parser.add_argument("--ended", type=int, default=1_000_000, help="ended runs of the second row, 0 for none")
     parser.add_argument("--seconds", type=int, default=5, help="how long each load is measured (default 5)")
-    parser.add_argument("--rounds", type=int, default=1, help="how often, for medians (default 1)")
+    parser.add_argument("--rounds", type=int, default=1, help="rounds to take the median of (default 1)")
     parser.add_argument("--binary", type=Path, help="an orc binary to use instead of building one")
     return parser.parse_args()
 

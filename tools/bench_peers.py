@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""make bench-peers: orc and its peers on this machine in one run, in turn on the same work, A B A B.
+"""make bench-peers: compares orc with other systems (peers), alternating between them on each workload.
 
-Installs the peers from their registries into target/peers, builds the drivers and orc, prints medians with spread and
-ratio, and leaves target/bench-peers.json. One set of servers runs at a time, so that they do not share the cores.
-Exit status 1 when a peer or a figure is missing; the others are compared all the same. Standard library only.
+Installs the peers from their registries into target/peers, and builds the drivers and orc. Prints medians,
+spreads and ratios, and writes them to target/bench-peers.json. Only one system runs at a time, so the systems
+do not compete for cores.
+If a peer or a figure is missing, the script compares the rest and exits with status 1. Needs only Python's
+standard library.
 """
 
 import argparse
@@ -17,7 +19,7 @@ from peers import install, plan, report
 from peers.processes import Failed, Processes
 
 OUTPUT = install.ROOT / "target" / "bench-peers.json"
-OURS_PATIENCE_S = 150  # beyond the measured time: the start of a cluster, the warm-up, the kill, the end
+OURS_PATIENCE_S = 150  # extra time allowed for cluster startup, warm-up, the leader kill and shutdown
 STARTED = time.monotonic()
 
 
@@ -40,13 +42,13 @@ def main():
                 for group in groups:
                     bench.compare(processes, group, f"round {number} of {arguments.rounds}")
     except KeyboardInterrupt:
-        print("\ninterrupted: every server was ended", file=sys.stderr)
+        print("\ninterrupted: all servers were stopped", file=sys.stderr)
         return 130
     return bench.finish()
 
 
 class Bench:
-    """What is installed, what was measured, and what went wrong."""
+    """Tracks the installed tools, the results and the failures of a comparison."""
 
     def __init__(self, arguments):
         self.arguments = arguments
@@ -66,7 +68,7 @@ class Bench:
                 self.fail(f"orc is not measured: {reason}")
 
     def compare(self, processes, group, round_):
-        """One round of a group: ours, then each peer in turn."""
+        """Runs one round of a group, measuring orc first and then each peer in turn."""
         against = [one for one in group.against if one.peer in self.tools]
         if not against:
             return
@@ -77,7 +79,7 @@ class Bench:
             self.measure_theirs(processes, group, one)
 
     def measure_ours(self, processes, group):
-        """Each measure has a cluster of its own."""
+        """Measures orc, with a new cluster for each measurement."""
         seconds, documents = self.arguments.seconds, []
         for measure in group.measures:
             try:
@@ -134,7 +136,7 @@ class Bench:
 
 
 def memory_of(documents):
-    """The largest node over all loads; of the times to start the median."""
+    """Returns the highest memory use of any node and the median startup times over all measurements."""
     all_of = lambda name: [document[name] for document in documents if document.get(name)]
     middle = lambda name: median(all_of(name)) if all_of(name) else None
     largest = lambda name: max(map(max, all_of(name)), default=None)
@@ -148,14 +150,14 @@ def say(text):
 
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", type=some_of(plan.WORKS), default=plan.WORKS, help="works, such as w1,w3")
+    parser.add_argument("--only", type=some_of(plan.WORKS), default=plan.WORKS, help="workloads, such as w1,w3")
     known = list(install.INSTALLERS)
     parser.add_argument("--peers", type=some_of(known), default=known, help="peers, such as etcd,nats")
-    parser.add_argument("--rounds", type=from_one, default=3, help="how often each side has its turn (default 3)")
+    parser.add_argument("--rounds", type=from_one, default=3, help="rounds per system (default 3)")
     parser.add_argument("--seconds", type=from_one, default=5, help="how long each load is measured (default 5)")
     resolved = lambda path: Path(path).resolve()
     parser.add_argument("--binary", type=resolved, help="an orc binary to use instead of building one")
-    parser.add_argument("--peers-only", action="store_true", help="leave our side out")
+    parser.add_argument("--peers-only", action="store_true", help="do not measure orc")
     parser.add_argument("--keep", action="store_true", help="keep data and logs in target/peers")
     return parser.parse_args()
 
@@ -172,7 +174,7 @@ def some_of(known):
 
 def from_one(text):
     if not text.isdigit() or int(text) < 1:
-        raise argparse.ArgumentTypeError("a whole number from 1 is needed")
+        raise argparse.ArgumentTypeError("expected a positive integer")
     return int(text)
 
 

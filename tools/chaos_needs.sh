@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# What `make chaos` needs beside the build: root, and the programs that make machines of namespaces and loop disks.
+# Checks that `make chaos` can run. It needs root and the tools for namespaces, loop devices and faults.
 set -euo pipefail
-[ "$(id -u)" = 0 ] || { echo "error: faults need root: they mount disks and cut networks" >&2; exit 1; }
+[ "$(id -u)" = 0 ] || { echo "error: fault injection needs root to mount disks and cut network links" >&2; exit 1; }
 packages=()
 command -v iptables >/dev/null || packages+=(iptables)
 command -v ip >/dev/null && command -v tc >/dev/null || packages+=(iproute2)

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks the subjects of the latest COUNT commits: at most 72 characters, a capital first, no full stop.
+# Checks the subjects of the latest COUNT commits. A subject has at most 72 characters, starts with a capital
+# letter and does not end with a full stop.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 wrong=$(git log --no-merges --format='%h %s' -n "${1:-50}" \

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""Line coverage of all tests, by package; exits with 1 where it is below what it must be.
+"""Measures line coverage by package, and exits with status 1 if it is below the required minimum.
 
-Counters are kept in mapped files, so that nodes which tests kill count like those that end by themselves. Needs cargo-llvm-cov, cargo-nextest and llvm-tools: `cargo install cargo-llvm-cov --locked` and `rustup component add llvm-tools`.
-Arguments are passed on, such as `-p orc-domain` for one package.
+Counters are kept in memory-mapped files, so nodes that a test kills still contribute coverage.
+Needs cargo-llvm-cov, cargo-nextest and llvm-tools: `cargo install cargo-llvm-cov --locked` and
+`rustup component add llvm-tools`.
+Arguments are passed to cargo llvm-cov, such as `-p orc-domain` for one package.
 """
 
 import os
@@ -13,7 +15,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 OUT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "coverage.lcov"
-# Of lines in percent: of the rules, and of everything.
+# Minimum line coverage in percent, for `domain` and overall.
 DOMAIN_MIN, ALL_MIN = 90, 80
 PACKAGES = ["domain", "raft", "actors", "client", "executors", "node"]
 
@@ -23,7 +25,8 @@ def measure(arguments):
         if shutil.which(tool) is None:
             sys.exit(f"{tool} is missing: cargo install {tool} --locked")
     OUT.unlink(missing_ok=True)
-    # Counters that can be moved into a mapped file (`%c`), one of eight by program (`%8m`): what a killed process counted stays.
+    # `%c` keeps the counters in a memory-mapped file, so they survive a kill. It needs counter relocation.
+    # `%8m` gives each program a pool of eight such files.
     flags = f"{os.environ.get('RUSTFLAGS', '')} -C llvm-args=-runtime-counter-relocation".strip()
     env = os.environ | {"RUSTFLAGS": flags, "LLVM_PROFILE_FILE_NAME": "orc-%8m%c.profraw"}
     command = ["cargo", "llvm-cov", "nextest", "--lcov", "--output-path", str(OUT), "--ignore-run-fail"]
@@ -32,7 +35,7 @@ def measure(arguments):
     if not OUT.exists():
         sys.exit(f"no report: cargo llvm-cov ended with {ended.returncode}")
     if ended.returncode != 0:
-        print("not every test passed; what all of them ran counts", file=sys.stderr)
+        print("some tests failed; the coverage includes the lines that they ran", file=sys.stderr)
     return OUT.read_text()
 
 
@@ -41,7 +44,7 @@ def is_test(path):
 
 
 def last_line(path):
-    """Of the program: a module of tests stands at the end of a file."""
+    """Returns the line where production code ends, assuming that the test module comes last in the file."""
     lines = path.read_text().splitlines()
     pairs = enumerate(zip(lines, lines[1:]), start=1)
     tests = (number for number, (one, next_) in pairs if one == "#[cfg(test)]" and next_.startswith("mod "))
@@ -49,7 +52,7 @@ def last_line(path):
 
 
 def by_package(report):
-    """Covered and all lines of each package, of a report in the form of lcov."""
+    """Returns the covered and total line counts of each package in an lcov report."""
     lines, package, end = {}, None, 0
     for line in report.splitlines():
         kind, _, rest = line.partition(":")
@@ -78,7 +81,7 @@ def main():
     total = tuple(map(sum, zip(*lines.values())))
     print(f"{'all':<10} {total[1]:>7} {total[0]:>8} {percent(*total):>5.1f} %")
     low = percent(*lines.get("domain", (1, 1))) <= DOMAIN_MIN or percent(*total) <= ALL_MIN
-    sys.exit(f"below {DOMAIN_MIN} % of domain or {ALL_MIN} % of everything" if low else 0)
+    sys.exit(f"coverage is below {DOMAIN_MIN} % for domain or {ALL_MIN} % overall" if low else 0)
 
 
 if __name__ == "__main__":

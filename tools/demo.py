@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""make demo: three nodes, two workers, a real workflow, and the leader killed while it runs.
+"""make demo: runs a real workflow on three nodes and two workers, and kills the leader during the run.
 
-Everything shown is checked; exit status 0 means that all of it happened. Needs only Python's standard library.
+The demo checks every step and exits with status 0 only if all succeed. Needs only Python's standard library.
 """
 
 import argparse
@@ -30,15 +30,15 @@ DEADLINE = float("inf")  # set once the build is done
 
 
 class Failed(Exception):
-    """The reason the demo did not show what it should."""
+    """A step of the demo failed. The message gives the reason."""
 
 
 class Cluster:
-    """Three nodes and two workers as processes; knows their pids, ports and logs."""
+    """Manages the processes, ports and logs of three nodes and two workers."""
 
     def __init__(self, binary, folder):
         self.binary, self.folder = binary, folder
-        self.temporary = folder / "tmp"  # the steps' programs leave their data in the system's folder, which this is to them
+        self.temporary = folder / "tmp"  # TMPDIR for the programs that the steps run
         self.temporary.mkdir()
         ports = free_ports(6)
         self.http, self.peer = dict(zip((1, 2, 3), ports[:3])), dict(zip((1, 2, 3), ports[3:]))
@@ -67,7 +67,7 @@ class Cluster:
 
     def start(self, name, *arguments):
         with open(self.folder / f"{name}.log", "ab") as log:
-            # A session of its own: Ctrl-C reaches the demo alone, which then ends its children in order.
+            # With a separate session, Ctrl-C reaches only the demo, which then stops its children in order.
             process = subprocess.Popen(
                 [self.binary, *arguments], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder,
                 env=clean_environment() | {"TMPDIR": str(self.temporary)}, start_new_session=True,
@@ -83,10 +83,10 @@ class Cluster:
     def check_alive(self):
         for name, process in self.processes.items():
             if process.poll() is not None:
-                raise Failed(f"{name} ended by itself with status {process.returncode}")
+                raise Failed(f"{name} exited unexpectedly with status {process.returncode}")
 
     def stop(self):
-        """Workers first, so that none of them looks for a node that is gone."""
+        """Stops the workers before the nodes, so that no worker tries to reconnect to a stopped node."""
         for name in sorted(self.processes, reverse=True):
             process = self.processes[name]
             if process.poll() is None:
@@ -122,7 +122,7 @@ def main():
         print(f"\ndemo FAILED after {clock()}: {reason}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        print("\ninterrupted: ending nodes and workers", file=sys.stderr)
+        print("\ninterrupted: stopping nodes and workers", file=sys.stderr)
         return 130
     finally:
         signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -137,7 +137,7 @@ def main():
 
 
 def show(cluster, summary):
-    """The story, in order; each part raises `Failed` or leaves a line for the summary."""
+    """Runs the stages of the demo in order. Each stage adds to the summary or raises `Failed`."""
     global DEADLINE
     DEADLINE = time.monotonic() + BUDGET_S
     start_cluster(cluster, summary)
@@ -189,7 +189,7 @@ def start_workers(cluster):
 
 
 def kill_leader(cluster, run, summary):
-    """SIGKILL, then the time to the next acknowledged write on the nodes that are left."""
+    """Kills the leader and measures the time until a surviving node acknowledges a write."""
     leader = number(status_of(cluster)["leader"])
     killed_at = time.monotonic()
     cluster.kill(f"node-{leader}")
@@ -210,7 +210,7 @@ def kill_leader(cluster, run, summary):
 
 
 def check_run(cluster, run, summary):
-    """Every step has one result, whatever was tried twice on the way."""
+    """Checks that every step has exactly one result, even if it was retried."""
     record = get(cluster, f"/runs/{run}")
     if (record["status"], record.get("conclusion")) != ("completed", "success"):
         raise Failed(f"the run is {record['status']} ({record.get('conclusion')}), not completed (success)")
@@ -226,7 +226,7 @@ def check_run(cluster, run, summary):
     if output["model_deployment"].get("checked") is not True:
         raise Failed(f"the deployed model was not checked: {output['model_deployment']}")
     if not Path(output["model_deployment"]["deployed"]).is_file():
-        raise Failed("the deployed model is not where the step says")
+        raise Failed("the deployed model is not at the path that the step reported")
     attempts = ", ".join(f"{step['id']} {attempt_count(step)}" for step in record["steps"] if attempt_count(step))
     summary.append(("results counted", f"{len(completions)} of {len(expected)}", f"once each; attempts: {attempts}"))
     summary.append(("accuracy measured", str(output["model_training"]["accuracy"]), "model deployed, checked over HTTP"))
@@ -261,7 +261,7 @@ def bring_back(cluster, node, summary):
     summary.append(("killed node back", f"{took:.1f} s", "same state hash as the leader"))
 
 
-# What the cluster says of itself.
+# Cluster queries.
 
 
 def is_ready(cluster, node):
@@ -314,7 +314,7 @@ def attempt_count(step):
 
 
 def completed_events(cluster, run):
-    """How often each step of the run was completed, by the event log."""
+    """Counts the `step.completed` events of each step of the run."""
     counts = {}
     for event in get(cluster, "/events?types=step.completed&since=0&limit=500")["items"]:
         if run in json.dumps(event):
@@ -334,7 +334,7 @@ def put_probe(cluster, survivors, key, value):
 
 
 def get(cluster, path, nodes=None):
-    """The answer of the first node that has one."""
+    """Tries the nodes in turn and returns the first successful response."""
     problem = "no node is running"
     for node in nodes or [node for node in cluster.http if f"node-{node}" in cluster.processes]:
         try:
@@ -355,7 +355,7 @@ def call(method, url, body=None, headers=None, timeout=3):
     return json.loads(text) if text[:1] in (b"{", b"[") else {}
 
 
-# The rest: processes, waiting, words.
+# Processes, waiting and output.
 
 
 def build(summary):
@@ -370,11 +370,11 @@ def build(summary):
 
 
 def start_run(cluster, *arguments):
-    """`orc run --watch` with this terminal, so that its live view is seen."""
+    """Starts `orc run --watch` on this terminal, so that the user sees its live view."""
     sys.stdout.flush()
     inputs = ["-i", f"workdir={cluster.folder / 'ml'}"]
     command = [cluster.binary, "run", str(WORKFLOW), "--watch", *inputs, *arguments, "--addr", cluster.addresses]
-    # `@last` of the user stays what it is.
+    # A separate state folder keeps the demo from overwriting the user's `@last` run.
     environment = clean_environment() | {"XDG_STATE_HOME": str(cluster.folder)}
     return subprocess.Popen(command, stdin=subprocess.DEVNULL, env=environment)
 
@@ -386,18 +386,18 @@ def end_watch(process):
 
 
 def end_session(leader):
-    """What a worker that had to be killed may have left running: the processes of the session we gave it."""
+    """Kills any processes left in a child's session, such as the programs of a killed worker."""
     for stat in Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = stat.read_text().rsplit(")", 1)[1].split()
             if int(fields[3]) == leader:
                 os.kill(int(stat.parent.name), signal.SIGKILL)
         except OSError:
-            continue  # it ended meanwhile
+            continue  # the process has already exited
 
 
 def wait_for(what, condition, within, every=0.1):
-    """The first true value of `condition`; an unreachable node is not yet a failure."""
+    """Polls `condition` and returns its first truthy value. Connection errors are retried."""
     deadline, last = min(time.monotonic() + within, DEADLINE), None
     while time.monotonic() < deadline:
         try:
@@ -415,7 +415,7 @@ def left():
 
 
 def clean_environment():
-    """Settings of the user's own orc must not reach the demo's."""
+    """Returns the environment without the user's `ORC_*` settings, which must not affect the demo."""
     return {name: value for name, value in os.environ.items() if not name.startswith("ORC_")}
 
 

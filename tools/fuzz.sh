@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Fuzzes each parser in turn (or those that are named) for SECONDS_EACH, from the corpus in fuzz/ and what was found before.
-# A crash ends it, stays in fuzz/artifacts and is replayed by the command that is printed; once mended, it belongs in fuzz/corpus.
+# Fuzzes the given targets (default: all) for SECONDS_EACH seconds each, starting from fuzz/corpus and the
+# inputs found by earlier runs. On a crash, the fuzzer stops, saves the input in fuzz/artifacts and prints a
+# command that replays it. After fixing the bug, move the input to fuzz/corpus.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,7 +9,7 @@ seconds="${SECONDS_EACH:-60}"
 targets=("$@")
 [ ${#targets[@]} -gt 0 ] || targets=(expression cron frames message batch row workflow body)
 command -v cargo-fuzz >/dev/null || cargo install cargo-fuzz --locked
-# Counters at every branch need nothing of a nightly compiler but cargo-fuzz's own flags.
+# Lets the stable compiler accept cargo-fuzz's nightly flags. Coverage needs no other nightly feature.
 export RUSTC_BOOTSTRAP=1
 fuzz() {
   case "$1" in workflow | body) node=(--features node) ;; *) node=() ;; esac
@@ -18,8 +19,8 @@ fuzz() {
 for target in "${targets[@]}"; do
   found="fuzz/target/corpus/$target"
   mkdir -p "$found"
-  # A text or a row of some hundred bytes leads everywhere; 10 s for one input is a hang.
+  # Inputs of a few hundred bytes can reach every branch. An input that takes 10 s counts as a hang.
   fuzz "$target" "$found" "fuzz/corpus/$target" -- -max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -max_len=4096 \
     -verbosity=0 -print_final_stats=1
-  echo "fuzz: $target: no crash in $seconds s, $(ls "$found" | wc -l) inputs that lead somewhere of their own"
+  echo "fuzz: $target: no crash in $seconds s, $(ls "$found" | wc -l) inputs that added coverage"
 done

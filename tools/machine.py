@@ -1,4 +1,4 @@
-"""What the tools ask the machine: ports that are free, and how much memory a process holds. Knows nothing of orc."""
+"""Finds free ports and measures the memory use of processes."""
 
 import os
 import socket
@@ -6,7 +6,7 @@ from pathlib import Path
 
 
 def free_ports(count):
-    """Ports the system says are free; all held until the last is known, so that they differ."""
+    """Returns free ports. All sockets stay bound until the end, which keeps the ports distinct."""
     sockets = [socket.socket() for _ in range(count)]
     for one in sockets:
         one.bind(("127.0.0.1", 0))
@@ -17,7 +17,7 @@ def free_ports(count):
 
 
 def resident_mib(pid):
-    """Zero of a process that is gone."""
+    """Returns the resident memory of a process in MiB, or zero if the process has exited."""
     try:
         fields = Path(f"/proc/{pid}/statm").read_text().split()
     except OSError:

@@ -1,1 +1,1 @@
-"""The parts of tools/bench_peers.py: installing, processes, the peers' servers, the work to compare, the report."""
+"""Modules of tools/bench_peers.py for installation, processes, peer servers, workloads and the report."""

@@ -1,6 +1,7 @@
-"""Gets the peers through the ordinary clients of their registries, and builds the drivers and orc.
+"""Installs the peers with their usual package managers, and builds the drivers and orc.
 
-Everything but apt's packages lies in target/peers and is kept between runs. A peer that cannot be had is a `Failed`.
+Everything except apt packages goes into target/peers and is kept between runs. An installer raises `Failed`
+if its peer cannot be installed.
 """
 
 import json
@@ -22,7 +23,7 @@ BUILD_PATIENCE_S = 3600
 
 
 def etcd():
-    """The paths of what the peer needs, by name, and its version."""
+    """Like every installer, returns the paths of the peer's tools by name, and the peer's version."""
     server = apt("etcd", "etcd-server")
     return {"etcd": server, "etcd-bench": driver("etcd-bench")}, version_of([server, "--version"]).split()[-1]
 
@@ -57,7 +58,7 @@ INSTALLERS = {"restate": restate, "etcd": etcd, "nats": nats, "bullmq": bullmq}
 
 
 def orc():
-    """Builds our own binary; its path."""
+    """Builds the orc binary and returns its path."""
     which("cargo", "rustup, or your distribution's Rust")
     run("orc", ["cargo", "build", "--release", "-p", "orc-node", "--bin", "orc"], ROOT, BUILD_PATIENCE_S)
     metadata = ["cargo", "metadata", "--no-deps", "--format-version", "1"]
@@ -66,7 +67,7 @@ def orc():
 
 
 def driver(package, binary=None):
-    """Builds a driver; its path. protoc and its includes are what etcd's and Restate's clients are generated with."""
+    """Builds a driver and returns its path. The etcd and Restate clients need protoc and its includes."""
     which("cargo", "rustup, or your distribution's Rust")
     if package != "nats-bench":
         apt("protoc", "protobuf-compiler", "libprotobuf-dev")
@@ -77,7 +78,7 @@ def driver(package, binary=None):
 
 
 def apt(binary, *packages):
-    """Where the binary is; installs the packages when it is nowhere and we may."""
+    """Returns the path of a binary. If it is missing, installs the packages, which requires root."""
     if not shutil.which(binary):
         install = ["apt-get", "install", "-y", "--no-install-recommends", *packages]
         if os.geteuid() != 0 or not shutil.which("apt-get"):
@@ -90,7 +91,7 @@ def apt(binary, *packages):
 
 
 def npm(folder, packages):
-    """The node_modules with exactly these versions. Install scripts do not run."""
+    """Returns a node_modules folder with exactly these versions. Install scripts do not run."""
     modules = FOLDER / folder / "node_modules"
     if not all(installed(modules / name) == version for name, version in packages.items()):
         wanted = [f"{name}@{version}" for name, version in packages.items()]
@@ -122,7 +123,7 @@ def run(what, command, folder=None, within=PATIENCE_S, env=None, output=None):
 
 
 def version_of(command):
-    """The first line of what it says."""
+    """Returns the first line of the command's output."""
     try:
         said = subprocess.run(command, capture_output=True, text=True, timeout=30).stdout
     except (OSError, subprocess.TimeoutExpired) as error:

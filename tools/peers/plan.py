@@ -1,4 +1,4 @@
-"""What is compared with whom: the works, the load of each, the figures taken from it, and the bars we set ourselves."""
+"""Defines the comparison: the workloads, their peers, the reported figures and the target ratios."""
 
 import dataclasses
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ class Figure:
 
     work: str
     field: str = "rate"
-    bars: dict = dataclasses.field(default_factory=dict, hash=False)  # by peer: the ratio that is enough
+    bars: dict = dataclasses.field(default_factory=dict, hash=False)  # target ratio for each peer
 
     @property
     def smaller_is_better(self):
@@ -21,7 +21,7 @@ class Figure:
 
 @dataclass(frozen=True)
 class Measure:
-    """One load, the same for both sides."""
+    """A load that is applied to both orc and the peer."""
 
     work: str
     nodes: int
@@ -36,7 +36,10 @@ class Measure:
         return f"{self.work} {self.op} {self.nodes} nodes, {load}".replace("  ", " ").replace(" 1 nodes", " 1 node")
 
     def ours(self, seconds):
-        """The arguments of our side: a cluster of its own, with two worker processes where there is work for them."""
+        """Returns the arguments for `orc bench`.
+
+        That command starts its own cluster, and two worker processes if the workload needs them.
+        """
         load = ["--rate", self.rate] if self.rate else ["--in-flight", self.in_flight]
         op = ["--op", self.op] if self.op else []
         if self.work == "w5":
@@ -47,16 +50,16 @@ class Measure:
 
 @dataclass(frozen=True)
 class Against:
-    """A peer and which of a group's measures it takes part in (all when `only` is empty)."""
+    """A peer and the measurements that it takes part in (the whole group if `only` is empty)."""
 
-    peer: str  # whose installer provides it
-    make: object  # (processes, tools) to a `Peer`
+    peer: str  # key in `install.INSTALLERS`
+    make: object  # creates a `Peer` from (processes, tools)
     only: tuple = ()
 
 
 @dataclass(frozen=True)
 class Group:
-    """Measures that share the peer's servers."""
+    """Measurements that share the peer's servers."""
 
     measures: tuple
     against: tuple
@@ -68,16 +71,16 @@ class Group:
 
 
 def loop(work, nodes, in_flight, bars=None, latency_bars=None, op=""):
-    """A closed loop: its rate and its latency."""
+    """Defines a closed-loop measurement of throughput and latency."""
     name = f"{work} {op}".strip()
     latency = Figure(f"{name} p50 ms", "p50Ms", latency_bars or {}), Figure(f"{name} p99 ms", "p99Ms")
     return Measure(work, nodes, in_flight, (Figure(name, "rate", bars or {}), *latency), op)
 
 
 def memory(work, nodes):
-    """Taken beside the loads: the largest node, the time to the first accepted work, and until every node has joined.
+    """Defines figures for node memory, the time until work is accepted, and the time until all nodes join.
 
-    Only ours accepts work before that; a peer has one time for both.
+    Only orc accepts work before all nodes have joined. For a peer, the two times are equal.
     """
     fields = {"start ms": "startMs", "formed ms": "formedMs", "idle MiB": "idleMiB", "loaded MiB": "loadedMiB"}
     return Measure(work, nodes, 0, tuple(Figure(f"{work} {name}", field) for name, field in fields.items()))

@@ -1,7 +1,7 @@
-"""Processes of one comparison: started, awaited, measured, and ended by pid whatever happens.
+"""Starts and monitors the processes of a comparison, and stops them by pid even after a failure.
 
-Everything runs in the session of the caller: Linux shares the cores between sessions first, so a server in a session of
-its own would get another share than ours do.
+All processes run in the caller's session. Linux divides CPU time between sessions first, so a server in its
+own session would get a different share than the orc nodes.
 """
 
 import ctypes
@@ -22,11 +22,11 @@ LIBC = ctypes.CDLL(None)
 
 
 class Failed(Exception):
-    """Why a figure or a peer is missing, in words for the user."""
+    """A measurement or an installation failed. The message is shown to the user."""
 
 
 class Processes:
-    """Knows every process it started by name; their logs and data lie in a temporary folder."""
+    """Tracks the started processes by name. Their logs and data are in a temporary folder."""
 
     def __init__(self, parent, keep=False):
         parent.mkdir(parents=True, exist_ok=True)
@@ -34,7 +34,7 @@ class Processes:
         self.keep, self.running = keep, {}
 
     def __enter__(self):
-        # Grandchildren whose parent died become ours, so that they can be found and ended.
+        # Adopt orphaned grandchildren, so that they can be found and killed.
         LIBC.prctl(SET_CHILD_SUBREAPER, 1, 0, 0, 0)
         return self
 
@@ -47,7 +47,7 @@ class Processes:
             shutil.rmtree(self.folder, ignore_errors=True)
 
     def data(self, name):
-        """An empty folder for the data of one process."""
+        """Creates an empty folder for the data of one process."""
         folder = self.folder / name
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir()
@@ -66,7 +66,7 @@ class Processes:
         return process
 
     def run(self, name, command, within, env=None):
-        """Runs a driver to its end; the JSON document on its stdout."""
+        """Runs a driver to completion and returns the JSON document that it printed."""
         process = self.start(name, command, env, stdout=subprocess.PIPE)
         try:
             text = process.communicate(timeout=within)[0].decode(errors="replace")
@@ -79,10 +79,10 @@ class Processes:
         try:
             return json.loads(text)
         except ValueError:
-            raise Failed(f"{name} printed no JSON document but {text[:200]!r}") from None
+            raise Failed(f"{name} printed invalid JSON: {text[:200]!r}") from None
 
     def succeeds(self, name, command, within):
-        """Runs a command of a peer to its end; whether it ended well."""
+        """Runs a peer's command to completion and returns whether it succeeded."""
         process = self.start(name, command)
         try:
             return process.wait(within) == 0
@@ -92,7 +92,10 @@ class Processes:
             self.stop([name])
 
     def stop(self, names):
-        """Asks all of them to end, then makes them, with what they left behind."""
+        """Sends SIGTERM to the named processes, and SIGKILL after a timeout.
+
+        Once no tracked process remains, also kills any leftover descendants.
+        """
         processes = [self.running.pop(name) for name in names if name in self.running]
         for process in processes:
             if process.poll() is None:
@@ -110,7 +113,10 @@ class Processes:
             end_descendants()
 
     def wait_for(self, what, condition, within, every=0.02):
-        """The first true value of `condition`; a server that is not reachable yet is no failure, one that ended is."""
+        """Polls `condition` and returns its first truthy value.
+
+        Retries connection errors, but fails at once if a server has exited.
+        """
         deadline, last = time.monotonic() + within, None
         while time.monotonic() < deadline:
             self.check_alive()
@@ -126,26 +132,29 @@ class Processes:
     def check_alive(self):
         for name, process in self.running.items():
             if process.poll() is not None:
-                raise Failed(f"{name} ended by itself with status {process.returncode}{self.tail(name)}")
+                raise Failed(f"{name} exited unexpectedly with status {process.returncode}{self.tail(name)}")
 
     def tail(self, name):
         lines = (self.folder / f"{name}.log").read_text(errors="replace").splitlines()[-8:]
         return "".join(f"\n    {line[:300]}" for line in lines)
 
     def environment(self, extra):
-        """Without settings of the user's own orc, with the temporary data on the same disk for both sides."""
+        """Returns an environment without the user's settings. All systems keep temporary data on one disk."""
         clean = {name: value for name, value in os.environ.items() if not name.startswith(("ORC_", "RESTATE_", "ETCD"))}
         return {**clean, "TMPDIR": str(self.folder), **(extra or {})}
 
 
 def away_from_the_terminal():
-    """In the child: Ctrl-C reaches the comparison alone, which ends its children. They end even when it is killed."""
+    """Moves the child into its own process group, so that Ctrl-C reaches only the parent.
+
+    The parent then stops its children. If the parent is killed, the child receives SIGTERM.
+    """
     os.setpgid(0, 0)
     LIBC.prctl(SET_PARENT_DEATH_SIGNAL, signal.SIGTERM, 0, 0, 0)
 
 
 def end_descendants():
-    """What drivers that failed left running: by now every descendant of ours."""
+    """Kills all remaining descendants, such as processes that a failed driver left running."""
     for _ in range(20):
         left = descendants()
         if not left:
@@ -155,7 +164,7 @@ def end_descendants():
                 os.kill(pid, signal.SIGKILL)
                 os.waitpid(pid, 0)
             except OSError:
-                continue  # it ended meanwhile, or it is its parent that has to wait for it
+                continue  # the process has already exited, or is not a direct child
         time.sleep(0.02)
 
 
@@ -165,7 +174,7 @@ def descendants():
         try:
             parents[int(stat.parent.name)] = int(stat.read_text().rsplit(")", 1)[1].split()[1])
         except OSError:
-            continue  # it ended meanwhile
+            continue  # the process has already exited
     ours, found = {os.getpid()}, []
     while new := [pid for pid, parent in parents.items() if parent in ours and pid not in ours]:
         ours.update(new)
@@ -174,7 +183,7 @@ def descendants():
 
 
 def call(method, url, body=None, within=5):
-    """The answer as JSON; any failure is an OSError."""
+    """Returns the parsed JSON response, or raises OSError if the request fails."""
     data = None if body is None else json.dumps(body).encode()
     request = Request(url, data, {"Content-Type": "application/json"}, method=method)
     try:

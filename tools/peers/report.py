@@ -1,4 +1,4 @@
-"""The figures of both sides as rows with medians, spreads and ratios: a table for people, JSON for programs."""
+"""Reports the medians, spreads and ratios of a comparison, as a table and as JSON."""
 
 import json
 from collections import defaultdict
@@ -8,22 +8,26 @@ OURS = ("orc", "")
 
 
 class Report:
-    """Collects the documents that each side printed for each measure, in the order they came."""
+    """Collects the documents that each side printed for each measurement, in order."""
 
     def __init__(self):
-        self.documents = defaultdict(list)  # (side, measure) to documents; a side is a peer's name and its setting
+        self.documents = defaultdict(list)  # keyed by (side, measure), where side is (name, setting)
         self.remarks = []
 
     def add(self, side, measure, document):
         self.documents[side, measure].append(document)
         who = f"{' '.join(side).strip()}: {measure.title}"
-        if document.get("errors") and "noWriteMs" not in document:  # without a leader operations do fail
+        if document.get("errors") and "noWriteMs" not in document:  # errors are expected in a failover
             self.remarks.append(f"{who}: {document['errors']} operations failed: {document.get('firstError', '')}")
         if document.get("lost"):
             self.remarks.append(f"{who}: {document['lost']} acknowledged writes LOST")
 
     def rows(self):
-        """One per figure and peer. Of a peer measured with several settings the better one bears its name alone."""
+        """Returns one row per figure and peer.
+
+        If a peer was measured with several settings, its best row has the plain peer name and the other rows
+        add their setting.
+        """
         rows = []
         for measure in dict.fromkeys(measure for _, measure in self.documents):
             sides = [side for side, of in self.documents if of == measure and side != OURS]
@@ -68,11 +72,11 @@ def write(rows, path):
 
 
 def table(rows, rounds):
-    """Lines of a table; the ratio is larger where ours is better, also for latencies."""
+    """Yields the lines of the table. A ratio above 1 always favours orc, even for latencies."""
     header = ("work", "in flight", "nodes", "peer", "setting", "ours (min-max)", "theirs (min-max)", "ratio", "bar")
     cells = [header, *(cells_of(row) for row in rows)]
     width = [max(len(row[column]) for row in cells) for column in range(len(header))]
-    yield f"median (min-max) of {rounds}; a ratio above 1 means that ours is better"
+    yield f"median (min-max) of {rounds}; a ratio above 1 means that orc is better"
     for row in cells:
         aligned = (cell.ljust(width[i]) if i in (0, 3, 4) else cell.rjust(width[i]) for i, cell in enumerate(row))
         yield "  ".join(aligned).rstrip()

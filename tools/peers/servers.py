@@ -1,7 +1,7 @@
-"""The peers' servers with the settings they are compared with, and the drivers that load them.
+"""Configures and starts the peers' servers and their load drivers.
 
-Every write is on the disks of a majority before it is acknowledged, as ours is; NATS core, which stores nothing, is the
-exception. All on loopback ports that the system says are free.
+As with orc, every write is on the disks of a majority before it is acknowledged. The exception is NATS core,
+which stores nothing. All servers listen on free loopback ports.
 """
 
 import time
@@ -10,22 +10,22 @@ from machine import free_ports, resident_mib
 
 from .processes import call, is_open
 
-WARM_S = 2  # under load before it is measured, the same for both sides
-CRASH_BEFORE_S, CRASH_AFTER_S = 5, 10  # the load of w5 around the kill
-DRIVER_PATIENCE_S = 60  # beyond the measured time
+WARM_S = 2  # warm-up time before measuring, the same for both sides
+CRASH_BEFORE_S, CRASH_AFTER_S = 5, 10  # duration of the w5 load before and after the kill
+DRIVER_PATIENCE_S = 60  # time allowed in addition to the measurement
 
 
 class Peer:
-    """One set of servers: started, measured, stopped. `nodes` of them hold the data."""
+    """Starts, measures and stops the servers of one peer. `nodes` is the number that hold data."""
 
     name, setting, nodes = "", "", 3
 
     def __init__(self, processes, tools):
         self.processes, self.tools = processes, tools
-        self.servers, self.helpers = {}, []  # name to process; names of what runs beside the servers
+        self.servers, self.helpers = {}, []  # server processes by name, and names of auxiliary processes
 
     def start(self):
-        """Starts all and waits for the first accepted work; the time it took in ms."""
+        """Starts all servers and returns the time in ms until they first accept work."""
         began = time.monotonic()
         self.launch()
         return (time.monotonic() - began) * 1000
@@ -53,7 +53,7 @@ class Peer:
 
 
 class Etcd(Peer):
-    """Three nodes with etcd's defaults: an election after 1000 ms, a heartbeat every 100 ms."""
+    """Three nodes with etcd's defaults: an election timeout of 1000 ms and a heartbeat every 100 ms."""
 
     name, setting = "etcd", "defaults"
 
@@ -70,7 +70,7 @@ class Etcd(Peer):
                 "--listen-peer-urls", others, "--initial-advertise-peer-urls", others,
                 "--initial-cluster", cluster, "--initial-cluster-state", "new",
             )  # fmt: skip
-        put = {"key": "YQ==", "value": "Yg=="}  # base64, as its HTTP gateway wants
+        put = {"key": "YQ==", "value": "Yg=="}  # base64, as etcd's HTTP gateway requires
         self.wait_for("the first put", lambda: call("POST", f"http://127.0.0.1:{client[0]}/v3/kv/put", put))
 
     def measure(self, measure, seconds):
@@ -85,7 +85,10 @@ class Etcd(Peer):
 
 
 class Restate(Peer):
-    """All roles on each node, the log on a majority, a partition's state on every node; the service beside them."""
+    """A Restate cluster in which every node has all roles and the state of every partition.
+
+    The log is replicated to a majority. The service runs as a separate process.
+    """
 
     name = "restate"
     ENV = {"RESTATE_LOG_FILTER": "warn", "RESTATE_DISABLE_TELEMETRY": "true", "DO_NOT_TRACK": "1"}
@@ -142,7 +145,10 @@ class Restate(Peer):
 
 
 class BullMq(Peer):
-    """One Redis that syncs its log before it answers; one worker process, as a second costs it a tenth of its rate."""
+    """One Redis server that syncs its log before it responds.
+
+    There is only one worker process, because a second one lowers the throughput by a tenth.
+    """
 
     name, setting, nodes = "bullmq", "AOF always", 1
 
@@ -160,7 +166,7 @@ class BullMq(Peer):
 
 
 class Nats(Peer):
-    """JetStream that syncs every write, on three nodes; or one server without storage for request and answer."""
+    """Either three JetStream nodes that sync every write, or one core server for request-reply."""
 
     name = "nats"
 
@@ -186,7 +192,7 @@ class Nats(Peer):
         if self.nodes == 1:
             self.help_with("nats-answer", self.tools["nats-bench"], "--urls", self.urls, "answer")
             connections = lambda: call("GET", f"http://127.0.0.1:{monitor[0]}/connz")["connections"]
-            self.wait_for("someone to answer", lambda: any(one["subscriptions"] for one in connections()))
+            self.wait_for("the responder to subscribe", lambda: any(one["subscriptions"] for one in connections()))
 
     def measure(self, measure, seconds):
         command = [self.tools["nats-bench"], "--urls", self.urls]
