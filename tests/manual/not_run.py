@@ -1,0 +1,157 @@
+"""The examples that this test cannot run, each with the reason and with a weaker check."""
+
+import configparser
+import re
+import shlex
+import tomllib
+from collections.abc import Callable
+from dataclasses import dataclass
+from itertools import pairwise
+from pathlib import Path
+
+from pages import ROOT, require
+from session import Session
+
+
+def check_command(session: Session, text: str) -> None:
+    """Checks the `orc`, `make`, `cargo` and `docker` commands of a shell line without executing them."""
+    for part in re.split(r" (?:&&|&|\||>|--) ", re.sub(r"\s+# .*", "", text)):
+        program, *arguments = shlex.split(part)
+        if program == "orc":
+            check_orc(session, arguments)
+        elif program == "make":
+            check_make(arguments)
+        elif program == "cargo":
+            check_cargo(arguments)
+        elif program == "docker" and "-f" in arguments:
+            require((ROOT / arguments[arguments.index("-f") + 1]).exists(), f"`{part}`: no such file")
+        elif program.startswith("target/"):
+            check_cargo(["--bin", Path(program).name])
+
+
+def check_orc(session: Session, arguments: list[str]) -> None:
+    """With `--help` at the end, `orc` rejects unknown commands, options and values, but does nothing."""
+    command = shlex.join(["orc", *arguments] + ([] if arguments == ["help"] else ["--help"]))
+    code, output = session.sandbox.execute(command)
+    # Text may use a placeholder such as FILE, or name an option without its value.
+    is_incomplete = re.search(r"(invalid value|subcommand) '\[?[A-Z]+\]?'|a value is required", output)
+    require(code == 0 or is_incomplete, f"`{command}` failed:\n{output}")
+
+
+def check_make(arguments: list[str]) -> None:
+    makefile = source("Makefile")
+    for argument in arguments:
+        name, is_variable, _ = argument.partition("=")
+        require((f"$({name})" if is_variable else f"\n{name}:") in makefile, f"the Makefile has no `{name}`")
+
+
+def check_cargo(arguments: list[str]) -> None:
+    members = tomllib.loads(source("Cargo.toml"))["workspace"]["members"]
+    manifests = {folder: tomllib.loads(source(f"{folder}/Cargo.toml")) for folder in members}
+    options = dict(pairwise(arguments))
+    if package := options.get("-p"):
+        manifests = {
+            folder: manifest for folder, manifest in manifests.items() if manifest["package"]["name"] == package
+        }
+        require(manifests, f"the workspace has no package `{package}`")
+    for kind, subfolder in {"bin": "src/bin", "test": "tests", "example": "examples", "bench": "benches"}.items():
+        if name := options.get(f"--{kind}"):
+            declared = [target["name"] for manifest in manifests.values() for target in manifest.get(kind, [])]
+            found = [path.stem for folder in manifests for path in (ROOT / folder / subfolder).glob("*")]
+            require(name in declared + found, f"there is no {kind} target `{name}`")
+
+
+def check_unit(session: Session, text: str) -> None:
+    unit = configparser.ConfigParser()
+    unit.read_string(text)
+    check_orc(session, shlex.split(unit["Service"]["ExecStart"])[1:])
+
+
+def check_rust(_session: Session, text: str) -> None:
+    library = source("client/src/**/*.rs")
+    for function in re.findall(r"[.:](\w+)\(", text):
+        require(re.search(rf"pub (async )?fn {function}\b", library), f"the client library has no `{function}`")
+
+
+def check_demo_summary(_session: Session, text: str) -> None:
+    for label in re.findall(r"^  (\S.*?)  ", text, re.MULTILINE):
+        require(f'"{label}"' in source("tools/demo.py"), f"the demo prints no line {label!r}")
+
+
+def check_clock_warning(_session: Session, text: str) -> None:
+    message = text.partition(": ")[2].partition(" off=")[0]
+    require(f'"{message}"' in source("raft/src/**/*.rs"), f"no node logs {message!r}")
+
+
+def check_metric_names(_session: Session, text: str) -> None:
+    """A test of the gateway compares the reference page with the real metrics."""
+    for name in re.findall(r"\borc_\w+", text):
+        require(f"| `{name}` |" in source("docs/reference/metrics.md"), f"there is no metric `{name}`")
+
+
+def source(pattern: str) -> str:
+    return "".join(path.read_text(encoding="utf-8") for path in ROOT.glob(pattern))
+
+
+@dataclass(frozen=True)
+class NotRun:
+    """Applies to the examples of a page whose beginning matches `pattern`."""
+
+    pattern: str
+    reason: str
+    check: Callable[[Session, str], None] | None = check_command
+
+
+RUST = NotRun("use orc_client", "needs the Rust compiler", check_rust)
+SCRAPE_CONFIG = NotRun("scrape_configs:", "needs Prometheus", None)
+
+NOT_RUN = {
+    "README.md": [
+        NotRun("make demo|cargo build", "builds the program"),
+        NotRun("make test", "runs this test"),
+        NotRun("Every step succeeded", "is the output of `make demo`", check_demo_summary),
+    ],
+    "docs/start.md": [NotRun("make setup|cargo build", "builds the program")],
+    "docs/benchmarks.md": [NotRun("orc bench|perf ", "profiles the whole machine under full load")],
+    "docs/guides/messages.md": [RUST],
+    "docs/guides/workers.md": [RUST],
+    "docs/internals/architecture.md": [NotRun(r"\s*HTTP ─", "is a diagram", None)],
+    "docs/internals/checker.md": [NotRun("cargo run", "builds the checker and needs a recording of `make chaos`")],
+    "docs/internals/testing.md": [
+        NotRun("cargo (test|nextest)|make (sim|chaos)|target/release/chaos", "builds or runs another test suite"),
+    ],
+    "docs/operations/clocks.md": [NotRun("WARN", "needs a wrong wall clock", check_clock_warning)],
+    "docs/operations/deploy.md": [
+        NotRun("# /etc/systemd", "needs systemd", check_unit),
+        NotRun("useradd|systemctl", "needs root and systemd", None),
+        NotRun("docker compose|make docker-demo", "needs Docker and builds an image"),
+    ],
+    "docs/operations/monitoring.md": [SCRAPE_CONFIG, NotRun("groups:", "needs Prometheus", check_metric_names)],
+    "docs/reference/commands.md": [NotRun("orc ", "is a usage line that a test of `orc-cli` generates", None)],
+    "docs/reference/metrics.md": [SCRAPE_CONFIG],
+}
+
+
+def check_listed_examples(session: Session) -> int:
+    """Returns the number of examples on the page that are listed as not run."""
+    count = 0
+    for entry in NOT_RUN.get(session.page.name, []):
+        examples = [example for example in session.untested if re.match(entry.pattern, example.text)]
+        require(examples, f"not_run.py lists {entry.pattern!r}, but the page has no such example")
+        count += len(examples)
+        for example in examples:
+            session.mark_tested(example)
+            session.transcript.append(f"not run, because it {entry.reason}: {example.text.splitlines()[0]}\n")
+            if entry.check:
+                entry.check(session, example.text)
+    return count
+
+
+def check_inline_commands(session: Session) -> None:
+    """Commands in sentences and tables are often incomplete, so they are checked but not run."""
+    if session.page.name == "docs/reference/commands.md":
+        return  # generated from the program
+    for span in session.page.code_spans:
+        # `orc backup` is the magic string of a backup file.
+        if re.match("(orc|make|cargo) ", span) and span != "orc backup":
+            check_command(session, span)

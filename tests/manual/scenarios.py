@@ -1,0 +1,353 @@
+"""For each page: the setup that the page assumes, and checks of the effects that it promises.
+
+Files and commands that a scenario does not handle are saved and run after it, in the order of the page.
+"""
+
+import json
+import re
+import shlex
+import shutil
+from collections.abc import Callable
+
+from compare import require_shape
+from network import BINARY, TEXT, start_mock_service, websocket_exchange
+from not_run import source
+from pages import require
+from sandbox import FIXTURES, eventually
+from session import API, SECRETS, Session
+
+Scenario = Callable[[Session], None]
+SCENARIOS: dict[str, Scenario] = {}
+
+RUN_FAILED = 3
+JOIN = "--join 10.0.0.1:7520"
+
+
+def page(name: str) -> Callable[[Scenario], Scenario]:
+    return lambda scenario: SCENARIOS.setdefault(name, scenario)
+
+
+@page("README.md")
+def readme(session: Session) -> None:
+    session.sandbox.copy_examples()
+    session.follow()
+    session.background[0].stop()
+    requests = start_mock_service(session.sandbox)
+    session.sandbox.stub("./build.sh", "measure")
+    session.start_dev("--ephemeral")
+    session.start("orc worker --exec measure_quality=measure")
+    session.run_workflow("Release", "-i version=1.0")
+    require(requests, "the release was not published")
+
+
+@page("examples/README.md")
+def examples(session: Session) -> None:
+    session.sandbox.copy_examples()
+    session.start_dev()
+    session.run_inline("orc run examples/")
+    session.run_inline("orc workflow validate")
+
+
+@page("docs/start.md")
+def start(session: Session) -> None:
+    session.follow(before="--name shell-1")
+    session.background[-1].stop()
+    session.run("orc run count.yaml -i text=again")
+    session.wait_for("orc runs explain @last", "count_words")
+    session.start("orc worker --exec 'count_words=sh word-count.sh'")
+    session.run("orc runs watch @last", "words=1")
+
+
+@page("docs/guides/approvals.md")
+def approvals(session: Session) -> None:
+    session.start_dev()
+    for decision in ("orc runs approve", "orc runs reject"):
+        session.follow(before=decision)
+        session.wait_for("orc approval list", "Deploy to production?")
+    session.follow(before="orc run signal.yaml")
+    session.run("orc runs watch @last", "APPROVAL_REJECTED", RUN_FAILED)
+
+
+@page("docs/guides/events.md")
+def events(session: Session) -> None:
+    session.start_dev()
+    session.offer("train_model")
+    session.sandbox.stub("./deploy.sh")
+    session.follow()
+    session.wait_for_output(session.background[-1], "release.approved")
+
+    session.run(f"orc workflow apply {session.save_workflow('Retrain')} {session.save_workflow('Publish')}")
+    session.run_workflow("Evaluate")
+    session.wait_for_completed_runs("retrain")
+    session.apply_stub_workflow("build")
+    session.run("orc run build")
+    session.wait_for_completed_runs("publish")
+
+    session.run(f"orc run {session.save_workflow('Deploy after build')} -i id=b7")
+    session.wait_for_event("step.eventAwaited")
+    session.run("""orc event post build.finished '{"id": "b7"}'""")
+    session.run("orc runs watch @last")
+
+
+@page("docs/guides/hooks.md")
+def hooks(session: Session) -> None:
+    session.start_dev()
+    session.sandbox.environment |= SECRETS
+    session.follow()
+    session.run("orc runs logs @last -f", "testing 6063e25")
+
+
+@page("docs/guides/messages.md")
+def messages(session: Session) -> None:
+    session.start_dev()
+    shutil.copy(FIXTURES / "data_processor.py", session.sandbox.folder)
+    session.start("python3 data_processor.py")
+    session.wait_for_component("data-processor")
+    session.follow()
+    session.run_workflow("Ask")
+
+
+@page("docs/guides/retries.md")
+def retries(session: Session) -> None:
+    session.sandbox.stub("./fetch.sh", "./deploy.sh", "./smoke-test.sh")
+    session.sandbox.stub("./rollback.sh", "./report.sh", "./release-machine.sh")
+    session.start_dev("--set cluster.workflow.retryDelay=1ms")
+    session.offer("pay")
+    session.run_workflow("Flaky")
+
+    session.run(": > ~/calls; : > ~/fail-smoke-test.sh")
+    session.run(f"orc run {session.save_workflow('Deploy')} --watch", exit_code=RUN_FAILED)
+    session.run("cat ~/calls", "deploy.sh\n" + "smoke-test.sh\n" * 3 + "rollback.sh\nreport.sh\nrelease-machine.sh\n")
+    session.run_inline("orc runs cancel --workflow")
+
+
+@page("docs/guides/schedules.md")
+def schedules(session: Session) -> None:
+    session.start_dev()
+    session.follow()
+    session.wait_for_completed_runs("nightly-eval")
+
+
+@page("docs/guides/scripts.md")
+def scripts(session: Session) -> None:
+    session.start_dev()
+    session.follow()
+    session.sandbox.save("output.txt", session.take("notes<<EOF"))
+    session.sandbox.save("output.yaml", 'name: Output\nsteps:\n  - run: cat output.txt > "$ORC_OUTPUT"')
+    session.run("orc run output.yaml --watch", r'"notes":"several\nlines","rows":10')
+
+
+@page("docs/guides/secrets.md")
+def secrets(session: Session) -> None:
+    requests = start_mock_service(session.sandbox)
+    session.sandbox.stub("./deploy.sh")
+    session.start_dev()
+    session.run_workflow("Deploy")
+    require(f"Bearer {SECRETS['DEPLOY_TOKEN']}" in "".join(requests), f"the token is missing from {requests}")
+
+
+@page("docs/guides/state.md")
+def state(session: Session) -> None:
+    session.start_dev()
+    session.follow()
+    session.run("orc state get owner", "me")
+    session.run_workflow("Count", prints='{"done":3}')
+
+    def watch_shows_a_change() -> None:
+        session.run("orc state set config.probe $RANDOM")
+        require("config.probe" in session.background[-1].output(), "`orc state watch` shows no change")
+
+    eventually(watch_shows_a_change)
+
+
+@page("docs/guides/workers.md")
+def workers(session: Session) -> None:
+    session.sandbox.stub("codex")
+    session.start_dev("--no-worker")
+    session.follow()
+    session.run("orc task list --status completed", "train_model")
+    session.sandbox.save("agent.yaml", "name: Agent\nsteps: [{ agent: { provider: codex, prompt: ping } }]")
+    session.run("orc run agent.yaml --watch", "ping")
+
+
+@page("docs/guides/workflows.md")
+def workflows(session: Session) -> None:
+    session.sandbox.copy_examples()
+    session.start_dev()
+
+
+@page("docs/operations/backup.md")
+def backup(session: Session) -> None:
+    old_node = session.start_node(1, "--bootstrap")
+    session.run("orc state set marker saved")
+    session.follow(before="orc cluster restore")
+    old_node.stop()
+    session.follow()
+    session.wait_for("orc state get marker --addr 10.0.0.2:7420", "saved")
+
+
+@page("docs/operations/deploy.md")
+def deploy(session: Session) -> None:
+    session.follow(before="runuser")
+    bootstrap = session.take("runuser").partition(" -- ")[2]
+
+    # This replaces `systemctl restart orc` on the second machine.
+    session.background[1].stop()
+    session.start_node(2, JOIN)
+    session.follow(before="transfer-leader --to")
+    session.wait_for_voters(3)
+    session.follow(before="orc cluster add")
+
+    printed = session.find("orc cluster add").shown_output.splitlines()[0]
+    session.follow(before="orc cluster remove")
+    session.start(printed.replace("DIR", "/var/lib/orc"))
+    session.wait_for_voters(4)
+    session.follow()
+
+    # The configuration file creates a cluster too, here as the current user.
+    for process in session.background:
+        process.kill()
+    shutil.rmtree(session.sandbox.root / "machine-1")
+    session.start(bootstrap)
+    session.run_inline("orc cluster config")
+
+
+@page("docs/operations/lost-node.md")
+def lost_node(session: Session) -> None:
+    first = session.start_node(1, "--bootstrap")
+    second = session.start_node(2, JOIN)
+    session.start_node(3, JOIN)
+    session.wait_for_voters(3)
+    second.kill()
+    shutil.rmtree(session.sandbox.root / "machine-2")
+    session.follow(before="--stale")
+    session.wait_for_voters(3)
+    first.kill()
+    session.background[-1].kill()
+    session.follow()
+    session.run("orc cluster restore rescue.backup --data-dir rescued --node-id 1")
+
+
+@page("docs/operations/monitoring.md")
+def monitoring(session: Session) -> None:
+    session.start_dev("--nodes 3 --set cluster.healthCheckInterval=1s")
+
+
+@page("docs/operations/upgrade.md")
+def upgrade(session: Session) -> None:
+    # A node that is limited to the old rules stands in for the old program.
+    old_node = session.start_node(1, "--bootstrap --set rules=1")
+    session.run_inline("orc cluster backup")
+    old_node.stop()
+    session.start_node(1, "")
+
+
+@page("docs/reference/command-line.md")
+def command_line(session: Session) -> None:
+    known = re.findall(r"--[\w-]+", source("docs/reference/commands.md") + session.run("orc options"))
+    unknown = set(re.findall(r"--[\w-]+", " ".join(session.page.code_spans))) - set(known)
+    require(not unknown, f"no command has the options {unknown}")
+
+
+@page("docs/reference/errors.md")
+def errors(session: Session) -> None:
+    session.start_dev()
+    shown = json.loads(session.take("STATE_VERSION_CONFLICT"))
+    session.run("for value in 1 2 3; do orc state set config.workers $value; done")
+    request = shlex.join(["-H", 'If-Match: "2"', "-H", "content-type: application/json", "-d", '{"value": 4}'])
+    actual = json.loads(session.run(f"curl --no-fail -X PUT {request} {API}/state/keys/config.workers"))
+    require(shown | {"requestId": actual["requestId"]} == actual, f"the node sent {actual}")
+
+
+@page("docs/reference/events.md")
+def event_reference(session: Session) -> None:
+    session.start_dev()
+    session.apply_stub_workflow("build")
+    session.run("orc run build")
+    session.wait_for_event("workflow.completed")
+    require_shape(json.loads(session.take('"seq"')), session.get("/events?types=workflow.completed")["items"][0])
+    session.run_inline("orc event list")
+
+
+@page("docs/reference/expressions.md")
+def expressions(session: Session) -> None:
+    session.start_dev()
+    session.run_workflow("Report", prints='{"good":true,"text":"accuracy is 0.91"}')
+
+
+@page("docs/reference/http-api.md")
+def http_api(session: Session) -> None:
+    session.sandbox.copy_examples()
+    session.start_node(1, "--bootstrap")
+    session.start("orc worker --allow echo,run")
+    session.follow()
+    session.wait_for_completed_runs("data-processing-pipeline")
+
+    call = session.take('"method":"PUT"').replace("…", "key-1")
+    reply = websocket_exchange(session.sandbox, "/calls", BINARY, call.strip())
+    for shown, actual in zip(session.take('"status":200').splitlines(), reply.splitlines(), strict=True):
+        require_shape(json.loads(shown), json.loads(actual))
+
+    # The example of a log page has a missing node.
+    session.start_node(2, JOIN)
+    third = session.start_node(3, JOIN)
+    session.wait_for_voters(3)
+    session.sandbox.save("train.yaml", "name: Train\nsteps: [{ id: train, run: echo epoch 3 }]")
+    run_id = session.run("orc run train.yaml --quiet").strip()
+    session.run(f"orc runs watch {run_id}")
+    third.kill()
+    log_page = json.loads(session.take('"missing"'))
+    eventually(lambda: require_shape(log_page, session.get(f"/runs/{run_id}/logs")))
+
+
+@page("docs/reference/settings.md")
+def settings(session: Session) -> None:
+    session.start_node(2, "--bootstrap")
+    session.sandbox.save("orc.toml", session.take("node-id = 1"))
+    session.start("orc server --config orc.toml")
+    session.wait_for_voters(2)
+
+
+@page("docs/reference/triggers.md")
+def triggers(session: Session) -> None:
+    session.sandbox.stub("./evaluate.sh")
+    session.start_dev()
+    session.run(f"orc workflow apply {session.save_workflow('Evaluate')}")
+    session.apply_stub_workflow("build")
+    session.run("orc schedule trigger evaluate.cron-1")
+    session.run(f"curl -X POST -H 'x-gitlab-token: {SECRETS['GITHUB_HOOK']}' {API}/hooks/evaluate/github")
+    session.run("orc event post model.trained")
+    session.run("orc run build")
+    session.wait_for_completed_runs("evaluate", 4)
+
+
+@page("docs/reference/worker-protocol.md")
+def worker_protocol(session: Session) -> None:
+    session.start_dev()
+    task_id = session.run("orc task schedule Earlier --quiet").strip()
+    hello = session.take('"hello"').replace("\n", "").replace("task_…", task_id)
+    reply = websocket_exchange(session.sandbox, "/components/trainer-1/connect", TEXT, hello)
+    require_shape(json.loads(session.take('"welcome"')), json.loads(reply.splitlines()[0]))
+
+
+@page("docs/reference/workflow-file.md")
+def workflow_file(session: Session) -> None:
+    start_mock_service(session.sandbox)
+    session.sandbox.stub("make", "claude", "./list-shards")
+    session.sandbox.stub("./checkout.sh", "./publish.sh", "./report.sh", "./tidy.sh", "./deploy.sh")
+    session.start_dev()
+    session.offer("evaluate_shard", "score", "train_model", "deploy")
+    for revision in (1, 2, 3):
+        session.apply_stub_workflow("publish-model", revision)
+
+    session.run_workflow("Build and test", "-i sha=6063e25", prints='{"built":true}')
+    session.run_workflow("Evaluate shards", prints='"id":"a"}},null]')
+    session.run_workflow("Deploy good models", "-i score=0.5", prints="✓ report")
+    session.run_workflow("Release", "-i version=1.0")
+    session.run_workflow("Nightly", prints='{"n":3}')
+    for name in ("Graph", "Shared settings", "Report a failure", "Train", "Publish", "Review", "Checks", "Deploy"):
+        session.run_workflow(name)
+
+    # This run would take years, so it is only followed to its first wait.
+    session.run(f"orc run {session.save_workflow('Wait')}")
+    session.wait_for_event("workflow.waiting")
