@@ -10,6 +10,8 @@ SHELL := /bin/bash
 # The simulation is a workspace of its own: its build of our crates has a network that no other program may get.
 SIMULATION := tests/simulation
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
+# A copy of the source with the planted bugs of tests/mutants/bugs.patch.
+MUTANTS := $(TARGET_DIR)/mutants
 PYTHON ?= python3
 NODES ?= 3
 
@@ -45,8 +47,9 @@ check: setup ## what CI runs: format, lints, docs, tests
 	cargo fmt --all --check
 	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml --check
 	cargo fmt --manifest-path fuzz/Cargo.toml --check
+	tests/mutants/plant.sh --check
 	cargo clippy --workspace --all-targets -- -D warnings
-	cargo clippy --manifest-path $(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) --features mutants -- -D warnings
+	cargo clippy --manifest-path $(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) -- -D warnings
 	cargo clippy --manifest-path fuzz/Cargo.toml --target-dir $(TARGET_DIR) --all-features -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
 	@$(MAKE) --no-print-directory test
@@ -108,12 +111,13 @@ fail-points: setup ## nodes that end in the middle of writing, at every place th
 	cargo build --bin orc --bin chaos --features orc-node/fail-points
 	timeout 30m $(TARGET_DIR)/debug/chaos fail-points --rounds $(or $(ROUNDS),3)
 
-chaos-mutants: setup ## whether faults of real nodes find mistakes made on purpose, in a program built for it, some 5 minutes; root
+chaos-mutants: setup ## whether faults of real nodes find planted bugs, in a program built for it, some 5 minutes; root
 	@tools/chaos_needs.sh
-	cargo build --bin orc --bin chaos --features orc-node/mutants
-	$(TARGET_DIR)/debug/chaos power-all pause-follower kill-leader --rounds 3 --out $(TARGET_DIR)/chaos-mutants
+	tests/mutants/plant.sh $(MUTANTS)
+	cargo build --manifest-path $(MUTANTS)/source/Cargo.toml --target-dir $(MUTANTS) --bin orc --bin chaos
+	$(MUTANTS)/debug/chaos power-all pause-follower kill-leader --rounds 3 --out $(TARGET_DIR)/chaos-mutants
 	@for planted in bug_no_fsync:power-all bug_no_fencing:pause-follower bug_idem_not_atomic:kill-leader; do \
-	  PLANTED_BUG=$${planted%:*} timeout 10m $(TARGET_DIR)/debug/chaos $${planted#*:} --rounds 3 --out $(TARGET_DIR)/chaos-mutants || exit 1; \
+	  PLANTED_BUG=$${planted%:*} timeout 10m $(MUTANTS)/debug/chaos $${planted#*:} --rounds 3 --out $(TARGET_DIR)/chaos-mutants || exit 1; \
 	done
 
 rolling-upgrade: setup ## every node restarted with the program BEFORE=path of another version, and back, under load; root; ROUNDS=3
@@ -138,11 +142,18 @@ limits: setup ## MINUTES=30 at every limit at once; fails above 1 GiB a node, p9
 SEEDS ?= 64
 FROM ?= 1
 
+# With PATCHED=1 the simulation contains the planted bugs. They stay inactive unless --bug names one.
+define build-simulation
+$(if $(PATCHED),tests/mutants/plant.sh $(MUTANTS))
+cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR)
+endef
+
 sim: setup ## simulated clusters under faults, judged: SEED=7 for one, SEEDS=1000 FROM=1000 for many, ARGS="--faults Power,Isolate"
-	cargo build --manifest-path $(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) --features mutants
+	$(build-simulation)
 	timeout 7200 $(TARGET_DIR)/debug/orc-simulation $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
 	  --out $(TARGET_DIR)/simulation $(ARGS)
 
-mutants: setup ## whether the simulation finds sixteen mistakes made on purpose, each within SEEDS=64, some 15 minutes
-	cargo build --manifest-path $(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) --features mutants
+mutants: PATCHED = 1
+mutants: setup ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, some 15 minutes
+	$(build-simulation)
 	timeout 7200 $(TARGET_DIR)/debug/orc-simulation --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)

@@ -2,10 +2,6 @@
 //! follow-ups until none is left. The result is the same on every node.
 
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
-use core::{
-    sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
-};
 
 use crate::{
     command::{
@@ -27,7 +23,6 @@ use crate::{
         task::TaskStatus,
         workflow::WorkflowEvent,
     },
-    planted::{Bug, planted},
     react::{FollowUp, effects_of, react},
     state::{AnswerRecord, State},
 };
@@ -52,9 +47,6 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
     state.meta.rev = entry.rev;
     state.meta.now = state.meta.now.max(entry.proposed_at);
     state.answers.expire(state.meta.now);
-    if planted(Bug::NondeterministicApply) {
-        state.meta.now = state.meta.now + Duration::from_millis(applied_by_this_process() % 2);
-    }
     if let Some(outcome) = entry.proposal.idempotency.and_then(|idempotency| replay(state, idempotency)) {
         return Applied { outcome, effects: Vec::new() };
     }
@@ -101,17 +93,8 @@ fn write_without_event(state: &mut State, command: &Command) {
     }
 }
 
-/// Number of entries that this process has applied. It differs between nodes, as the planted bug requires.
-fn applied_by_this_process() -> u64 {
-    static APPLIED: AtomicU64 = AtomicU64::new(0);
-    APPLIED.fetch_add(1, Ordering::Relaxed)
-}
-
 fn replay(state: &State, idempotency: Idempotency) -> Option<Outcome> {
     let known = state.answers.get(&idempotency.key)?;
-    if planted(Bug::IdemNotAtomic) && known.rev == state.meta.rev {
-        return None;
-    }
     if known.idempotency.request == idempotency.request {
         return Some(Outcome { rev: known.rev, replayed: true, result: Ok(known.answer.clone()) });
     }

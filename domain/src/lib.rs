@@ -15,7 +15,6 @@ mod effect;
 mod event;
 mod evolve;
 mod model;
-mod planted;
 mod react;
 mod rules;
 mod state;
@@ -69,7 +68,6 @@ pub use crate::model::task::{Assignment, Attempt, CancelRequest, DeadTask, Task,
 pub use crate::model::workflow::{
     Origin, RunLabels, StartedBy, Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,
 };
-pub use crate::planted::{Bug, plant, planted};
 pub use crate::rules::Rules;
 pub use crate::state::backlog::ActionBacklog;
 pub use crate::state::indexes::Counts;

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use orc_domain::{Bug, Timestamp, planted};
+use orc_domain::Timestamp;
 use parking_lot::Mutex;
 
 use crate::{store::StateReader, ticker::Ticks};
@@ -109,9 +109,6 @@ impl Clock {
 
     /// The current cluster time. Once this node has learned the time, the result never decreases.
     pub fn now(&self) -> Timestamp {
-        if planted(Bug::TimerWallClock) {
-            return timestamp(wall_clock());
-        }
         let mut reported = self.reported.lock();
         let (ticks, wall) = (self.reader.ticks(), wall_clock());
         if reported.known_at_skipped.is_none() {

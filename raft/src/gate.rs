@@ -15,7 +15,6 @@ use std::{
 };
 
 use openraft::ServerState;
-use orc_domain::{Bug, planted};
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
 use crate::{membership::is_quorum, ticker, transport::Peers, types::Raft};
@@ -84,7 +83,7 @@ impl Gate {
 
     /// While the gate is closed, the leader must not send appends or snapshots, or accept proposals or reads.
     pub fn is_closed(&self) -> bool {
-        *self.closed.borrow() && !planted(Bug::NoQuorumGate)
+        *self.closed.borrow()
     }
 
     /// Returns a channel whose value is `true` while the gate is closed.

@@ -1,14 +1,9 @@
 //! Linearizable reads (ReadIndex). Concurrent callers share one check that this node is still the leader. A
 //! caller only gets the result of a check that started after its call.
 
-use std::{
-    future::Future,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{future::Future, sync::Arc, time::Duration};
 
-use orc_domain::{Bug, Unavailable, planted};
-use parking_lot::Mutex;
+use orc_domain::Unavailable;
 use tokio::{
     sync::{
         Semaphore,
@@ -67,23 +62,15 @@ where
     F: Future<Output = ReadIndex> + Send + 'static,
 {
     let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
-    let last: Arc<Mutex<Option<(Instant, u64)>>> = Arc::default();
     while let Some(first) = callers.recv().await {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let mut gathered = vec![first];
         while let Ok(caller) = callers.try_recv() {
             gathered.push(caller);
         }
-        let (result, reused) = (work(), last.clone());
+        let result = work();
         tokio::spawn(async move {
-            let old = if planted(Bug::ReadIndexReuse) { *reused.lock() } else { None };
-            let result = match old.filter(|(since, _)| since.elapsed() < RETRY_AFTER) {
-                Some((_, index)) => Ok(index),
-                None => result.await,
-            };
-            if planted(Bug::ReadIndexReuse) && old.is_none_or(|(since, _)| since.elapsed() >= RETRY_AFTER) {
-                *reused.lock() = result.as_ref().ok().map(|index| (Instant::now(), *index));
-            }
+            let result = result.await;
             drop(permit);
             for caller in gathered {
                 let _ = caller.send(result.clone());

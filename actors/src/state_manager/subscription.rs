@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use orc_domain::{Bug, Event, Recorded, planted};
+use orc_domain::{Event, Recorded};
 use tokio::sync::mpsc;
 
 use orc_workflow::pattern::Pattern;
@@ -83,7 +83,7 @@ impl Subscriber {
     /// Queues an event if it matches. Returns false if the subscriber must be removed.
     pub(super) fn deliver(&self, event: &Arc<Recorded>) -> bool {
         if (self.filter.accepts)(&event.event) && self.events.try_send(event.clone()).is_err() {
-            return planted(Bug::WatchSkipOnSlow) && !self.events.is_closed();
+            return false;
         }
         self.examined.store(event.seq, Ordering::Release);
         true

@@ -4,13 +4,10 @@ use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    model::{
-        definition::{Retry, StepDef, StepKind},
-        ids::{ActionName, ComponentId, Json, Labels, Priority, StepIx, TaskId, Text, Timestamp, Token},
-        run::{Failure, Run, RunStatus},
-    },
-    planted::{Bug, planted},
+use crate::model::{
+    definition::{Retry, StepDef, StepKind},
+    ids::{ActionName, ComponentId, Json, Labels, Priority, StepIx, TaskId, Text, Timestamp, Token},
+    run::{Failure, Run, RunStatus},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -288,8 +285,6 @@ impl Task {
 
     /// Whether the token belongs to the running attempt.
     pub fn is_current(&self, token: Token) -> bool {
-        self.assignment
-            .as_ref()
-            .is_some_and(|assignment| assignment.token == token || planted(Bug::NoFencing))
+        self.assignment.as_ref().is_some_and(|assignment| assignment.token == token)
     }
 }

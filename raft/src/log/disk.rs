@@ -223,13 +223,8 @@ impl Writes<'_> {
 
     /// Writes the batch atomically, and returns once it is synced.
     pub fn sync(self) -> Result<(), rocksdb::Error> {
-        self.write(true)
-    }
-
-    /// Writes the batch atomically. If `sync` is false, a power cut may undo the write.
-    pub fn write(self, sync: bool) -> Result<(), rocksdb::Error> {
         let mut options = WriteOptions::default();
-        options.set_sync(sync);
+        options.set_sync(true);
         self.disk.db.write_opt(self.batch, &options)
     }
 }

@@ -13,7 +13,6 @@ use openraft::{
     AnyError, OptionalSend, RaftLogReader, StorageIOError,
     storage::{LogFlushed, RaftLogStorage},
 };
-use orc_domain::{Bug, planted};
 use orc_runtime::simulation;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{oneshot, watch};
@@ -328,9 +327,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 tail.purge(upto);
             }
             tail.append(&entries);
-        }
-        if (planted(Bug::PublishUncommitted) || planted(Bug::DispatchBeforeCommit)) && self.leads_others() {
-            self.shared.flusher.publish_speculative(entries.clone()).await;
         }
         // A leader does not wait for its own disk here, so that the followers can write in parallel
         // (`docs/internals/decisions/007`).

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use openraft::storage::LogFlushed;
-use orc_domain::{Bug, planted};
 use orc_runtime::{BackgroundThread, fail_point, simulation};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -101,14 +100,9 @@ impl Writer {
                 writes.committed(id);
                 committed_written = committed;
             }
-            let is_vote = |job: &Job| matches!(job, Job::Vote(..));
-            let forgets = planted(Bug::NoFsync) || (planted(Bug::VoteUnsynced) && group.iter().all(is_vote));
-            if planted(Bug::AckBeforeCommit) {
-                group.drain(..).for_each(|job| self.finish(job));
-            }
             simulation::disk_write().await;
             fail_point("log.write");
-            if let Err(error) = writes.write(!forgets) {
+            if let Err(error) = writes.sync() {
                 (self.fatal)(&Fatal::Log(error));
                 return;
             }

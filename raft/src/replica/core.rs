@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use orc_domain::{Bug, NodeId, Unavailable, planted};
+use orc_domain::{NodeId, Unavailable};
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
@@ -137,9 +137,6 @@ impl Core {
     /// Waits until a linearizable read is possible on this node, and returns the log index for it. Every
     /// retry asks for a new index.
     pub(super) async fn barrier(self: Arc<Self>) -> ReadIndex {
-        if planted(Bug::StaleRead) {
-            return Ok(self.reader.applied().borrow().map_or(0, |id| id.index));
-        }
         let leader_deadline = self.leader_deadline();
         let index = loop {
             if self.is_stopping() {

@@ -7,7 +7,7 @@ use orc_domain::{Applied, Effect, Entry, Outcome, Recorded, State};
 use orc_runtime::{BackgroundThread, simulation};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{encoder::Changes, guard::PanicGuard, published::Published, speculative::SpeculativeState};
+use super::{encoder::Changes, guard::PanicGuard, published::Published};
 use crate::{
     codec::{Gone, Unpacked},
     error::FatalHandler,
@@ -52,8 +52,6 @@ pub type Inspection = Box<dyn FnOnce(&State) + Send>;
 
 pub enum Job {
     Apply(Vec<Record>, oneshot::Sender<Vec<BatchOutcome>>),
-    /// Publish the results of uncommitted log entries: a planted bug, see [`SpeculativeState`].
-    PublishSpeculative(Vec<Record>),
     Inspect(Inspection),
     ReportPosition(oneshot::Sender<AppliedPosition>),
     /// Return the changes made since they were last taken.
@@ -97,8 +95,6 @@ pub struct Applier {
     pub applied_position: AppliedPosition,
     pub published: Arc<Published>,
     pub fatal: FatalHandler,
-    /// The state with uncommitted log entries applied; only used by a planted bug.
-    pub speculative: Option<SpeculativeState>,
 }
 
 impl Applier {
@@ -118,7 +114,6 @@ impl Applier {
                     let outcomes = records.into_iter().map(|record| self.apply(record)).collect();
                     let _ = answer.send(outcomes);
                 }
-                Job::PublishSpeculative(records) => self.publish_speculative(records),
                 Job::Inspect(inspection) => inspection(&self.state),
                 Job::ReportPosition(answer) => {
                     let _ = answer.send(self.applied_position.clone());

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use orc_domain::{Meta, Rules, State, Table, Task, Timestamp};
+use orc_domain::{Meta, Rules, State, Table, Timestamp};
 use rocksdb::{DB, DBPinnableSlice, Direction, IteratorMode, ReadOptions};
 
 use super::{
@@ -95,14 +95,6 @@ impl StateDisk {
         state.restore_indexes();
         let events_first = self.events_first(0)?.unwrap_or(state.meta.seq + 1);
         Ok(Loaded { state, encoder: Encoder::new(position, gone, hashes, events_first) })
-    }
-
-    /// The planted bug [`Bug::SnapshotMissesLeases`](orc_domain::Bug::SnapshotMissesLeases).
-    pub fn forget_attempts(&self) -> Result<(), ReadError> {
-        self.each(keys::TASKS.live, |key, value| {
-            let task = codec::decode::<Task>(value)?;
-            Ok(self.db.put(key, codec::encode(&Task { assignment: None, ..task }))?)
-        })
     }
 
     fn restore<K: RowKey, V: Stored + Clone>(

@@ -23,7 +23,6 @@ mod retention;
 pub(crate) mod rocks;
 mod search;
 mod snapshot;
-mod speculative;
 mod state_keys;
 mod tally;
 mod view;

@@ -124,13 +124,8 @@ fn start(disk: StateDisk, loaded: Loaded, options: &OpenOptions) -> std::io::Res
     let applied_position = encoder.applied_position();
     let published = Arc::new(Published::new(&state, applied_position.applied, encoder.events_first()));
     let disk = Arc::new(RwLock::new(Arc::new(disk)));
-    let applier = Applier {
-        state,
-        applied_position,
-        published: published.clone(),
-        fatal: options.fatal.clone(),
-        speculative: None,
-    };
+    let applier =
+        Applier { state, applied_position, published: published.clone(), fatal: options.fatal.clone() };
     let (jobs, apply_thread) = applier.start()?;
     let flusher = Flusher {
         disk: disk.clone(),

@@ -7,7 +7,6 @@ use std::{
     sync::Arc,
 };
 
-use orc_domain::{Bug, planted};
 use orc_runtime::fail_point;
 use parking_lot::Mutex;
 use rocksdb::WriteOptions;
@@ -173,9 +172,6 @@ fn open_installed(folder: &Path) -> Result<(StateDisk, Loaded), SnapshotError> {
         ReadError::Corrupt(source) => SnapshotError::Corrupt(source),
         ReadError::Stopped => SnapshotError::Stopped,
     };
-    if planted(Bug::SnapshotMissesLeases) {
-        disk.forget_attempts().map_err(failed)?;
-    }
     let mut loaded = disk.load().map_err(failed)?;
     loaded.encoder.mark_installed();
     let mut options = WriteOptions::default();

@@ -56,7 +56,7 @@ pub struct Args {
     /// Inject only these kinds of faults, such as Power,Isolate. The default is a random mix of all kinds
     #[arg(long, value_delimiter = ',')]
     faults: Vec<Kind>,
-    /// Plant this bug, to see whether the simulation finds it (needs a build with the feature `mutants`)
+    /// Plant this bug, to see whether the simulation finds it (needs a build of the patched source)
     #[arg(long)]
     bug: Option<String>,
     /// Plant one bug after another, each with up to this many seeds, and report which were found

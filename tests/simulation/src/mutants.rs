@@ -3,39 +3,70 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use orc_domain::Bug;
 
 use crate::{Args, kinds::Kind, many};
 
-/// The faults that reveal a bug soonest; empty for any mix.
-fn faults(bug: Bug) -> Vec<Kind> {
-    match bug {
-        Bug::NoFsync => vec![Kind::Power, Kind::PowerAll],
-        Bug::VoteUnsynced => vec![Kind::PowerAtVote, Kind::Kill, Kind::Isolate],
-        Bug::AckBeforeCommit => vec![Kind::SlowDisk, Kind::PowerAll],
-        Bug::TimerWallClock => vec![Kind::Clock],
-        Bug::NoQuorumGate => vec![Kind::Unheard],
-        _ => Vec::new(),
-    }
+/// The bugs of `tests/mutants/bugs.patch`, each with the faults that reveal it soonest. An empty list means
+/// any mix of faults.
+const BUGS: [(&str, &[Kind]); 16] = [
+    // Log entries are written but not synced.
+    ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
+    // A vote is granted before it is synced to disk.
+    ("bug_vote_unsynced", &[Kind::PowerAtVote, Kind::Kill, Kind::Isolate]),
+    // Log entries count before they are on disk.
+    ("bug_ack_before_commit", &[Kind::SlowDisk, Kind::PowerAll]),
+    // A read returns the state of this node without a proof of leadership.
+    ("bug_stale_read", &[]),
+    // A proof of leadership serves reads that began after it.
+    ("bug_readindex_reuse", &[]),
+    // A result is accepted with any fencing token.
+    ("bug_no_fencing", &[]),
+    // The answer for an idempotency key is stored after the log entry with the effect.
+    ("bug_idem_not_atomic", &[]),
+    // Watchers receive a change before it is committed.
+    ("bug_publish_uncommitted", &[]),
+    // A watcher that reads too slowly misses events and continues.
+    ("bug_watch_skip_on_slow", &[]),
+    // A component receives an attempt before it is committed.
+    ("bug_dispatch_before_commit", &[]),
+    // A limit admits one more than it should.
+    ("bug_limit_off_by_one", &[]),
+    // Timers follow the wall clock of the leader.
+    ("bug_timer_wall_clock", &[Kind::Clock]),
+    // The effect of a log entry depends on more than the state.
+    ("bug_nondeterministic_apply", &[]),
+    // An installed snapshot lacks the running attempts.
+    ("bug_snapshot_misses_leases", &[]),
+    // A leader without a quorum continues as the leader.
+    ("bug_no_quorum_gate", &[Kind::Unheard]),
+    // The namespace of a call is taken from its body.
+    ("bug_ns_from_body", &[]),
+];
+
+/// Whether this program was built from the patched source. The patch changes the value.
+const IS_PATCHED: bool = false;
+
+/// Activates a bug in the nodes of this process.
+pub fn plant(name: &str) -> Result<()> {
+    ensure!(BUGS.iter().any(|(known, _)| *known == name), "there is no bug {name}");
+    ensure!(IS_PATCHED, "this build has no planted bugs: use `make mutants` or `make sim PATCHED=1`");
+    Ok(())
 }
 
 /// Plants all bugs, or the one that was named. Fails if one was not found.
 pub fn run(args: &Args, seeds: u64) -> Result<()> {
-    let meant = |bug: &&Bug| args.bug.as_ref().is_none_or(|name| bug.name() == name);
-    let bugs: Vec<Bug> = Bug::ALL.iter().filter(meant).copied().collect();
-    for bug in &bugs {
-        ensure!(orc_domain::plant(*bug), "{} is not built in: build with --features mutants", bug.name());
-    }
+    plant(args.bug.as_deref().unwrap_or(BUGS[0].0))?;
+    let bugs: Vec<_> =
+        BUGS.into_iter().filter(|(bug, _)| args.bug.as_ref().is_none_or(|name| bug == name)).collect();
     let mut caught = 0;
-    for bug in &bugs {
+    for &(bug, faults) in &bugs {
         let (began, mut tried, mut found) = (Instant::now(), 0, None);
         while found.is_none() && tried < seeds {
             tried += 1;
-            let faults = faults(*bug);
             let seed = args.from + tried - 1;
-            found = many::fails(args, seed, Some(bug.name()), &faults)?;
+            found = many::fails(args, seed, Some(bug), faults)?;
             if found.is_some() {
-                let alone = many::fails(args, seed, None, &faults)?;
+                let alone = many::fails(args, seed, None, faults)?;
                 ensure!(alone.is_none(), "seed {seed} fails without a planted bug, too: {alone:?}");
             }
         }
@@ -43,9 +74,9 @@ pub fn run(args: &Args, seeds: u64) -> Result<()> {
         match found {
             Some(why) => {
                 caught += 1;
-                println!("{}: caught by seed {tried} of {seeds} in {took:.0} s: {why}", bug.name());
+                println!("{bug}: caught by seed {tried} of {seeds} in {took:.0} s: {why}");
             }
-            None => println!("{}: NOT caught in {seeds} seeds, {took:.0} s", bug.name()),
+            None => println!("{bug}: NOT caught in {seeds} seeds, {took:.0} s"),
         }
     }
     println!("planted bugs caught: {caught} of {}", bugs.len());

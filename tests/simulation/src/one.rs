@@ -16,7 +16,6 @@ use orc_check::{
     replay::Folder,
     verdict::{Report, Verdict},
 };
-use orc_domain::Bug;
 use orc_runtime::simulation;
 
 use crate::{
@@ -69,8 +68,7 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     power::begin(&disks.0)?;
     let trace = Trace::begin(&folder.join("trace.log"))?;
     if let Some(name) = &args.bug {
-        let bug = Bug::named(name).with_context(|| format!("there is no bug {name}"))?;
-        ensure!(orc_domain::plant(bug), "{name} is not built in: build with --features mutants");
+        crate::mutants::plant(name)?;
     }
     let (place, lasts, only) = (folder.clone(), Duration::from_secs(args.lasts), args.faults.clone());
     // The simulation needs a fresh thread, because the standard library has already drawn random numbers for

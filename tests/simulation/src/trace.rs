@@ -13,7 +13,8 @@ use siphasher::sip::SipHasher13;
 use tracing_subscriber::{EnvFilter, fmt::MakeWriter, fmt::format::Writer, fmt::time::FormatTime};
 
 /// The default log filter; `ORC_SIM_LOG` overrides it.
-const LOG_FILTER: &str = "info,orc_raft=debug,orc_actors=debug,orc_gateway=debug,orc_node=debug,openraft=info";
+const LOG_FILTER: &str =
+    "info,orc_raft=debug,orc_actors=debug,orc_gateway=debug,orc_node=debug,openraft=info";
 
 /// The trace of this process.
 #[derive(Clone)]

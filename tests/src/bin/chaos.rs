@@ -42,8 +42,8 @@ struct Arguments {
     /// longest outage.
     #[arg(long, value_parser = bound, value_delimiter = ',')]
     no_write_max: Vec<(usize, f64)>,
-    /// A bug to plant into the nodes (see `domain/src/planted.rs`; needs a build with
-    /// `--features orc-node/mutants`). Every fault must reveal it.
+    /// A bug to plant into the nodes (see `tests/mutants/bugs.patch`; `make chaos-mutants` builds such
+    /// nodes). Every fault must reveal it.
     #[arg(long, env = "PLANTED_BUG", hide_env = true)]
     bug: Option<String>,
     /// Lists the faults and exits.

@@ -9,7 +9,6 @@ use crate::{
         ids::{RunId, Text},
         run::{Run, RunStatus},
     },
-    planted::{Bug, planted},
     rules::Rules,
     state::indexes::Place,
 };
@@ -78,7 +77,7 @@ impl Group {
     fn next(&self) -> [Option<(Place, RunId)>; 2] {
         self.waiting.each_ref().map(|waiting| {
             let (first, limit) = waiting.first_key_value()?;
-            (self.active.len() < *limit as usize + usize::from(planted(Bug::LimitOffByOne))).then_some(*first)
+            (self.active.len() < *limit as usize).then_some(*first)
         })
     }
 }
