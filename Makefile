@@ -12,6 +12,8 @@ SIMULATION := tests/simulation
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # A copy of the source with the planted bugs of tests/mutants/bugs.patch.
 MUTANTS := $(TARGET_DIR)/mutants
+# A build without --tests selects other features, and would compile many dependencies a second time.
+BUILD_FOR_TESTS := cargo build --workspace --bins --tests --examples
 PYTHON ?= python3
 NODES ?= 3
 
@@ -29,14 +31,14 @@ dev: setup ## a cluster of NODES=3 on this machine, in the foreground
 	exec $(TARGET_DIR)/release/orc dev --nodes $(NODES)
 
 test: setup ## every ring of tests
-	cargo build --workspace --bin orc
+	$(BUILD_FOR_TESTS)
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	  set -x; cargo nextest run --workspace; \
 	else \
 	  set -x; cargo test --workspace --exclude orc-tests --lib --bins --tests; \
 	  cargo test -p orc-tests -- --test-threads=1; \
 	fi
-	cargo test -p orc-client --doc
+	cargo test --workspace --doc
 	@command -v chromium chromium-browser google-chrome >/dev/null || \
 	  echo "make test: tests with a real browser were LEFT OUT, there is none on PATH: apt-get install chromium"
 	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || \
@@ -127,7 +129,7 @@ rolling-upgrade: setup ## every node restarted with the program BEFORE=path of a
 
 chaos-smoke: setup ## eight of the faults once, with the programs that the tests use, some 3 minutes
 	@tools/chaos_needs.sh
-	cargo build --workspace --bin orc --bin chaos
+	$(BUILD_FOR_TESTS)
 	timeout 10m $(TARGET_DIR)/debug/chaos $(SMOKE) --rounds 1
 
 fuzz: setup ## every parser that faces outside, SECONDS=60 each, from the kept corpus on; TARGET=workflow for one
