@@ -43,13 +43,17 @@ impl Handles {
     /// Stops gracefully. Components receive a goodbye and keep their attempts for the grace period. Pending
     /// proposals are answered, new ones are rejected, and then the actors stop.
     pub async fn shutdown(self) {
-        let goodbye = self.registry.close();
-        if tokio::time::timeout(self.deadline / 2, goodbye).await.is_err() {
-            tracing::warn!("the sessions of this node could not be ended in time");
-        }
+        let finish = async {
+            let goodbye = self.registry.close();
+            if tokio::time::timeout(self.deadline / 2, goodbye).await.is_err() {
+                tracing::warn!("the sessions of this node could not be ended in time");
+            }
+            self.proposer.close(self.deadline / 2).await;
+        };
         // When a whole cluster stops, the last nodes cannot commit anything any more.
         tokio::select! {
-            () = self.proposer.close(self.deadline / 2) => {}
+            biased;
+            () = finish => {}
             () = self.registry.majority_lost() => {}
         }
         // An error means that the thread has already ended.

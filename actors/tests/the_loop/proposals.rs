@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use orc_actors::Options;
-use orc_domain::{Answer, Command, Expect, Json, StateKey, Unavailable};
+use orc_domain::{Answer, Command, Expect, Json, NodeId, StateKey, Unavailable};
 
 use crate::support::{Cluster, World, options, until};
 
@@ -118,4 +118,18 @@ async fn a_shutdown_finishes_pending_proposals_and_rejects_new_ones() {
     assert!(under_way.await.expect("no panic").is_ok());
     shutdown.await.expect("it stops");
     assert_eq!(proposer.propose(set("k", 4)).await, Err(Unavailable::ShuttingDown));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shutdown_without_a_majority_does_not_wait_for_pending_proposals() {
+    let hour = Duration::from_secs(3600);
+    let patient = Options { proposal_deadline: hour, shutdown_deadline: hour, ..options() };
+    let cluster = Cluster::over(World::new(64), 1, patient);
+    cluster.accept(set("k", 1)).await;
+    cluster.world.held.send_replace(true);
+    let proposer = cluster.node(1).proposer.clone();
+    tokio::spawn(async move { proposer.propose(set("k", 2)).await });
+    until(|| cluster.world.count(|command| *command == set("k", 2)) == 1).await;
+    *cluster.world.silent.lock() = (2..=9).map(NodeId).collect();
+    tokio::time::timeout(Duration::from_secs(30), cluster.shutdown()).await.expect("the node stops");
 }

@@ -272,7 +272,7 @@ impl ReplicatedState for View {
     }
 
     fn lacks_majority(&self, _: Duration) -> bool {
-        false
+        2 * self.world.silent.lock().len() >= self.members().len()
     }
 
     fn silent_nodes(&self, _: Duration) -> Vec<NodeId> {
