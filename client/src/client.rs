@@ -162,10 +162,10 @@ fn addresses(list: &str) -> Vec<&str> {
 fn base_url(node: &str) -> Result<String, Error> {
     let node = node.trim();
     let url = if node.contains("://") { node.to_owned() } else { format!("http://{node}") };
-    let parsed =
-        reqwest::Url::parse(&url).map_err(|error| Error::Usage(format!("{node} is no address: {error}")))?;
+    let parsed = reqwest::Url::parse(&url)
+        .map_err(|error| Error::Usage(format!("{node} is not an address: {error}")))?;
     if parsed.scheme() != "http" || !parsed.has_host() {
-        return Err(Error::Usage(format!("{node} is no address: only http:// is supported")));
+        return Err(Error::Usage(format!("{node} is not an address: only http:// is supported")));
     }
     Ok(url.trim_end_matches('/').to_owned())
 }

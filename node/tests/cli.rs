@@ -128,7 +128,7 @@ fn empty_variables_and_addresses_are_ignored() {
     let (code, _) = printed(&format!("{UNREACHABLE},"));
     assert_eq!(code, Some(7));
     let (code, text) = printed("https://x");
-    assert!(code == Some(2) && text.contains("ORC_ADDR: https://x is no address"), "{text}");
+    assert!(code == Some(2) && text.contains("ORC_ADDR: https://x is not an address"), "{text}");
 }
 
 #[test]

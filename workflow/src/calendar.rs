@@ -22,13 +22,13 @@ pub struct Calendar {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CalendarError {
     /// The pattern does not have five fields, or one of them is invalid.
-    #[error("`{pattern}` is no cron pattern: {reason}")]
+    #[error("`{pattern}` is not a cron pattern: {reason}")]
     Pattern { pattern: String, reason: String },
     /// The zone is not in the IANA database.
-    #[error("`{zone}` is no time zone: write one such as Europe/Berlin or UTC")]
+    #[error("`{zone}` is not a time zone: write one such as Europe/Berlin or UTC")]
     Zone { zone: String },
     /// The pattern names only dates that do not exist, such as the 30th of February.
-    #[error("`{pattern}` never comes")]
+    #[error("`{pattern}` never occurs")]
     Never { pattern: String },
 }
 

@@ -111,7 +111,7 @@ fn utf32(bytes: &[u8], read: fn([u8; 4]) -> u32) -> Result<String, NotText> {
     for unit in units.iter().map(|unit| read(*unit)) {
         match char::from_u32(unit) {
             Some(next) => text.push(next),
-            None => return Err(NotText::after(&text, &format!("0x{unit:08X} is no character of UTF-32"))),
+            None => return Err(NotText::after(&text, &format!("0x{unit:08X} is not a character of UTF-32"))),
         }
     }
     whole(text, rest, "UTF-32")
@@ -171,6 +171,6 @@ mod tests {
         check(b"\xc3\xa9\xe2\x82", 1, 2, "the byte 0xE2 is not UTF-8");
         check(b"a\0\n\0\x00\xd8b\0", 2, 1, "0xD800 is half a character of UTF-16");
         check(b"a\0b\0c", 1, 3, "the last character of this UTF-16 text is cut");
-        check(b"a\0\0\0\0\0\x11\0", 1, 2, "0x00110000 is no character of UTF-32");
+        check(b"a\0\0\0\0\0\x11\0", 1, 2, "0x00110000 is not a character of UTF-32");
     }
 }

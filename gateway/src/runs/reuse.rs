@@ -170,7 +170,7 @@ pub fn with_input(
     let mut edited = definition.clone();
     let step = &mut edited.steps[usize::from(step_index)];
     let StepKind::Task { config, templated, .. } = &mut step.kind else {
-        let detail = format!("step `{}` is no task: it has no config to replace", step.id);
+        let detail = format!("step `{}` is not a task: it has no config to replace", step.id);
         return Err(Refusal::invalid("/stepInput", detail).hint("change its `inputs` instead"));
     };
     let value = serde_json::from_str(input.get()).map_err(|error| Refusal::bad_request(error.to_string()))?;

@@ -74,7 +74,7 @@ fn wanted(body: CreateSnapshot) -> Result<NewSnapshot, Refusal> {
     }
     let legal = |name: &String| (1..=128).contains(&name.len()) && name.parse::<SnapshotId>().is_err();
     if body.name.as_ref().is_some_and(|name| !legal(name)) {
-        return Err(Refusal::invalid("/name", "`name` has 1 to 128 bytes and is no snapshot id"));
+        return Err(Refusal::invalid("/name", "`name` has 1 to 128 bytes and is not a snapshot id"));
     }
     let name = body.name.map(Text::from);
     Ok(NewSnapshot { id: SnapshotId(Uuid::now_v7()), name, metadata: Json::from(metadata), automatic: false })

@@ -276,7 +276,7 @@ pub(super) fn event_pattern(reader: &mut Reader<'_>, node: &Node, what: &str) ->
     match text.parse() {
         Ok(pattern) => Some((Text::from(text), pattern)),
         Err(BadPattern { reason, .. }) => {
-            let message = format!("`{text}` is no type of an event: {reason}");
+            let message = format!("`{text}` is not an event type: {reason}");
             reader.report.at(node, code::BAD_VALUE, message);
             None
         }

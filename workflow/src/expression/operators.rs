@@ -268,7 +268,7 @@ fn order(args: &[CowVal<'_, '_>], sign: &str) -> Result<Ordering, ExecutionError
     compared.and_then(Result::ok).ok_or_else(|| {
         let is_text = |value: &dyn Val| value.downcast_ref::<CelString>().is_some();
         let what = |value: &dyn Val, other: &dyn Val| match is_text(value) && number(other).is_some() {
-            true => "a text that is no number",
+            true => "a text that is not a number",
             false => kind(&plain(value)),
         };
         user_error(format!("`{sign}` cannot compare {} with {}", what(lhs, rhs), what(rhs, lhs)))

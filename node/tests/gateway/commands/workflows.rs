@@ -191,7 +191,7 @@ async fn a_plan_says_what_every_kind_of_step_does() {
     );
     assert_contains(
         &plan,
-        &["approval of ann", "anybody's approval", "other@2", "set cmd.drawn, get cmd.other"],
+        &["approval of ann", "approval by any user", "other@2", "set cmd.drawn, get cmd.other"],
     );
     assert_contains(
         &plan,

@@ -66,7 +66,7 @@ fn errors_in_waits() {
     );
     check_steps(
         "- { id: a, wait: { event: 'task..failed' } }",
-        &["3:27 bad-value `task..failed` is no type of an event: a part is empty"],
+        &["3:27 bad-value `task..failed` is not an event type: a part is empty"],
     );
     check_steps(
         "- { id: a, wait: { event: x, filter: '??' } }",

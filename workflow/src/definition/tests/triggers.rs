@@ -82,7 +82,7 @@ fn errors_in_event_triggers_have_positions() {
     check(&with("triggers: { event: [{ id: a }] }"), &["3:21 an event trigger needs `type`, such as"]);
     check(
         &with("triggers: { event: { type: a..b } }"),
-        &["3:28 `a..b` is no type of an event: a part is empty"],
+        &["3:28 `a..b` is not an event type: a part is empty"],
     );
     check(&with("triggers: { event: { type: a, filter: '??' } }"), &["3:39 `filter` `??` is not a valid"]);
     check(
@@ -114,13 +114,13 @@ fn errors_in_event_triggers_have_positions() {
 fn errors_in_triggers_have_positions() {
     check(
         &with("triggers: { cron: [{ schedule: '61 * * * *' }] }"),
-        &["3:32 `61 * * * *` is no cron pattern"],
+        &["3:32 `61 * * * *` is not a cron pattern"],
     );
     check(
         &with("triggers: { cron: [{ schedule: '0 3 * * *', timezone: Berlin }] }"),
-        &["3:55 `Berlin` is no time zone"],
+        &["3:55 `Berlin` is not a time zone"],
     );
-    check(&with("triggers: { cron: [{ schedule: '0 0 30 2 *' }] }"), &["3:32 `0 0 30 2 *` never comes"]);
+    check(&with("triggers: { cron: [{ schedule: '0 0 30 2 *' }] }"), &["3:32 `0 0 30 2 *` never occurs"]);
     check(
         &with("triggers: { cron: [{ cron: '0 3 * * *' }] }"),
         &["3:20 a cron trigger needs", "3:22 unknown field `cron`"],

@@ -190,7 +190,7 @@ fn two_texts_are_compared_as_texts() {
             ("null == 0", "false"),
             (
                 "who > 3",
-                "EXPRESSION_FAILED: `who > 3`: `>` cannot compare a text that is no number with a number",
+                "EXPRESSION_FAILED: `who > 3`: `>` cannot compare a text that is not a number with a number",
             ),
             ("who * 2", "EXPRESSION_FAILED: `who * 2`: `*` does not work on a string and a number"),
             ("files < 3", "EXPRESSION_FAILED: `files < 3`: `<` cannot compare a list with a number"),
@@ -282,7 +282,7 @@ fn cel_operators_macros_and_functions_work() {
         ("optional.of(rows).value()", "5"),
         (
             "1 > 'a'",
-            "EXPRESSION_FAILED: `1 > 'a'`: `>` cannot compare a number with a text that is no number",
+            "EXPRESSION_FAILED: `1 > 'a'`: `>` cannot compare a number with a text that is not a number",
         ),
         ("'a' + 1", "EXPRESSION_FAILED: `'a' + 1`: `+` does not work on a string and a number"),
         ("files[7]", "EXPRESSION_FAILED: `files[7]`: an index is out of bounds"),
