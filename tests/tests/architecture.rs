@@ -10,6 +10,8 @@ mod rules;
 mod source;
 #[path = "architecture/tree.rs"]
 mod tree;
+#[path = "architecture/wording.rs"]
+mod wording;
 
 use tree::{File, crate_of, root, rust_files, text_files};
 
@@ -85,8 +87,9 @@ fn every_crate_is_in_the_table_of_the_architecture() {
 
 #[test]
 fn the_image_is_built_with_the_manifest_of_every_crate() {
-    let recipe = std::fs::read_to_string(root().join("docker/Dockerfile")).expect("the recipe is there");
-    let is_missing = |folder: &&str| !recipe.contains(&format!("COPY {folder}/Cargo.toml {folder}/\n"));
+    let dockerfile =
+        std::fs::read_to_string(root().join("docker/Dockerfile")).expect("the dockerfile is there");
+    let is_missing = |folder: &&str| !dockerfile.contains(&format!("COPY {folder}/Cargo.toml {folder}/\n"));
     let missing: Vec<&str> =
         ALLOWED_DEPENDENCIES.iter().map(|(folder, ..)| *folder).filter(is_missing).collect();
     assert_eq!(missing, [""; 0], "cargo reads no workspace with a crate missing");
@@ -113,6 +116,11 @@ fn files_are_short() {
 #[test]
 fn files_begin_with_a_short_header() {
     assert_none(&over(rust_files(), |file| rules::bad_header(&file.text, HEADER_LINES_MAX)));
+}
+
+#[test]
+fn comments_and_the_manual_avoid_unclear_phrases() {
+    assert_none(&over(text_files(), |file| wording::findings(&file.path, &file.text)));
 }
 
 #[test]
@@ -166,9 +174,9 @@ fn no_file_names_a_folder_of_one_machine() {
 }
 
 #[test]
-fn every_test_that_the_docs_name_is_there() {
+fn every_test_that_the_docs_name_exists() {
     let sources: Vec<File> = rust_files();
-    let is_there = |name: &str| sources.iter().any(|file| file.text.contains(&format!("fn {name}(")));
+    let exists = |name: &str| sources.iter().any(|file| file.text.contains(&format!("fn {name}(")));
     let docs = text_files().into_iter().filter(|file| file.path.starts_with("docs/internals/"));
     let mut named = 0;
     let missing = over(docs, |file| {
@@ -176,7 +184,7 @@ fn every_test_that_the_docs_name_is_there() {
         named += names.len();
         names
             .into_iter()
-            .filter(|name| !is_there(name))
+            .filter(|name| !exists(name))
             .map(|name| format!(" no test is called {name}"))
             .collect()
     });
@@ -186,26 +194,26 @@ fn every_test_that_the_docs_name_is_there() {
 
 #[test]
 fn every_tested_promise_is_documented() {
-    let told = std::fs::read_to_string(root().join(JAVASCRIPT_API)).expect("the API has its page");
+    let page = std::fs::read_to_string(root().join(JAVASCRIPT_API)).expect("the API has its page");
     let promises =
         rust_files().into_iter().filter(|file| file.path.starts_with("tests/tests/javascript_api/"));
     let mut named = 0;
-    let untold = over(promises, |file| {
+    let undocumented = over(promises, |file| {
         let names = rules::promises(&file.text);
         named += names.len();
-        let is_untold = |name: &&str| !told.contains(&format!("`{name}`"));
+        let is_undocumented = |name: &&str| !page.contains(&format!("`{name}`"));
         names
             .into_iter()
-            .filter(is_untold)
+            .filter(is_undocumented)
             .map(|name| format!(" {JAVASCRIPT_API} does not mention {name}"))
             .collect()
     });
-    assert_none(&untold);
+    assert_none(&undocumented);
     assert!(named > 50, "only {named} promises were found");
 }
 
 #[test]
-fn the_tree_is_seen() {
+fn the_checks_read_the_whole_repository() {
     let paths: Vec<String> = text_files().into_iter().map(|file| file.path).collect();
     for expected in ["Cargo.toml", "domain/src/lib.rs", "tests/tests/architecture.rs", ".config/nextest.toml"]
     {

@@ -20,12 +20,12 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 /// Fields whose values depend on the time of the request.
-const TELL_THE_TIME: [&str; 8] =
+const TIME_DEPENDENT_FIELDS: [&str; 8] =
     ["next", "missed", "waitingFor", "age", "lastSeen", "plannedAt", "nextAt", "durationMs"];
 /// The wall clock starts this many seconds after the data was stored. With the real time, timeouts and
 /// retention would apply.
-const LATER: i64 = 60;
-const PATIENCE: Duration = Duration::from_secs(30);
+const CLOCK_OFFSET_SECONDS: i64 = 60;
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The answers of the old version, recorded when its data was stored.
 #[derive(Deserialize)]
@@ -48,7 +48,7 @@ struct Node {
 impl Node {
     async fn start(folder: &Path, data: &Path, made_at: &str) -> Result<Node> {
         let clock = folder.join("clock");
-        clock::set(&clock, seconds(made_at)? + LATER - now()?)?;
+        clock::set(&clock, seconds(made_at)? + CLOCK_OFFSET_SECONDS - now()?)?;
         let ports = free_ports(2)?;
         let url = format!("http://127.0.0.1:{}", ports[0]);
         let arguments = [
@@ -63,7 +63,7 @@ impl Node {
         ];
         let process = run(folder, &clock, "node", &arguments)?;
         let node = Node { folder: folder.to_owned(), url, clock, process };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !matches!(node.call(Method::GET, "/status").await, Ok((200, status)) if status["initialized"] == true)
         {
             ensure!(Instant::now() < deadline, "the node does not start: {}", node.process.output());
@@ -109,12 +109,12 @@ impl Node {
         self.call(Method::POST, &format!("/runs/{}/signals/go", stored.alive["signal"])).await?;
         let runs = ["approval", "signal", "no worker"].map(|run| format!("/runs/{}", stored.alive[run]));
         let tasks = stored.tasks.values().map(|task| format!("/tasks/{task}"));
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         for path in runs.into_iter().chain(tasks) {
             while self.call(Method::GET, &path).await?.1["status"] != "completed" {
                 ensure!(
                     Instant::now() < deadline,
-                    "{path} does not go on: {}",
+                    "{path} does not complete: {}",
                     self.call(Method::GET, &path).await?.1
                 );
                 sleep(Duration::from_millis(50)).await;
@@ -135,8 +135,8 @@ fn run(folder: &Path, clock: &Path, name: &str, arguments: &[&str]) -> Result<Pr
 fn missing(old: &Value, new: &Value, place: &str) -> Vec<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
-            let told = old.iter().filter(|(name, _)| !TELL_THE_TIME.contains(&name.as_str()));
-            let lost = told.flat_map(|(name, value)| match new.get(name) {
+            let stable = old.iter().filter(|(name, _)| !TIME_DEPENDENT_FIELDS.contains(&name.as_str()));
+            let lost = stable.flat_map(|(name, value)| match new.get(name) {
                 Some(now) => missing(value, now, &format!("{place}.{name}")),
                 None => vec![format!("{place}.{name} is gone")],
             });
@@ -205,11 +205,11 @@ async fn opens_whole(kind: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_data_folder_of_a_release_opens_whole_and_goes_on() -> Result<()> {
+async fn a_data_folder_of_a_release_opens_and_its_work_completes() -> Result<()> {
     opens_whole("data").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_of_a_release_becomes_a_cluster_that_goes_on() -> Result<()> {
+async fn a_backup_of_a_release_is_restored_and_its_work_completes() -> Result<()> {
     opens_whole("backup").await
 }
