@@ -7,7 +7,7 @@ SHELL := /bin/bash
 .PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
   rolling-restarts rolling-upgrade limits fail-points chaos-mutants fuzz
 
-# The simulation is a workspace of its own: its build of our crates has a network that no other program may get.
+# The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
 SIMULATION := tests/simulation
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # A copy of the source with the planted bugs of tests/mutants/bugs.patch.
@@ -30,7 +30,7 @@ dev: setup ## a cluster of NODES=3 on this machine, in the foreground
 	cargo build --release -p orc-node --bin orc
 	exec $(TARGET_DIR)/release/orc dev --nodes $(NODES)
 
-test: setup ## every ring of tests
+test: setup ## all tests, including the commands of the manual
 	$(BUILD_FOR_TESTS)
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	  set -x; cargo nextest run --workspace; \
@@ -39,6 +39,7 @@ test: setup ## every ring of tests
 	  cargo test -p orc-tests -- --test-threads=1; \
 	fi
 	cargo test --workspace --doc
+	ORC_BIN=$(TARGET_DIR)/debug/orc $(PYTHON) tests/manual/run.py
 	@command -v chromium chromium-browser google-chrome >/dev/null || \
 	  echo "make test: tests with a real browser were LEFT OUT, there is none on PATH: apt-get install chromium"
 	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || \
@@ -64,46 +65,46 @@ fix: setup ## format and apply the lints' suggestions
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
 
-bench: setup ## throughput and latency of every work and of the parts, as a dated report; ARGS="--rounds 1 --skip-parts"
+bench: setup ## throughput and latency of every workload and of single components, as a dated report; ARGS="--rounds 1 --skip-parts"
 	@$(PYTHON) tools/bench.py $(ARGS)
 
-bench-growth: setup ## the same with up to 100,000 live and 1,000,000 ended runs, some 5 minutes; ARGS="--ended 20000"
+bench-growth: setup ## the same with up to 100,000 live and 1,000,000 ended runs, about 5 minutes; ARGS="--ended 20000"
 	@$(PYTHON) tools/bench_growth.py $(ARGS)
 
-bench-bursts: setup ## a foreach over 10,000 items beside state writes, and 10,000 timers at one instant, some 2 minutes
+bench-bursts: setup ## a foreach over 10,000 items beside state writes, and 10,000 timers at one instant, about 2 minutes
 	@$(PYTHON) tools/bench_bursts.py $(ARGS)
 
 bench-peers: setup ## orc and its peers (Restate, etcd, NATS, BullMQ) in turn on this machine; ARGS="--only w3 --rounds 1"
 	@$(PYTHON) tools/bench_peers.py $(ARGS)
 
-coverage: setup ## line coverage of all tests, by package, some 10 minutes; fails below 90 % of domain or 80 % of everything
+coverage: setup ## line coverage of all tests, by package, about 10 minutes; fails below 90 % of domain or 80 % of everything
 	@$(PYTHON) tools/coverage.py $(ARGS)
 
 docker-demo: ## three containers, a run completed, a node killed and back (needs a Docker Engine)
 	@docker/demo.sh
 
-# Faults that CI lets happen once each, to the programs that the tests use.
+# CI injects each of these faults once, into the debug build.
 SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bridge rolling-restart membership-replace
 
-chaos: setup ## real faults on real nodes under load, judged, some 50 minutes; root; FAULT=power-all for one, ARGS="--rounds 10 --seed 7"
+chaos: setup ## real faults on real nodes under load, checked, about 50 minutes; root; FAULT=power-all for one, ARGS="--rounds 10 --seed 7"
 	@tools/chaos_needs.sh
 	cargo build --release --bin orc --bin chaos
 	timeout 90m $(TARGET_DIR)/release/chaos $(FAULT) --no-failed-calls --no-write-max 100=15 $(ARGS)
 
-campaigns: power-cuts leader-kills rolling-restarts ## the three below, some 22 minutes
+campaigns: power-cuts leader-kills rolling-restarts ## the three below, about 22 minutes
 
-power-cuts: setup ## ROUNDS=100 power cuts of all nodes under load, states compared after each, some 8 minutes; root
+power-cuts: setup ## ROUNDS=100 power cuts of all nodes under load, states compared after each, about 8 minutes; root
 	@tools/chaos_needs.sh
 	cargo build --release --bin orc --bin chaos
 	timeout 30m $(TARGET_DIR)/release/chaos power-all --rounds $(or $(ROUNDS),100) --calm-ms 500 --alike --no-failed-calls
 
-leader-kills: setup ## ROUNDS=60 kills of the leader under load; fails if writes are away for too long, some 12 minutes; root
+leader-kills: setup ## ROUNDS=60 kills of the leader under load; fails if writes stop for too long, about 12 minutes; root
 	@tools/chaos_needs.sh
 	cargo build --release --bin orc --bin chaos
 	timeout 20m $(TARGET_DIR)/release/chaos kill-leader --rounds $(or $(ROUNDS),60) --calm-ms 1000 --no-failed-calls \
 	  --no-write-max 50=2,99=3,100=5
 
-rolling-restarts: setup ## ROUNDS=10 times every node restarted by SIGTERM; fails if a retried call fails, some 2 minutes; root
+rolling-restarts: setup ## ROUNDS=10 times every node restarted by SIGTERM; fails if a retried call fails, about 2 minutes; root
 	@tools/chaos_needs.sh
 	cargo build --release --bin orc --bin chaos
 	timeout 15m $(TARGET_DIR)/release/chaos rolling-restart --rounds $(or $(ROUNDS),10) --calm-ms 2000 --no-failed-calls
@@ -113,7 +114,7 @@ fail-points: setup ## nodes that end in the middle of writing, at every place th
 	cargo build --bin orc --bin chaos --features orc-node/fail-points
 	timeout 30m $(TARGET_DIR)/debug/chaos fail-points --rounds $(or $(ROUNDS),3)
 
-chaos-mutants: setup ## whether faults of real nodes find planted bugs, in a program built for it, some 5 minutes; root
+chaos-mutants: setup ## whether faults of real nodes find planted bugs, in a program built for it, about 5 minutes; root
 	@tools/chaos_needs.sh
 	tests/mutants/plant.sh $(MUTANTS)
 	cargo build --manifest-path $(MUTANTS)/source/Cargo.toml --target-dir $(MUTANTS) --bin orc --bin chaos
@@ -127,12 +128,12 @@ rolling-upgrade: setup ## every node restarted with the program BEFORE=path of a
 	cargo build --release --bin orc --bin chaos
 	ORC_BIN_BEFORE=$(abspath $(BEFORE)) timeout 15m $(TARGET_DIR)/release/chaos rolling-upgrade --rounds $(or $(ROUNDS),3) --no-failed-calls
 
-chaos-smoke: setup ## eight of the faults once, with the programs that the tests use, some 3 minutes
+chaos-smoke: setup ## eight of the faults once, with the programs that the tests use, about 3 minutes
 	@tools/chaos_needs.sh
 	$(BUILD_FOR_TESTS)
 	timeout 10m $(TARGET_DIR)/debug/chaos $(SMOKE) --rounds 1
 
-fuzz: setup ## every parser that faces outside, SECONDS=60 each, from the kept corpus on; TARGET=workflow for one
+fuzz: setup ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
 	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)
 
 MINUTES ?= 30
@@ -150,12 +151,12 @@ $(if $(PATCHED),tests/mutants/plant.sh $(MUTANTS))
 cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR)
 endef
 
-sim: setup ## simulated clusters under faults, judged: SEED=7 for one, SEEDS=1000 FROM=1000 for many, ARGS="--faults Power,Isolate"
+sim: setup ## simulated clusters under faults, checked: SEED=7 for one, SEEDS=1000 FROM=1000 for many, ARGS="--faults Power,Isolate"
 	$(build-simulation)
 	timeout 7200 $(TARGET_DIR)/debug/orc-simulation $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
 	  --out $(TARGET_DIR)/simulation $(ARGS)
 
 mutants: PATCHED = 1
-mutants: setup ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, some 15 minutes
+mutants: setup ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes
 	$(build-simulation)
 	timeout 7200 $(TARGET_DIR)/debug/orc-simulation --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)

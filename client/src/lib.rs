@@ -47,3 +47,9 @@ pub use tasks::{Schedule, TaskHandle, TaskResult, TaskWait, Tasks};
 pub use wire::{ErrorBody, Priority, Problem, RunStatus, StepStatus, TaskStatus};
 pub use worker::{RunningWorker, TaskCtx, TaskError, TaskHandler, Worker, WorkerError};
 pub use workflows::Workflows;
+
+// Compiles the Rust programs that the guides show.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guides/workers.md")]
+#[doc = include_str!("../../docs/guides/messages.md")]
+struct Guides;

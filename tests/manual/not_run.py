@@ -102,7 +102,7 @@ class NotRun:
     check: Callable[[Session, str], None] | None = check_command
 
 
-RUST = NotRun("use orc_client", "needs the Rust compiler", check_rust)
+RUST = NotRun("use orc_client", "compiled as a doc test of the client library", check_rust)
 SCRAPE_CONFIG = NotRun("scrape_configs:", "needs Prometheus", None)
 
 NOT_RUN = {
