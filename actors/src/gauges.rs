@@ -1,4 +1,4 @@
-//! Counters of a node's actors, for status and metrics. They outlive the actors.
+//! Counters that the actors update for status reports and metrics. The counters outlive the actors.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -20,7 +20,7 @@ pub struct Totals {
     pub evaluations: u64,
     /// Proposed `AdvanceTime` commands.
     pub alarms: u64,
-    /// Deadlocked work that was detected. A value above 0 indicates a bug.
+    /// Counts the deadlocked work that was detected. A value above 0 indicates a bug.
     pub stuck: u64,
     /// Tasks, cancellations and messages sent to components.
     pub deliveries: u64,

@@ -1,5 +1,5 @@
-//! The interfaces of the actors to the replicated state and to other nodes. `node` implements them with
-//! `raft`, tests with a plain state in memory.
+//! The traits through which actors access the replicated state and other nodes. The `node` crate implements
+//! these traits using `raft`. Tests implement them using a plain in-memory state.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -17,7 +17,7 @@ pub type Effects = Arc<[Effect]>;
 /// The events of one log entry, in order.
 pub type Events = Arc<[Arc<Recorded>]>;
 
-/// The leader as this node knows it.
+/// This node's view of the cluster's leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Leadership {
     pub leader: Option<NodeId>,
@@ -26,12 +26,12 @@ pub struct Leadership {
     pub is_leader: bool,
 }
 
-/// The replicated state as the actors of one node see it. Reads are local; only `submit` and the methods that
-/// return a future wait.
+/// One node's view of the replicated state, as used by its actors. Reads are local. Waiting is needed only
+/// for `submit` and the other methods that return a future.
 pub trait ReplicatedState: Send + Sync + 'static {
     fn node(&self) -> NodeId;
-    /// Proposes in order and returns one answer for each proposal. Only the [`Proposer`](crate::Proposer)
-    /// calls it.
+    /// Submits the proposals in order and returns one answer for each. Only the [`Proposer`](crate::Proposer)
+    /// calls this method.
     fn submit(&self, proposals: Vec<Proposal>) -> BoxFuture<'static, Vec<Result<Outcome, Unavailable>>>;
     /// Subscribes to new effects. A receiver that lags must read [`ReplicatedState::outstanding`].
     fn effects(&self) -> broadcast::Receiver<Effects>;
@@ -56,28 +56,28 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn definition(&self, id: &DefinitionId) -> Option<Arc<Definition>>;
     /// A deleted key has a record without a value.
     fn key(&self, key: &StateKey) -> Option<Arc<KeyRecord>>;
-    /// Resolves the run that a `workflow` step starts, and checks its inputs against the workflow's
+    /// Resolves the child run of a `workflow` step, and checks the run's inputs against the workflow's
     /// declarations.
     fn child(&self, call: WorkflowCall) -> BoxFuture<'static, Result<Evaluation, Failure>>;
     fn schedule(&self, id: &ScheduleId) -> Option<Arc<Schedule>>;
     fn config(&self) -> Arc<ClusterConfig>;
     /// The version of the rules that the cluster has agreed on. It determines which commands may be proposed.
     fn rules(&self) -> Rules;
-    /// On the leader: voters and learners that have not answered for at least this long.
+    /// On the leader, returns the voters and learners that have not answered for at least the given duration.
     fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId>;
-    /// Whether this node leads and no majority of voters has responded during the last `within`.
+    /// Whether this node is the leader but has not heard from a majority of voters for the duration `within`.
     fn lacks_majority(&self, within: Duration) -> bool;
-    /// How long this node has run without a pause such as a suspended machine. No component can have been
-    /// silent for longer.
+    /// How long this node has been running since its last pause, such as a suspension of the machine. No
+    /// component counts as silent for longer than this duration.
     fn awake_for(&self) -> Duration;
-    /// The nodes of the cluster as this node knows them, including itself.
+    /// The cluster members known to this node, including the node itself.
     fn members(&self) -> Vec<NodeId>;
     /// The leader's clock.
     fn now(&self) -> Timestamp;
 }
 
-/// Requests between nodes that need no consensus, such as a message for a component connected to another
-/// node.
+/// Sends requests to other nodes without going through consensus. An example is a message for a component
+/// that is connected to another node.
 pub trait Peers: Send + Sync + 'static {
     /// Sends a request to a node and waits at most `timeout` for the answer.
     fn ask(

@@ -24,7 +24,7 @@ pub struct Options {
     pub subscriber_events_max: usize,
     /// The maximum number of subscriptions on this node.
     pub subscriptions_max: usize,
-    /// The time that an actor has to answer a health check.
+    /// How long an actor may take to answer a health check.
     pub health_check_deadline: Duration,
     /// The interval between checks for dead actors.
     pub watchdog_interval: Duration,

@@ -95,7 +95,7 @@ impl Planner {
     }
 }
 
-/// Computes the next start time that has not been missed, and counts the missed start times before it.
+/// Computes the next start time, skipping and counting any start times that were missed.
 fn plan(schedule: &Schedule, now: Timestamp) -> Option<Command> {
     let spec = &schedule.spec;
     let calendar = Calendar::new(&spec.cron, &spec.timezone).ok()?;

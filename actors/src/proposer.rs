@@ -1,4 +1,5 @@
-//! The only path from the actors into consensus. It limits the calls in flight and batches queued proposals.
+//! Submits the actors' proposals to consensus. Every proposal from an actor takes this path. The proposer
+//! limits the number of concurrent calls and batches queued proposals.
 
 use std::{
     sync::{
@@ -47,7 +48,7 @@ struct Shared {
     deadline: Duration,
 }
 
-/// Counts a caller while it waits.
+/// A guard that includes a caller in the count of waiting callers.
 struct Unanswered<'a>(&'a AtomicUsize);
 
 impl<'a> Unanswered<'a> {
@@ -64,8 +65,8 @@ impl Drop for Unanswered<'_> {
 }
 
 impl ProposerHandle {
-    /// Proposes one command and waits for its outcome. Commands reach the log in the order of the calls if
-    /// the caller awaits each one, or if they are queued here together.
+    /// Proposes one command and waits for its outcome. Commands reach the log in call order, provided that
+    /// the caller awaits each command or that the commands are queued here together.
     pub async fn propose(&self, proposal: impl Into<Proposal>) -> Result<Outcome, Unavailable> {
         if self.shared.closing.load(Ordering::Acquire) {
             return Err(Unavailable::ShuttingDown);
@@ -84,9 +85,8 @@ impl ProposerHandle {
         }
     }
 
-    /// Retries until the command is decided. Returns none if `should_retry` returns false first, or if the node
-    /// shuts down.
-    /// Use it only for commands that the state rejects or ignores when they are repeated.
+    /// Retries until the command is decided. Returns `None` if `should_retry` returns false first, or if the
+    /// node shuts down. Use this method only if the state rejects or ignores duplicates of the command.
     pub async fn decide(
         &self,
         proposal: impl Into<Proposal>,
@@ -154,8 +154,7 @@ pub(crate) fn proposer(
     (ProposerHandle { shared: Arc::new(shared) }, parts)
 }
 
-/// Supervises the task that submits proposals. Proposals bypass the actor's mailbox, which would cost each of
-/// them a hop.
+/// Supervises the task that submits proposals. Proposals bypass the actor's mailbox to avoid an extra hop.
 pub struct Proposer {
     parts: ProposerParts,
 }
@@ -213,7 +212,7 @@ async fn submit_queued(parts: ProposerParts) {
             continue;
         }
         let mut call = parts.state.submit(proposals);
-        // Polled once here, so that the calls start in the order in which they were made.
+        // Poll the future once here, so that the calls start in the order in which they were made.
         match futures::poll!(&mut call) {
             Poll::Ready(answers) => send_answers(callers, answers),
             Poll::Pending => {

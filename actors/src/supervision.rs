@@ -153,8 +153,8 @@ impl<A: Actor> ActorRef<A> {
         *self.address.write() = Some(address);
     }
 
-    /// Returns the actor's answer. The request runs in a task of its own, so that a caller that is no longer
-    /// polled does not hold a permit.
+    /// Returns the actor's answer. The request runs in a separate task. Otherwise a caller whose future is no
+    /// longer polled would keep holding a permit.
     pub(crate) async fn send<M>(&self, message: M, within: Duration) -> Result<M::Result, NoAnswer>
     where
         M: Message + Send + 'static,

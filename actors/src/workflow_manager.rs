@@ -40,7 +40,7 @@ const MESSAGES_MAX: usize = 1_000;
 /// The maximum number of queued requests of one kind. Further requests stay in the state and are read from
 /// there later.
 const WAITING_MAX: usize = 10_000;
-/// The timeout of a reply if the step does not set one.
+/// The reply timeout for steps that do not set their own.
 const REPLY_WITHIN: Duration = Duration::from_secs(30);
 
 const REPLY_BYTES_MAX: usize = 1 << 20;
@@ -265,7 +265,7 @@ impl WorkflowManager {
             let evaluation = match found.await {
                 Ok(Evaluated::Known(evaluation)) => evaluation,
                 Ok(Evaluated::Workflow(call)) => state.child(call).await.unwrap_or_else(Evaluation::Failed),
-                // Only a bug in the evaluator leads here. The run must not wait forever.
+                // This case is reached only if the evaluator has a bug. The run must not wait forever.
                 Err(_) => Evaluation::Failed(Failure::new("EXPRESSION_FAILED", "the evaluator failed")),
             };
             count(&gauges.evaluations);
@@ -297,7 +297,7 @@ fn writes_state(family: &RunAncestry, point: EvalPoint) -> bool {
     steps.get(usize::from(step)).is_some_and(|step| matches!(step.kind, StepKind::State { .. }))
 }
 
-/// The message as the step's config describes it.
+/// The message described by the step's config.
 #[derive(Deserialize)]
 struct Request {
     component: Option<String>,
@@ -389,7 +389,7 @@ impl StreamHandler<Followed<Effects>> for WorkflowManager {
     }
 
     fn finished(&mut self, _: &mut Self::Context) {
-        // The state is closed because the node shuts down. The orchestrator stops this actor.
+        // The state is closed because the node is shutting down. The orchestrator will stop this actor.
     }
 }
 

@@ -29,17 +29,18 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BatchLimits {
-    /// Proposals in one log entry.
+    /// The maximum number of proposals in one log entry.
     pub proposals_max: usize,
-    /// Bytes of proposals in one log entry; a longer proposal gets an entry of its own.
+    /// The maximum total size of the proposals in one log entry, in bytes. A larger proposal gets its own
+    /// entry.
     pub bytes_max: usize,
-    /// Log entries that are proposed and not yet answered.
+    /// The maximum number of log entries that have been proposed but not yet answered.
     pub in_flight_max: usize,
-    /// Proposals that wait for a log entry; more are rejected.
+    /// The maximum number of queued proposals. Further proposals are rejected.
     pub waiting_max: usize,
-    /// Bytes of waiting proposals; more are rejected.
+    /// The maximum total size of the queued proposals, in bytes. Further proposals are rejected.
     pub waiting_bytes_max: usize,
-    /// After this time, a caller gets the answer that the outcome is unknown.
+    /// How long a caller waits before the outcome is reported as unknown.
     pub deadline: Duration,
 }
 
@@ -56,10 +57,10 @@ impl Default for BatchLimits {
     }
 }
 
-/// The outcome of each proposal of a job, or one reason for all of them.
+/// The outcomes of a job's proposals, or a single error that applies to the whole job.
 pub type JobResult = Result<Vec<Outcome>, Unavailable>;
 
-/// Proposals that wait, and log entries that are in flight.
+/// Tracks the queued proposals and the log entries in flight.
 #[derive(Default)]
 struct Load {
     waiting: AtomicUsize,
@@ -92,7 +93,7 @@ struct Job {
     reply: oneshot::Sender<JobResult>,
 }
 
-/// The queue of proposals for the log of this node, if it leads. Clones share the queue.
+/// Queues proposals for the log while this node is the leader. Clones share the queue.
 #[derive(Clone)]
 pub struct Batcher {
     queue: mpsc::Sender<Job>,
@@ -101,7 +102,7 @@ pub struct Batcher {
 }
 
 impl Batcher {
-    /// Returns the handle, and the future that serves it.
+    /// Returns the batcher and the future that processes its queue.
     pub fn new(
         raft: Raft,
         leadership: watch::Receiver<Leadership>,
@@ -118,7 +119,7 @@ impl Batcher {
         (batcher, packer.run())
     }
 
-    /// Queues proposals in the order of the calls, without waiting. They must fit into one log entry; see
+    /// Queues proposals in call order, without waiting. The proposals must fit into one log entry; see
     /// [`split`].
     pub fn submit(&self, proposals: Vec<Bytes>) -> oneshot::Receiver<JobResult> {
         let (reply, answer) = oneshot::channel();
@@ -133,7 +134,7 @@ impl Batcher {
         answer
     }
 
-    /// Whether no proposal waits and no log entry is in flight.
+    /// Whether the queue is empty and no log entry is in flight.
     pub fn is_idle(&self) -> bool {
         self.load.waiting.load(Ordering::Relaxed) == 0 && self.load.records.load(Ordering::Relaxed) == 0
     }
@@ -164,8 +165,8 @@ struct Packer {
     jobs: mpsc::Receiver<Job>,
     /// The job that did not fit into the last log entry.
     held: Option<Job>,
-    /// Slots for log entries in flight in `term`. Entries of an earlier term may never be answered, so they
-    /// do not count.
+    /// Limits the number of in-flight log entries in `term`. Entries from an earlier term do not count,
+    /// because they may never be answered.
     slots: Arc<Semaphore>,
     term: u64,
     clock: Arc<Clock>,
@@ -179,8 +180,8 @@ impl Packer {
             match self.slot().await {
                 Some(slot) => {
                     if self.busy {
-                        // Lets other callers add their proposals, because a log entry costs more than its
-                        // content.
+                        // Let other callers add their proposals first, because the overhead of a log entry
+                        // outweighs the cost of its content.
                         tokio::task::yield_now().await;
                     }
                     let jobs = self.gather(first);
@@ -198,7 +199,7 @@ impl Packer {
         }
     }
 
-    /// Waits for room for one more log entry; `None` if this node does not lead.
+    /// Waits until another log entry may be proposed. Returns `None` if this node is not the leader.
     async fn slot(&mut self) -> Option<OwnedSemaphorePermit> {
         loop {
             let Leadership { is_leader, term, .. } = *self.leadership.borrow_and_update();
@@ -216,7 +217,7 @@ impl Packer {
         }
     }
 
-    /// The jobs of the next log entry: `first`, and the waiting jobs that fit with it.
+    /// Collects the jobs for the next log entry: `first`, followed by as many queued jobs as fit.
     fn gather(&mut self, first: Job) -> Vec<Job> {
         let (mut count, mut bytes) = (first.proposals.len(), first.bytes);
         let mut jobs = vec![first];

@@ -1,8 +1,8 @@
 //! The cluster time, which provides the timestamps of log entries (`docs/internals/decisions/019`).
 //!
-//! The cluster time starts at the wall clock of the first node. After all nodes were down, it restarts at the
-//! median of their wall clocks. It then advances with the leader's monotonic clock, ignoring sudden leaps. If
-//! a wall clock jumps ahead, the cluster time catches up only slowly, so the jump fires no timers.
+//! The cluster time starts at the first node's wall-clock time. After an outage of all nodes, it restarts at
+//! the median of their wall clocks. It then advances with the leader's monotonic clock, ignoring sudden
+//! leaps. If a wall clock jumps ahead, the cluster time catches up only slowly, so the jump fires no timers.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -11,21 +11,22 @@ use parking_lot::Mutex;
 
 use crate::{store::StateReader, ticker::Ticks};
 
-/// While the wall clock is ahead, the cluster time gains one millisecond per this many milliseconds.
+/// While the wall clock is ahead, the cluster time gains one extra millisecond each time this many
+/// milliseconds pass.
 const CATCH_UP_DIVISOR: u32 = 2_000;
 /// A warning is logged if the wall clock and the cluster time differ by more than this.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
 /// The minimum time between two warnings about clock skew.
 const CLOCK_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The cluster time as this node knows it.
+/// This node's view of the cluster time.
 pub struct Clock {
     reader: StateReader,
     reported: Mutex<ReportedTime>,
 }
 
-/// The time that the clock returned last. It is more precise than a timestamp, so that rounding errors do not
-/// add up.
+/// The clock's most recent reading. It is more precise than a timestamp, so that rounding errors do not add
+/// up.
 #[derive(Debug, Clone, Copy)]
 struct ReportedTime {
     /// The value of [`Ticks::skipped`] when this node learned the cluster time. The time is trusted until the
@@ -187,7 +188,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3_600);
     const START: Duration = Duration::from_secs(1_000);
 
-    /// The time after `calls` readings at intervals of `apart`.
+    /// Reads the clock `calls` times at intervals of `apart`, and returns the final time.
     fn after(
         calls: u32,
         apart: Duration,

@@ -28,7 +28,7 @@ pub use mirror::{
     AnswerRow, EventRow, Gone, LogRecord, Manifest, ManifestFile, Owner, Place, Position, VoteRow,
 };
 
-/// The kind of a stored value. The numbers are on disks and must not change.
+/// The kind of a stored value. The numbers are written to disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {

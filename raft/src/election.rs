@@ -30,14 +30,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreVote {
-    /// Id of the last entry in the log of the candidate.
+    /// The id of the candidate's last log entry.
     pub last_log: Option<LogId>,
 }
 
 /// The parts of this node's Raft state that elections depend on.
 struct View {
     leads: bool,
-    /// Whether the node that this node voted for has won its election.
+    /// Whether the candidate that received this node's vote has won the election.
     follows: bool,
     /// The time since this node last received a message from a leader or candidate, or started an election.
     silence: Duration,

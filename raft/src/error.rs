@@ -1,4 +1,4 @@
-//! The errors that keep this node from starting, force it to stop, or make a read fail.
+//! Errors that cause a failed startup, a forced stop or a failed read.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -34,7 +34,7 @@ pub enum Fatal {
 }
 
 impl Fatal {
-    /// The fatal error behind a failed read; `None` if the node is stopping anyway.
+    /// Returns the fatal error that caused a read to fail, or `None` if the node is already stopping.
     pub fn of(error: ReadError) -> Option<Fatal> {
         match error {
             ReadError::Disk(source) => Some(Fatal::Read(source)),

@@ -27,7 +27,7 @@ struct Sample {
     /// When the sample was taken, measured from the start of the node.
     at: Duration,
     is_leader: bool,
-    /// Time since a majority acknowledged an append, or since this node became leader.
+    /// The time since a majority last acknowledged an append, or since this node became the leader.
     unheard_for: Duration,
     /// How long a probe of openraft's core has been unanswered. A long wait means that the core is stuck in
     /// an append.
@@ -56,7 +56,7 @@ impl Position {
         }
         match self {
             Position::Open => Position::Closed { since: sample.at },
-            // The other nodes first get enough time to elect another leader.
+            // First give the other nodes enough time to elect a new leader.
             Position::Closed { since } if sample.at - since < 2 * limit => self,
             Position::Closed { .. } if sample.quorum_reachable && sample.stuck_for <= limit => {
                 Position::Probation { since: sample.at }

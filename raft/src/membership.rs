@@ -1,5 +1,5 @@
-//! Changes of the membership: admission of nodes, promotion of learners that have caught up, and removal. The
-//! leader makes one change at a time.
+//! Changes the cluster membership by admitting nodes, promoting learners that have caught up, and removing
+//! nodes. The leader makes one change at a time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,15 +25,15 @@ use crate::{
     types::{Member, Membership, Raft, RaftMetrics},
 };
 
-/// A learner becomes a voter once it lags by fewer log entries than this.
+/// A learner becomes a voter once its lag drops below this number of log entries.
 const LAG_MAX: u64 = 1_000;
 /// A node that has sent nothing for this long counts as down.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 const PROMOTE_EVERY: Duration = Duration::from_millis(200);
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Whether these nodes are a majority of the voters. While the voters change, they must be a majority of both
-/// the old and the new ones.
+/// Whether these nodes form a majority of the voters. During a membership change, the nodes must form a
+/// majority of both the old and the new voters.
 pub fn is_quorum(membership: &Membership, nodes: &BTreeSet<u64>) -> bool {
     membership.get_joint_config().iter().all(|voters| voters.intersection(nodes).count() * 2 > voters.len())
 }
@@ -81,7 +81,7 @@ pub enum MembershipError {
     Unknown,
 }
 
-/// Reads and changes the membership. Clones share the lock for changes.
+/// Reads and changes the membership. Clones share the lock that serializes changes.
 #[derive(Clone)]
 pub struct Members {
     raft: Raft,
@@ -119,7 +119,8 @@ impl Members {
         self.raft.server_metrics().borrow().membership_config.voter_ids().collect()
     }
 
-    /// Whether the membership applied here contains the node with exactly these addresses and incarnation.
+    /// Whether the locally applied membership lists the node with exactly these addresses and this
+    /// incarnation.
     pub fn has_applied(&self, node: u64, member: &Member) -> bool {
         let metrics = self.raft.metrics();
         let now = metrics.borrow();

@@ -1,5 +1,5 @@
-//! openraft's network: sends appends, votes and snapshots over the transport. Appends and snapshots are held
-//! back while the quorum gate is closed.
+//! Implements openraft's network interface by sending appends, votes and snapshots over the transport.
+//! Appends and snapshots are held back while the quorum gate is closed.
 
 use std::{future::Future, time::Duration};
 
@@ -96,7 +96,7 @@ struct QuorumGateClosed;
 #[error("the other node cannot do this: {0}")]
 struct Unable(String);
 
-/// The index of the last entry that a follower has after it accepted the request.
+/// The index of a follower's last entry once it has accepted the request.
 pub fn last_index(rpc: &AppendRequest) -> u64 {
     let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
     last.map_or(0, |id| id.index)
@@ -116,7 +116,7 @@ impl Route {
     }
 }
 
-/// Sends the request at once; the returned future waits for the answer.
+/// Sends the request immediately. The returned future waits for the answer.
 fn send(node: u64, peers: &Peers, log: &LogStore, rpc: AppendRequest) -> BoxFuture<Appended> {
     let (records, last_index) = (rpc.entries.len() as u64, last_index(&rpc));
     let (sent, log) = (peers.send(node, &Request::Append(rpc)), log.clone());
@@ -177,7 +177,8 @@ impl RaftNetwork<TypeConfig> for Route {
             let beat = AppendRequest { vote, prev_log_id: after, entries: Vec::new(), leader_commit };
             let response = send(beat).await?;
             if response.is_success() {
-                // Wait for the local sync here too, so that a leader with a hanging disk is not confirmed.
+                // Wait for the local sync here too. Otherwise a node with a hung disk would be confirmed as
+                // the leader.
                 self.log.synced(last.index).await;
             }
             Appended::Ok(response)
@@ -261,7 +262,7 @@ mod tests {
         types::{LeaderId, LogEntry, Payload},
     };
 
-    /// A follower that answers heartbeats at once, but waits for a permit before it acknowledges entries.
+    /// A follower that answers heartbeats immediately, but waits for a permit before it acknowledges entries.
     struct Slow {
         taken: AtomicUsize,
         answers: Arc<Semaphore>,

@@ -1,4 +1,4 @@
-//! The status of the nodes, as one node of the cluster sees it at this moment.
+//! One node's current view of the status of all nodes in the cluster.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -35,7 +35,7 @@ pub struct NodeStatus {
     pub state_hash: Option<(u64, u64)>,
     /// Index of the last snapshot.
     pub snapshot: Option<u64>,
-    /// The last index that each other member has acknowledged. Only the leader reports this.
+    /// For each peer, the last index that it has acknowledged. Only the leader reports this.
     pub matched: BTreeMap<u64, Option<u64>>,
     /// The last index purged from the log.
     pub purged: Option<u64>,
@@ -54,7 +54,7 @@ pub struct Progress {
     pub committed: Option<u64>,
     /// The last index applied to the state.
     pub applied: u64,
-    /// The number of log entries that each other member has not acknowledged. Only the leader reports this.
+    /// For each peer, the number of log entries that it has yet to acknowledge. Only the leader reports this.
     pub peers_behind: BTreeMap<NodeId, u64>,
 }
 
@@ -63,7 +63,7 @@ pub struct ClusterStatus {
     pub cluster: Uuid,
     /// The node that collected this status.
     pub seen_by: u64,
-    /// The leader as `seen_by` knows it.
+    /// The leader according to the node `seen_by`.
     pub leader: Option<u64>,
     /// Every member, ordered by id.
     pub nodes: Vec<NodeStatus>,

@@ -12,7 +12,8 @@ pub(crate) const CLOCK_READ_INTERVAL: Duration = Duration::from_millis(500);
 /// A gap between two readings counts as a leap if it is longer than this.
 const STEP_MAX: Duration = Duration::from_secs(2);
 
-/// Returns a timer that ticks at once and then after each period. Missed ticks are not repeated.
+/// Returns a timer that ticks immediately and then once per period. The timer does not catch up on missed
+/// ticks.
 pub(crate) fn every(period: Duration) -> Interval {
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

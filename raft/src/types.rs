@@ -1,5 +1,5 @@
-//! The types that openraft is configured with, and short names for its generic types. The rest of the crate
-//! uses these names.
+//! The type configuration for openraft, and aliases for openraft's generic types. The rest of the crate uses
+//! these aliases.
 
 use std::{fmt, path::PathBuf};
 
@@ -86,7 +86,7 @@ impl fmt::Display for Batch {
 #[serde(transparent)]
 pub struct BatchOutcome(pub Vec<Outcome>);
 
-/// A node as the membership stores it.
+/// A node's record in the membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// The `host:port` at which other nodes reach this node.

@@ -1,5 +1,5 @@
-//! The storage of this crate on real disks: openraft's own test suite, crashes, damage, snapshots and
-//! queries.
+//! Tests this crate's storage on real disks. The tests include openraft's own suite, and also cover crashes,
+//! damage, snapshots and queries.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

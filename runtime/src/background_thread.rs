@@ -4,7 +4,7 @@ use std::{io, thread};
 
 use crate::{WorkAborted, blocking};
 
-/// Handle of running background work.
+/// A handle to work that is running in the background.
 #[derive(Debug)]
 #[must_use = "a dropped handle cannot wait for the end of the work"]
 pub struct BackgroundThread(Kind);
@@ -52,7 +52,7 @@ impl BackgroundThread {
         }
     }
 
-    /// Waits for the end of the work.
+    /// Waits for the work to finish.
     ///
     /// # Errors
     /// If the work panicked.

@@ -26,8 +26,8 @@ pub const fn bound(most: usize, simulated: usize) -> usize {
 #[error("the work was aborted")]
 pub struct WorkAborted;
 
-/// Runs blocking work on a separate thread. A simulation runs the work inline, because it takes no simulated
-/// time.
+/// Runs blocking work on a separate thread. In a simulation, the work takes no simulated time and therefore
+/// runs inline.
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, WorkAborted> {

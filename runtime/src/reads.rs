@@ -1,4 +1,4 @@
-//! A small thread pool that runs the reads of clients in order of arrival. With one thread per read,
+//! A small thread pool that executes clients' read operations in order of arrival. With one thread per read,
 //! thousands of concurrent reads would starve Raft of processor time.
 
 use std::{
@@ -48,8 +48,8 @@ fn work(asked: &Mutex<Receiver<Read>>) {
     }
 }
 
-/// Runs a read on the pool. The read may wait for the disk but for nothing else, because it would block the
-/// reads of other clients.
+/// Runs a read operation on the pool. The operation may wait only for the disk, because any other wait would
+/// hold up other clients.
 ///
 /// # Errors
 /// If the read panicked, or the threads could not be started.
@@ -112,7 +112,7 @@ mod tests {
         let mut later = pin!(reading(|| 7));
         let had_a_turn = timeout(MOMENT, &mut later).await.is_ok();
         let other_work = blocking(|| 8).await;
-        // Release the reads before the assertions, so that no thread stays blocked.
+        // Unblock the read operations before the assertions, so that no thread stays blocked.
         *gate.0.lock().expect("no thread panics") = true;
         gate.1.notify_all();
         assert!(none_was_done && all_wait, "the gate was closed");

@@ -21,7 +21,7 @@ mod hooks {
         GIVEN.with_borrow_mut(|given| given.push(node));
     }
 
-    /// A node has found this vote on its disk at startup.
+    /// Reports the vote that a node found on its disk at startup.
     ///
     /// # Panics
     /// If the node has lost a vote that it had granted.

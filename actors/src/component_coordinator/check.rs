@@ -93,9 +93,9 @@ impl SessionRegistry {
         }
     }
 
-    /// Ends sessions that the state assigns to this node but that this node does not have. This happens when
-    /// a connection closes before its session is committed. A session is ended only if two consecutive checks
-    /// find it missing.
+    /// Ends sessions that belong to this node according to the state, but are missing locally. This happens
+    /// when a connection closes before its session is committed. A session is ended only if two consecutive
+    /// checks find it missing.
     fn end_orphans(self: &Arc<Self>, held: &[Arc<Session>]) {
         let here = self.state.node();
         let is_orphan = |live: &&orc_domain::Session| {
@@ -187,7 +187,7 @@ impl SessionRegistry {
         });
     }
 
-    /// Waits until this node is the leader and no longer reaches a majority of voters.
+    /// Waits until this node is a leader that can no longer reach a majority of voters.
     pub(crate) async fn majority_lost(&self) {
         while !self.state.lacks_majority(UNREACHABLE_AFTER) {
             tokio::time::sleep(UNREACHABLE_AFTER / 10).await;

@@ -19,7 +19,8 @@ use super::{
     session::{Kind, Session},
 };
 
-/// The timeout for this node to become ready for connections, and for each command that changes a session.
+/// How long to wait for this node to become ready for connections. The same timeout applies to each command
+/// that changes a session.
 const DECIDED_WITHIN: Duration = Duration::from_secs(10);
 /// The timeout of a whole connect request. A component retries after 5 s, so a slower request could replace
 /// the session that the retry creates.
@@ -107,7 +108,8 @@ impl SessionHandle {
         self.orders.try_recv().ok()
     }
 
-    /// Returns the other half of the session, for the task that reads the component's messages.
+    /// Returns the half of the session that handles input. The task that reads the component's messages uses
+    /// this half.
     pub fn link(&self) -> SessionLink {
         self.link.clone()
     }

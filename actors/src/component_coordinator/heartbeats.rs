@@ -1,5 +1,5 @@
-//! Reports how long the components connected to this node have been silent, for health checks.
-//! The sessions of silent components are ended in `check`.
+//! Tells health checks how long each component connected to this node has been silent. The `check` module
+//! ends the sessions of silent components.
 
 use std::{sync::Arc, time::Duration};
 

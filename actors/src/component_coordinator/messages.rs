@@ -23,7 +23,7 @@ use crate::gauges::count;
 
 pub type Reply = Result<Json, RemoteError>;
 
-/// An error reply of a component.
+/// An error that a component sends as its reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct RemoteError {
@@ -32,7 +32,7 @@ pub struct RemoteError {
     pub message: Text,
 }
 
-/// Why a message has no reply.
+/// The reason why a message received no reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum MessageError {
     #[error("component {component} is not registered")]
@@ -73,7 +73,7 @@ pub(super) struct Pending {
     reply: oneshot::Sender<Reply>,
 }
 
-/// A guard that counts a message against its component's limit of unanswered messages until it is dropped.
+/// While this guard exists, a message counts against its component's limit of unanswered messages.
 struct PendingGuard<'a> {
     registry: &'a SessionRegistry,
     session: &'a Session,

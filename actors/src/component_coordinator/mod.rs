@@ -156,8 +156,8 @@ impl CoordinatorHandle {
     }
 }
 
-/// The ratio of the pause after a scan to the duration of the scan. A scan reads all live data, so scans must
-/// be rare. Because of the pause, a thousand components that connect at once need only a few scans.
+/// The pause after a scan lasts this many times as long as the scan. A scan reads all live data, so scans
+/// must be rare. With the pause, a thousand components that connect concurrently need only a few scans.
 const SCAN_PAUSE_FACTOR: u32 = 20;
 const SCAN_PAUSE_MIN: Duration = Duration::from_millis(20);
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -237,7 +237,7 @@ impl StreamHandler<Followed<Effects>> for ComponentCoordinator {
     }
 
     fn finished(&mut self, _: &mut Self::Context) {
-        // The state is closed because the node shuts down. The orchestrator stops this actor.
+        // The state is closed because the node is shutting down. The orchestrator will stop this actor.
     }
 }
 

@@ -22,7 +22,7 @@ pub enum Order {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delivery {
-    /// The task as it was when it was assigned.
+    /// A copy of the task from the time of its assignment.
     pub task: Arc<Task>,
     /// The fencing token, which the result must carry.
     pub token: Token,
@@ -54,7 +54,7 @@ pub enum Goodbye {
     Superseded,
     /// The component was deleted and must register again.
     Deregistered,
-    /// The node shuts down. The component should connect to another node.
+    /// The node is shutting down. The component should connect to another node.
     Shutdown,
     /// The component was drained and its last attempt has ended.
     Drained,

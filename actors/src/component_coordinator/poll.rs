@@ -92,7 +92,7 @@ pub(super) struct PollSessions {
 
 /// A poll that this node serves for another node.
 enum ForwardedPoll {
-    /// The poll waits for orders. Dropping the sender ends it.
+    /// The poll is waiting for orders. Dropping the sender ends the poll.
     Waiting { _cancel_on_drop: oneshot::Sender<()> },
     /// The poll has returned orders, but the component may not have received them.
     Answered(Instant),

@@ -40,7 +40,7 @@ const SCAN_WITHIN: Duration = Duration::from_secs(10);
 pub(super) struct Scan {
     /// The number of scans started so far.
     pub(super) started: u64,
-    /// The number of the scan that found `effects`.
+    /// The sequence number of the scan that found `effects`.
     pub(super) ended: u64,
     pub(super) effects: Arc<[Effect]>,
 }
@@ -54,7 +54,7 @@ pub(crate) struct SessionRegistry {
     pub(super) sessions: Mutex<SessionTable>,
     pub(super) pending: Mutex<HashMap<uuid::Uuid, Pending>>,
     pub(super) poll_sessions: PollSessions,
-    /// Whether the sessions that this node had before its restart have been ended in the replicated state.
+    /// Whether the sessions from before this node's restart have ended in the replicated state.
     pub(super) ready: watch::Sender<bool>,
     /// Requests a scan for outstanding effects.
     pub(super) scan_requested: Notify,
@@ -150,7 +150,7 @@ impl SessionRegistry {
         }
     }
 
-    /// Sends a session the durable messages that are assigned to it.
+    /// Delivers the durable messages that are assigned to a session.
     pub(super) fn deliver_durable(&self, session: &Session) {
         let queue = self.state.messages(&session.component, QueuedMessage::WINDOW);
         for _ in 0..session.offer_durable(queue) {

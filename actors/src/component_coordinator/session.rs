@@ -29,7 +29,7 @@ pub(super) enum Kind {
 struct Delivered {
     token: Token,
     cancelled: bool,
-    /// When the attempt was delivered or last sent a heartbeat.
+    /// The time of the attempt's delivery or of its latest heartbeat.
     last_heartbeat: Instant,
 }
 
@@ -96,8 +96,8 @@ impl Session {
         })
     }
 
-    /// Queues the durable messages that are assigned to this session and were not sent yet, in order.
-    /// Messages that do not fit stay in the state until the next call.
+    /// Queues this session's unsent durable messages in order. Messages that do not fit stay in the state
+    /// until the next call.
     pub(super) fn offer_durable(&self, queue: Vec<Arc<QueuedMessage>>) -> usize {
         let mut last = self.durable.lock();
         let mut given = 0;
@@ -183,7 +183,7 @@ impl Session {
         !known.is_some_and(|known| known.token == token && known.cancelled)
     }
 
-    /// Removes outdated attempts from the delivered attempts and returns the rest.
+    /// Stops tracking delivered attempts that are outdated, and returns the remaining attempts.
     pub(super) fn retain_delivered(
         &self,
         is_current: impl Fn(&TaskId, Token) -> bool,

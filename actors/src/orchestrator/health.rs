@@ -19,7 +19,7 @@ use crate::{
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HealthReport {
     pub actors: Vec<ActorHealth>,
-    /// The time that each actor had to answer.
+    /// How long each actor was given to answer.
     pub deadline: Duration,
     pub heartbeats: Heartbeats,
 }
@@ -43,7 +43,7 @@ pub struct ActorHealth {
 pub struct NodeStatus {
     /// The time since the actors were started.
     pub uptime: Duration,
-    /// The leader as this node knows it.
+    /// This node's view of the cluster's leadership.
     pub leadership: Leadership,
     /// Proposals without an answer.
     pub proposals_unanswered: usize,

@@ -1,5 +1,5 @@
-//! Starts the actors of a node on a thread of their own, restarts them when they die, notifies them of
-//! leadership changes, checks their health, and stops them.
+//! Runs a node's actors on a dedicated thread. The orchestrator starts and stops the actors, restarts them
+//! when they die, notifies them of leadership changes, and checks their health.
 
 mod health;
 
@@ -27,7 +27,7 @@ use crate::{
 #[error("the thread of the actors could not be started")]
 pub struct StartError(#[from] std::io::Error);
 
-/// The interface of the actors for the rest of the node.
+/// The handles through which the rest of the node uses the actors.
 pub struct Handles {
     pub proposer: ProposerHandle,
     pub coordinator: CoordinatorHandle,
@@ -50,7 +50,7 @@ impl Handles {
             }
             self.proposer.close(self.deadline / 2).await;
         };
-        // When a whole cluster stops, the last nodes cannot commit anything any more.
+        // When a whole cluster stops, the last remaining nodes can no longer commit anything.
         tokio::select! {
             biased;
             () = finish => {}
@@ -67,7 +67,8 @@ impl Handles {
 pub struct Orchestrator;
 
 impl Orchestrator {
-    /// Starts the actors on a thread of their own. Their other work runs on the runtime in `options`.
+    /// Starts the actors on a dedicated thread. Work outside their message handlers uses the runtime in
+    /// `options`.
     pub fn start(
         state: Arc<dyn ReplicatedState>,
         peers: Arc<dyn Peers>,

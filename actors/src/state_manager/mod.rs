@@ -1,5 +1,5 @@
-//! Subscriptions to events, on every node. Each event is checked once against all subscriptions.
-//! If a subscriber reads too slowly, its subscription ends with the position to resume from. No event is
+//! Manages event subscriptions on every node. Each event is checked once against all subscriptions. If a
+//! subscriber reads too slowly, its subscription ends and reports the position to resume from. No event is
 //! skipped silently.
 
 mod subscription;
@@ -117,13 +117,13 @@ impl StreamHandler<Followed<Events>> for StateManager {
     fn handle(&mut self, received: Followed<Events>, _: &mut Self::Context) {
         match received {
             Followed::Next(events) => events.iter().for_each(|event| self.deliver(event)),
-            // The next event would also reveal the gap, but it may take long to come.
+            // The next event would also reveal the gap, but might not arrive for a long time.
             Followed::Missed => self.cut_all("events were missed"),
         }
     }
 
     fn finished(&mut self, _: &mut Self::Context) {
-        // The state is closed because the node shuts down. The orchestrator stops this actor.
+        // The state is closed because the node is shutting down. The orchestrator will stop this actor.
     }
 }
 

@@ -17,7 +17,7 @@ async fn proposals_reach_the_log_in_the_order_of_the_calls() {
     let cluster = Cluster::of(1);
     cluster.world.held.send_replace(true);
     let proposer = cluster.node(1).proposer.clone();
-    // Far more than fits into one call of `submit`, so that several calls are in flight.
+    // These proposals far exceed one `submit` batch, so several calls are in flight.
     let calls: Vec<_> = (0..2000)
         .map(|value| {
             let proposer = proposer.clone();

@@ -33,7 +33,7 @@ async fn end_of(world: &World, id: RunId) -> End {
     world.event(end).await
 }
 
-/// Executes a run with these steps; its component echoes every task.
+/// Executes a run with the given steps, using a component that echoes every task.
 async fn run_through(steps: Vec<StepDef>, inputs: &str) -> (Arc<World>, RunId, End) {
     let cluster = Cluster::of(1);
     let session = cluster.connect(1, "ann", Vec::new()).await;

@@ -265,7 +265,7 @@ async fn an_attempt_without_heartbeats_is_retried() {
     let beats = tokio::spawn(async move {
         loop {
             link.attempt_heartbeat(&HeldAttempt { task: alive, token: kept });
-            // Heartbeats of another attempt and of the component do not keep this attempt alive.
+            // The silent attempt expires despite heartbeats for another attempt and for the component.
             link.attempt_heartbeat(&HeldAttempt { task: silent, token: Token(token.0 + 7) });
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

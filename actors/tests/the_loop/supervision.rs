@@ -1,4 +1,4 @@
-//! Tests of the restart of dead actors, and of health reports.
+//! Tests of actor restarts and health reports.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -138,7 +138,7 @@ async fn a_missed_heartbeat_makes_a_component_overdue() {
     cluster.shutdown().await;
 }
 
-/// A cluster whose leader searches for stuck work often.
+/// A cluster whose leader frequently searches for stuck work.
 fn sweeping() -> Arc<World> {
     let world = World::new(64);
     let config = ClusterConfig { deadlock_interval: Duration::from_millis(100), ..Default::default() };

@@ -1,4 +1,4 @@
-//! Errors of making, reading and restoring backups. Each message says what to do.
+//! Errors that occur while making, reading or restoring a backup. Each message says what to do.
 
 use std::{
     io,

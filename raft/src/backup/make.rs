@@ -21,18 +21,18 @@ use crate::{
 
 /// Approximate size of one piece.
 const PIECE_BYTES: usize = 256 << 10;
-/// The backup is synced each time this many bytes were written. Otherwise, a sync of another file might have
-/// to wait until the whole backup is on the disk.
+/// The number of bytes to write between syncs of the backup. Without these syncs, a sync of another file
+/// might have to wait until the whole backup is on disk.
 const SYNC_BYTES: u64 = 8 << 20;
 
 const UNFINISHED: &str = ".part";
 
-/// The prefix of the file names that [`Backup::write_into`] gives to the backups of a cluster.
+/// The file name prefix that [`Backup::write_into`] uses for a cluster's backups.
 pub fn name_prefix(cluster: Uuid) -> String {
     format!("orc-{:08x}-", cluster.as_fields().0)
 }
 
-/// Deletes the partial files that interrupted backups of `node` left in a folder.
+/// Deletes the partial files left in a folder by interrupted backups of `node`.
 pub async fn remove_unfinished(folder: &Path, node: u64) -> Result<(), BackupError> {
     let (prefix, path) = (unfinished_prefix(node), folder.to_owned());
     let remove = move || {

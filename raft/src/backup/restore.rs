@@ -25,7 +25,7 @@ use crate::{
     types::{Batch, LeaderId, LogEntry, LogId, Member, Payload},
 };
 
-/// The subfolder for the new data until it is complete.
+/// The subfolder that holds the new data until the restore is complete.
 const UNFINISHED: &str = "restoring";
 
 #[derive(Debug)]

@@ -18,7 +18,7 @@ use tokio::{
 use super::{JobResult, Load};
 use crate::types::{Batch, Raft, TypeConfig};
 
-/// Counts a log entry as in flight until it is dropped.
+/// While this guard exists, a log entry counts as in flight.
 pub(super) struct InFlight {
     _slot: OwnedSemaphorePermit,
     load: Arc<Load>,
@@ -49,13 +49,13 @@ type Applied = oneshot::Receiver<ClientWriteResult<TypeConfig>>;
 pub(super) enum Verdict {
     Refused,
     Appended(Applied),
-    /// The log entry was applied before the core was asked.
+    /// The log entry had already been applied when openraft's core was queried.
     Applied(Vec<Outcome>),
 }
 
 impl Verdict {
-    /// `None` if the status is unknown: after another vote, the log entry may have been appended and truncated
-    /// again, which looks like a rejection.
+    /// Returns `None` if the status is unknown. If the vote has changed, the log entry may have been appended
+    /// and then truncated, which looks the same as a rejection.
     fn of(mut applied: Applied, has_voted: bool) -> Option<Verdict> {
         match applied.try_recv() {
             Ok(Ok(response)) => Some(Verdict::Applied(response.data.0)),
@@ -66,8 +66,9 @@ impl Verdict {
     }
 }
 
-/// Proposes a log entry to openraft. A rejection means "never executed" only if it comes before the append:
-/// an entry that a new leader truncated on this node may still exist on another one, and be committed there.
+/// Proposes a log entry to openraft. A rejection means "never executed" only if it comes before the append.
+/// Even if a new leader truncates an entry on this node, the entry may survive on another node and be
+/// committed there.
 pub(super) async fn propose(raft: &Raft, batch: Batch) -> oneshot::Receiver<Verdict> {
     let (sender, verdict) = oneshot::channel();
     let vote = raft.server_metrics().borrow().vote;

@@ -6,7 +6,7 @@ use uuid::Uuid;
 use super::{Place, Position};
 use crate::types::LogId;
 
-/// The beginning of a backup file.
+/// The header of a backup file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupManifest {
     /// The format version of the data folder that was backed up.

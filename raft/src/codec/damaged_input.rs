@@ -1,5 +1,5 @@
-//! Gives damaged variants of valid bytes to every parser. Parsers may reject them, but must not panic, hang
-//! or run out of memory.
+//! Feeds damaged variants of valid input to every parser. A parser may reject the input, but must not panic,
+//! hang or run out of memory.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use crate::{
 };
 
 const ROUNDS: u64 = 20_000;
-/// The time limit of one test, which normally takes about a second even on a busy machine.
+/// The time limit for each test. A test normally takes about a second, even on a busy machine.
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// Truncates or extends the bytes, flips a bit, or inserts a huge length prefix.

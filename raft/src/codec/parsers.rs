@@ -1,5 +1,5 @@
-//! One function for each parser of data from peers or from the disk. Tests and fuzzers call them with
-//! arbitrary bytes.
+//! Entry points for the parsers that read data from peers or from disk. Tests and fuzzers call these
+//! functions with arbitrary bytes.
 
 use bytes::Bytes;
 
@@ -32,8 +32,8 @@ pub fn batch(bytes: &[u8]) {
     let _ = Batch::from_bytes(Bytes::copy_from_slice(bytes)).unpack();
 }
 
-/// Parses the bytes as a row of the log or the state. The body is also parsed on its own, so that a wrong
-/// checksum does not keep it from the decoder.
+/// Parses the bytes as a row of the log or the state. The body is also parsed separately, so that it reaches
+/// the decoder even if the checksum is wrong.
 pub fn row(bytes: &[u8]) {
     let Some((header, body)) = bytes.split_first_chunk::<HEADER>() else { return };
     let kind = header[0];

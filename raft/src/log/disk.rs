@@ -55,7 +55,7 @@ pub struct Writes<'a> {
     buffer: Vec<u8>,
 }
 
-/// Fails if RocksDB would cut off the log at an entry whose length is damaged.
+/// Fails if a damaged length field would cause RocksDB to truncate the log.
 fn check_lengths(path: &Path) -> Result<(), StartError> {
     let failed = |source| StartError::File { path: path.to_owned(), source };
     let files = std::fs::read_dir(path).map_err(failed)?;

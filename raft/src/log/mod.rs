@@ -142,12 +142,12 @@ struct Shared {
 }
 
 impl LogStore {
-    /// The id of the last entry, even if that entry is not synced yet or already purged.
+    /// The id of the last entry, even if that entry is still unsynced or has been purged.
     pub fn last(&self) -> Option<LogId> {
         self.shared.tail.read().state().last_log_id
     }
 
-    /// Approximate bytes of the log on the disk.
+    /// The approximate size of the log on disk, in bytes.
     pub fn bytes(&self) -> u64 {
         self.shared.disk.bytes().unwrap_or(0)
     }
@@ -348,9 +348,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Hides the entries from readers at once, but deletes them only if the state is durable up to `log_id`.
-    /// While a snapshot is being installed, the state is not durable yet. The next append or purge then
-    /// deletes the entries.
+    /// Hides the entries from readers immediately, but deletes them only if the state is durable up to
+    /// `log_id`. While a snapshot is being installed, the state is not durable yet. In that case, the entries
+    /// are deleted by the next append or purge.
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.shared.tail.write().hide(log_id);
         self.shared.synced.send_modify(|synced| *synced = (*synced).max(Some(log_id.index)));

@@ -1,4 +1,4 @@
-//! Whether this node alone is a quorum, according to the newest membership that it has seen.
+//! Tracks whether this node forms a quorum by itself, according to the newest known membership.
 
 use parking_lot::Mutex;
 

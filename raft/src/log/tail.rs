@@ -12,7 +12,7 @@ pub struct Tail {
     entries: VecDeque<LogEntry>,
     bytes: usize,
     bytes_max: usize,
-    /// Neither memory nor disk has an entry before this index.
+    /// A lower bound for the indexes of all entries in memory and on disk.
     first: u64,
     last: Option<LogId>,
     /// Entries up to this id are hidden from readers.
@@ -62,8 +62,8 @@ impl Tail {
         self.purged
     }
 
-    /// Whether an entry can be appended at `index` without leaving a gap on the disk. A purge that has only
-    /// hidden entries is ignored, because it is not recorded on the disk yet.
+    /// Whether an entry can be appended at `index` without leaving a gap on the disk. If a purge has hidden
+    /// entries without deleting them, that purge is ignored, because it is not recorded on disk yet.
     pub fn is_next(&self, index: u64) -> bool {
         match self.last.or(self.deleted) {
             Some(id) => id.index + 1 == index,
@@ -154,7 +154,7 @@ impl MaxByIndex for Option<LogId> {
     }
 }
 
-/// Approximate bytes of an entry in memory.
+/// The approximate size of an entry in memory, in bytes.
 fn size(entry: &LogEntry) -> usize {
     let payload = match &entry.payload {
         Payload::Blank => 0,

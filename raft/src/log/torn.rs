@@ -1,6 +1,6 @@
-//! Distinguishes a record that a crash cut short from a record with a damaged length field. In both cases,
-//! RocksDB would drop the record and everything after it. That is safe only after a crash, when no valid
-//! record follows.
+//! Distinguishes between a record truncated by a crash and a record with a damaged length field. In both
+//! cases, RocksDB would drop the record and everything after it. That is safe only after a crash, when no
+//! valid record follows.
 //!
 //! RocksDB's write-ahead log consists of blocks of 32 KiB. Each record in a block starts with a checksum, a
 //! length and a kind.
@@ -55,7 +55,7 @@ fn stored_checksum(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
 }
 
-/// The checksum of kind and content, masked as RocksDB stores it.
+/// The checksum of a record's kind and content, in the masked form that RocksDB stores.
 fn checksum(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes).rotate_right(15).wrapping_add(0xa282_ead8)
 }

@@ -1,5 +1,5 @@
-//! The thread that writes the log. It writes all waiting jobs together, syncs them once, and then confirms
-//! them. After a failed write it never confirms anything again.
+//! The thread that writes the log. It writes all queued jobs together, syncs them once, and then confirms
+//! them. After a failed write, the thread confirms no further jobs.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ pub struct Writer {
     pub last: Option<LogId>,
 }
 
-/// A running writer. Dropping it writes the waiting jobs and ends the thread.
+/// A handle to a running writer. When the handle is dropped, the thread writes the queued jobs and exits.
 pub struct Handle {
     jobs: Option<mpsc::Sender<Job>>,
     thread: Option<BackgroundThread>,

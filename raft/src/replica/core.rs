@@ -95,7 +95,7 @@ impl Core {
         since.map(|(_, since)| since.elapsed())
     }
 
-    /// Whether this node is the leader and no majority of voters has responded during the last `within`.
+    /// Whether this node is the leader but has not heard from a majority of voters for the duration `within`.
     pub(super) fn lacks_majority(&self, within: Duration) -> bool {
         let stored = self.raft.server_metrics().borrow().membership_config.clone();
         let responds = |node: &u64| {
@@ -109,12 +109,12 @@ impl Core {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// The deadline for a call that starts waiting for a leader now.
+    /// Computes the deadline for finding a leader, counted from now.
     pub(super) fn leader_deadline(&self) -> Instant {
         Instant::now() + self.timings.leader_timeout
     }
 
-    /// Waits for a change of leadership, or for a short pause, before a retry.
+    /// Delays a retry until the leadership changes or a short pause has elapsed.
     pub(super) async fn pause(&self) {
         let mut leadership = self.leadership.clone();
         leadership.mark_unchanged();

@@ -69,7 +69,8 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
         Err(error) => tracing::warn!(%error, "leadership was not transferred"),
     }
     wait_until_idle(core).await;
-    // Stop serving peers only now, because they send proposals and reads here until they know the new leader.
+    // Peers must be served up to this point, because they keep sending proposals and reads to this node until
+    // they learn of the new leader.
     drop(inner.alive.lock().take());
     if timeout(STOP_TIMEOUT, core.raft.shutdown()).await.is_err() {
         tracing::warn!("consensus did not end in time");
@@ -177,7 +178,8 @@ fn choose(
     }
 }
 
-/// Waits until the successor has every log entry of this node, because it would not be elected without them.
+/// Waits until the successor has all of this node's log entries. The successor needs them to win the
+/// election.
 async fn caught_up(core: &Core, successor: u64) -> Result<(), TransferError> {
     let mut metrics = core.raft.metrics();
     let has_all = |metrics: &crate::types::RaftMetrics| {
@@ -236,7 +238,7 @@ mod tests {
     use super::*;
     use crate::types::Member;
 
-    /// Node 1 leads the voters 1 to 3; node 4 is a learner.
+    /// Nodes 1 to 3 are voters, node 1 is the leader, and node 4 is a learner.
     #[track_caller]
     fn check(to: Option<u64>, lags: [Option<u64>; 2], expected: Result<u64, TransferError>) {
         let member = |id: u64| {

@@ -27,7 +27,7 @@ pub struct Leadership {
     /// `None` if the leader is unknown or silent, or if this node is cut off from the majority.
     pub leader: Option<NodeId>,
     pub term: u64,
-    /// Whether this node leads, and has applied everything that was committed before its term.
+    /// Whether this node is the leader and has applied everything that was committed before its term.
     pub is_leader: bool,
 }
 
@@ -101,9 +101,9 @@ impl Observer {
         (Leadership { leader: leader.map(NodeId), term, is_leader }, is_leader)
     }
 
-    /// Asks the other nodes for the cluster time. A leader needs this after it has started or was suspended,
-    /// or after its clock has jumped. Its own wall clock may be wrong, so it prefers the time of a node that
-    /// kept running. If there is no such node, it uses the median of all guesses.
+    /// Asks the other nodes for the cluster time. A leader must do this after startup, a suspension or a
+    /// clock jump. The leader's own wall clock may be wrong, so the time from a node that kept running takes
+    /// priority. If there is no such node, the leader uses the median of all guesses.
     async fn ask_for_time(&self) {
         let (peers, membership) =
             (&self.peers, self.raft.server_metrics().borrow().membership_config.clone());
@@ -115,7 +115,8 @@ impl Observer {
         let (mut adopted, mut guesses) = (false, Vec::new());
         while let Some(answer) = calls.join_next().await {
             match answer {
-                // Adopt the time at once, because it would become stale while waiting for the other nodes.
+                // Adopt the time immediately. It would become stale if this node first waited for the other
+                // answers.
                 Ok(Ok(Response::Time(time))) => {
                     self.clock.adopt(time, asked);
                     adopted = true;
@@ -130,7 +131,7 @@ impl Observer {
             return;
         }
         // If there are other voters, retry until a node answers. A majority elected this leader, so some
-        // voter is alive. Learners are not waited for, because they may be gone permanently.
+        // voter is alive. Do not wait for learners, because they may be gone permanently.
         let has_others = membership.voter_ids().any(|voter| voter != me);
         if !has_others || !guesses.is_empty() {
             self.clock.adopt_median(&guesses, asked);

@@ -46,10 +46,11 @@ use crate::{
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Answers the requests of other nodes that need no log entry; see [`Replica::ask`].
+/// Answers peer requests that do not go through the log; see [`Replica::ask`].
 pub type AskHandler = Arc<dyn Fn(NodeId, Vec<u8>) -> BoxFuture<Vec<u8>> + Send + Sync>;
 
-/// A running node. Clones share it. Dropping the last one ends the node like `kill -9`.
+/// A handle to a running node. Clones share the node. Dropping the last clone stops the node abruptly, like
+/// `kill -9`.
 #[derive(Clone)]
 pub struct Replica {
     inner: Arc<Inner>,
@@ -64,7 +65,7 @@ struct Inner {
     alive: Mutex<Option<BackgroundTasks>>,
 }
 
-/// The background tasks, which end when this is dropped.
+/// Owns the background tasks. Dropping this value stops them.
 struct BackgroundTasks {
     _server: Server,
     _tasks: JoinSet<()>,
@@ -138,14 +139,14 @@ impl Replica {
         self.inner.core.clock.now()
     }
 
-    /// How long this node has been running since it started or was last suspended. The node can observe the
-    /// silence of a peer only for this period.
+    /// How long this node has been running since it started or was last suspended. A peer's silence can be
+    /// measured only within this period.
     pub fn awake_for(&self) -> Duration {
         self.inner.core.clock.ticks().since_leap
     }
 
-    /// The members that have not responded for at least `longer_than` since this node became the leader. The
-    /// list is empty on other nodes.
+    /// The members that have been silent for at least `longer_than`, counting only the time since this node
+    /// became the leader. The list is empty unless this node is the leader.
     pub fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId> {
         let core = &self.inner.core;
         let Some(leading_for) = core.leading_for() else { return Vec::new() };
@@ -154,12 +155,12 @@ impl Replica {
         core.members.others(core.node.0).into_keys().filter(silent).map(NodeId).collect()
     }
 
-    /// Whether this node leads and no majority of voters has responded during the last `within`.
+    /// Whether this node is the leader but has not heard from a majority of voters for the duration `within`.
     pub fn lacks_majority(&self, within: Duration) -> bool {
         self.inner.core.lacks_majority(within)
     }
 
-    /// The members of the cluster as this node knows them, itself included.
+    /// The cluster members known to this node, including the node itself.
     pub fn members(&self) -> Vec<NodeId> {
         let core = &self.inner.core;
         core.members.others(core.node.0).into_keys().map(NodeId).chain([core.node]).collect()
@@ -313,8 +314,8 @@ impl Replica {
         let _ = self.inner.core.raft.trigger().snapshot().await;
     }
 
-    /// Stops the node gracefully. It transfers the leadership, stops Raft, and writes the state to the disk.
-    /// Every step has a time limit.
+    /// Stops the node gracefully by transferring the leadership, stopping Raft, and writing the state to
+    /// disk. Every step has a time limit.
     pub async fn shutdown(&self) {
         handover::shutdown(&self.inner).await;
     }

@@ -90,8 +90,8 @@ pub struct Limits {
     pub batch: BatchLimits,
     /// The number of log entries between two snapshots.
     pub snapshot_every: u64,
-    /// How many log entries are kept although a snapshot covers them. They let a node catch up after a short
-    /// outage without a snapshot.
+    /// The number of log entries to keep even though a snapshot covers them. After a short outage, a node can
+    /// catch up from these entries instead of a snapshot.
     pub entries_retained: u64,
     pub event_retention: EventRetention,
 }

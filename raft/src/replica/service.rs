@@ -148,7 +148,7 @@ impl NodeService {
         let folder = snapshot.snapshot.path.clone();
         let installed = match verified(&folder, &snapshot.meta).await {
             // This call fails only if openraft has stopped. The installation may still be running, so the
-            // folder is left for the next start to delete.
+            // folder is kept until the next startup deletes it.
             Ok(()) => {
                 Ok(self.core.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?)
             }

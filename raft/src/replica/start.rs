@@ -1,4 +1,4 @@
-//! Starts a node: identity, disk, consensus, port, membership and background tasks.
+//! Starts a node by setting up its identity, storage, consensus, peer port, membership and background tasks.
 
 use std::{
     collections::BTreeMap,
@@ -195,8 +195,8 @@ async fn watch_consensus(core: Arc<Core>, fatal: FatalHandler) {
     }
 }
 
-/// Makes a snapshot at regular intervals of log entries, so that the log can be purged. Snapshots are delayed
-/// while a peer is catching up, because the peer still needs the old entries.
+/// Makes a snapshot each time a set number of log entries has accumulated, so that the log can be purged.
+/// Snapshots are delayed while a peer is catching up, because the peer still needs the old entries.
 async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, entries_retained, .. }: Limits) {
     let mut tick = ticker::every(CLOCK_READ_INTERVAL);
     loop {

@@ -1,5 +1,5 @@
-//! Sends proposals to the leader: through the local queue, or forwarded to another node. A proposal that was
-//! certainly not executed is retried for a moment.
+//! Sends proposals to the leader, either by queuing them locally or by forwarding them to another node. If a
+//! proposal is known not to have been executed, it is retried for a short time.
 
 use std::sync::Arc;
 
@@ -20,14 +20,15 @@ use crate::{
     },
 };
 
-/// A job that was sent, or an error.
+/// The result of trying to send a job.
 enum Sent {
     Here(oneshot::Receiver<JobResult>),
     There(Answer),
     Failed(Unavailable),
 }
 
-/// Proposes in order. The proposals are in the queue when this returns; the future waits for the outcomes.
+/// Submits the proposals in order. They are already queued when this function returns. The returned future
+/// waits for the outcomes.
 pub(super) fn submit(
     core: Arc<Core>,
     proposals: Vec<Proposal>,
@@ -104,11 +105,12 @@ fn unavailable(core: &Core, error: &CallError) -> Unavailable {
     }
 }
 
-/// Serves a forwarded job on the leader. The job is in the queue when this returns, so the jobs of one node
-/// stay in order.
+/// Serves a forwarded job on the leader. The job is queued before this function returns, so jobs from the
+/// same node stay in order.
 pub(super) fn serve(core: &Core, joined: Bytes) -> BoxFuture<JobResult> {
     let Some(job) = split_proposals(joined) else { return Box::pin(async { Err(Unavailable::Unknown) }) };
-    // A stopping leader answers that it does not lead, so that the other nodes look for the next one.
+    // A leader that is stopping replies that it is not the leader, so that the other nodes look for its
+    // successor.
     if core.is_stopping() || core.leader_route() != LeaderRoute::Here {
         return Box::pin(async { Err(Unavailable::NoLeader) });
     }

@@ -54,7 +54,7 @@ pub enum Job {
     Apply(Vec<Record>, oneshot::Sender<Vec<BatchOutcome>>),
     Inspect(Inspection),
     ReportPosition(oneshot::Sender<AppliedPosition>),
-    /// Return the changes made since they were last taken.
+    /// Return the changes made since the previous request of this kind.
     TakeChanges(oneshot::Sender<Changes>),
     /// Switch to the state of an installed snapshot.
     Replace(Box<Replacement>, oneshot::Sender<()>),
@@ -63,7 +63,7 @@ pub enum Job {
 pub struct Replacement {
     pub state: State,
     pub applied_position: AppliedPosition,
-    /// Number of the first event that can still be read.
+    /// The sequence number of the first event that can still be read.
     pub events_first: u64,
 }
 

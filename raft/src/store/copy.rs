@@ -38,11 +38,11 @@ impl Drop for StateCopy {
     }
 }
 
-/// If the folder cannot be deleted, the next start deletes it.
+/// If the folder cannot be deleted now, it is deleted at the next startup.
 fn remove_later(path: PathBuf) {
     match tokio::runtime::Handle::try_current() {
         Ok(runtime) => {
-            // Errors are ignored, because the next start deletes any leftovers.
+            // Errors are ignored, because any leftovers are deleted at the next startup.
             drop(runtime.spawn_blocking(move || {
                 let _ = remove_folder(&path);
             }));

@@ -21,7 +21,7 @@ use crate::{
     error::{ReadError, StartError},
 };
 
-/// The maximum number of rows that one search for expired events reads.
+/// The maximum number of rows to read in one search for expired events.
 const EVENT_ROWS_MAX: usize = 256;
 
 pub struct StateDisk {
@@ -145,15 +145,16 @@ impl StateDisk {
         Ok(())
     }
 
-    /// The first event number of the first row that starts at `seq` or later.
+    /// Finds the first row that starts at or after `seq`, and returns the sequence number of its first event.
     pub fn events_first(&self, seq: u64) -> Result<Option<u64>, ReadError> {
         let start = keys::events_key(seq);
         let mut found = self.db.iterator(IteratorMode::From(&start, Direction::Forward));
         Ok(found.next().transpose()?.and_then(|(key, _)| keys::events_seq(&key)))
     }
 
-    /// Skips rows in which all events are older than `oldest`, starting at event `first`. Returns the number
-    /// of the first remaining event. One call reads a limited number of rows, so the result may be too low.
+    /// Starting at event `first`, skips the rows whose events are all older than `oldest`. Returns the
+    /// sequence number of the first remaining event. Each call reads a limited number of rows, so the result
+    /// may be too low.
     pub fn events_younger(&self, first: u64, oldest: Timestamp) -> Result<u64, ReadError> {
         let start = keys::events_key(first);
         let mut options = ReadOptions::default();

@@ -94,12 +94,12 @@ pub struct Encoder {
     gone: Gone,
     /// The hash of every live row on the disk, by its full key.
     hashes: HashMap<Vec<u8>, u64>,
-    /// Number of the first stored event.
+    /// The sequence number of the first stored event.
     events_first: u64,
     answers_first: u64,
     /// The cluster time of the last check for expired events.
     events_aged: Timestamp,
-    /// How the current write changes the row counts in the index.
+    /// The adjustments that the current batch makes to the index's row counts.
     counts: CountChanges,
     key: Vec<u8>,
     value: Vec<u8>,
@@ -138,7 +138,7 @@ impl Encoder {
         self.position.installed = self.position.applied().map(|id| id.index);
     }
 
-    /// Number of the first event that is kept.
+    /// The sequence number of the first retained event.
     pub fn events_first(&self) -> u64 {
         self.events_first
     }
@@ -194,8 +194,8 @@ impl Encoder {
         rows: Rows,
         changes: &[Change<K, V>],
     ) -> Result<(), ReadError> {
-        // A row may be archived and its key reused within one write. Puts come last, so that the new live row
-        // remains.
+        // One batch may both archive a row and reuse its key. The `Put` changes are written last, so that the
+        // new live row remains.
         let is_put = |change: &&Change<K, V>| matches!(change, Change::Put(..));
         for change in changes.iter().filter(|change| !is_put(change)).chain(changes.iter().filter(is_put)) {
             match change {
@@ -208,8 +208,9 @@ impl Encoder {
                     self.delete_live(batch, rows, key);
                     self.set_key(rows.archive, key);
                     codec::encode_into(&**row, &mut self.value);
-                    // A definition that is quickly reused is archived only if a flush happens in between.
-                    // Nodes flush at different times, so archived definitions are not hashed.
+                    // If a definition falls out of use and is soon used again, it is archived only if a flush
+                    // happens in between. Nodes flush at different times, so archived definitions are not
+                    // hashed.
                     if rows.archive != keys::DEFINITIONS.archive {
                         self.remove_archived::<K, V>(disk, batch, rows, key)?;
                         self.count(row_hash(&self.key, &self.value));
@@ -259,8 +260,8 @@ impl Encoder {
         }
     }
 
-    /// Removes the hash and the index entries of an archived row. Its old value is read from the disk,
-    /// because memory does not have it.
+    /// Removes the hash and the index entries of an archived row. The row's old value is not in memory, so it
+    /// is read from disk.
     fn remove_archived<K: RowKey, V: Stored + Indexed>(
         &mut self,
         disk: &StateDisk,
@@ -309,7 +310,8 @@ impl Encoder {
         let mut first = self.events_first;
         let wanted = (meta.seq + 1).saturating_sub(count);
         if wanted >= first + TRIM_STEP.min(count.max(1)) {
-            // If no stored row begins at or after `wanted`, a later write deletes the old ones.
+            // If no stored row begins at or after `wanted`, the old rows are left for a later write to
+            // delete.
             first = disk.events_first(wanted)?.unwrap_or(first);
         }
         let oldest = meta.now.0.saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));

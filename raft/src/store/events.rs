@@ -24,7 +24,7 @@ pub struct Ring {
     events: VecDeque<Arc<Recorded>>,
     /// Approximate size of `events` in bytes.
     bytes: usize,
-    /// Number of the next event.
+    /// The sequence number of the next event.
     next: u64,
     /// All events before this number are on the disk.
     stored: u64,
@@ -40,7 +40,7 @@ impl Ring {
         self.next
     }
 
-    /// Number of the first event in memory.
+    /// The sequence number of the first event in memory.
     fn first(&self) -> u64 {
         self.next - self.events.len() as u64
     }

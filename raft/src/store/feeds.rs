@@ -59,7 +59,7 @@ impl StateReader {
         self.core.published.ring.read().next() - 1
     }
 
-    /// Number of the first event that can still be read.
+    /// The sequence number of the first event that can still be read.
     pub fn first_seq(&self) -> u64 {
         self.core.published.events_first.load(Ordering::Acquire)
     }

@@ -1,6 +1,6 @@
-//! The thread that writes the state's database. It takes the changes from the apply thread and writes them in
-//! one batch, at an interval or on demand. Only one batch is in flight; further changes wait in memory. A
-//! failed write stops the node.
+//! The thread that writes the state database. Periodically or on demand, it takes the changes from the apply
+//! thread and writes them in one batch. Only one batch is in flight at a time; further changes wait in
+//! memory. If a write fails, the node stops.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -51,7 +51,7 @@ pub struct Flusher {
     pub jobs: mpsc::Sender<Job>,
     pub published: Arc<Published>,
     pub fatal: FatalHandler,
-    /// The longest time that a change waits to be written.
+    /// The maximum delay before a change is written.
     pub interval: Duration,
     pub event_retention: EventRetention,
 }
@@ -187,8 +187,8 @@ impl Flusher {
         let applied_position = encoder.applied_position();
         let replacement = Replacement { state, applied_position, events_first: encoder.events_first() };
         self.published.announce(replacement.applied_position.applied, replacement.events_first);
-        // Replace the database before the rows in memory. The new database contains all ended rows, but the
-        // old one does not. A reader that started on the old database therefore repeats its read.
+        // Replace the database first, and then the rows in memory. Only the new database contains all ended
+        // rows. A reader that started on the old database therefore repeats its read.
         *self.disk.write() = disk;
         self.encoder = encoder;
         let (done, replaced) = oneshot::channel();

@@ -2,7 +2,7 @@
 
 use crate::error::{Fatal, FatalHandler};
 
-/// Calls the fatal handler if it is dropped while its thread is panicking.
+/// A guard that calls the fatal handler if the thread panics while holding it.
 pub struct PanicGuard {
     name: &'static str,
     fatal: FatalHandler,

@@ -107,7 +107,7 @@ fn entries_of<V: Listed>(row: &V) -> Option<Entries> {
 /// Row counts are stored only for a row's first two groups: [`Group::ALL`] and its workflow or action.
 const COUNTED: usize = 2;
 
-/// The amount by which one write changes each stored row count, by database key.
+/// Maps the database key of each row count to the adjustment that one batch makes to that count.
 pub type CountChanges = BTreeMap<Vec<u8>, i64>;
 
 impl Entries {
@@ -152,9 +152,9 @@ impl Entries {
         [end_prefix(index, self.status), end_place(self.ended_at, key)].concat()
     }
 
-    /// Builds the value of the row's entry in the end-time index, which lets a search skip the row without
-    /// reading it. The value holds the row's workflow or action group, unless the row is hidden from lists.
-    /// An extra byte follows if the row has its own retention time.
+    /// Builds the row's value for the end-time index. This value lets a search skip the row without reading
+    /// it. The value holds the row's workflow or action group, unless the row is hidden from lists. An extra
+    /// byte follows if the row has its own retention time.
     fn end_value(&self) -> Vec<u8> {
         let mut value = self.groups.get(1).map_or_else(Vec::new, |group| group.0.to_be_bytes().to_vec());
         value.extend(self.expires_at.map(|_| OWN_RETENTION));
@@ -162,7 +162,7 @@ impl Entries {
     }
 }
 
-/// The byte that marks a row with its own retention time in the end-time index.
+/// In the end-time index, this byte marks a row that has its own retention time.
 const OWN_RETENTION: u8 = 1;
 
 /// Decodes the group from a value of the end-time index. Returns `None` if the row is hidden from lists.
@@ -224,7 +224,7 @@ fn total_key(index: Index) -> Vec<u8> {
     vec![index.counts]
 }
 
-/// Adds the changed counts to a write.
+/// Adds the updated row counts to a write batch.
 pub fn write_counts(db: &DB, batch: &mut WriteBatch, changes: CountChanges) -> Result<(), rocksdb::Error> {
     for (key, change) in changes.into_iter().filter(|(_, change)| *change != 0) {
         match stored_count(db, &key)?.saturating_add_signed(change) {

@@ -38,7 +38,7 @@ pub struct Index {
     pub ends: u8,
     /// Holds the row counts by group and status.
     pub counts: u8,
-    /// Indexes rows by expiry time, if they have their own retention time.
+    /// Indexes the rows that have their own retention time, ordered by expiry time.
     pub expiries: u8,
 }
 
@@ -118,7 +118,7 @@ pub fn events_key(first_seq: u64) -> [u8; 9] {
     numbered(EVENTS, first_seq)
 }
 
-/// The event number in the key of a row of events.
+/// Extracts the sequence number from the key of an event row.
 pub fn events_seq(key: &[u8]) -> Option<u64> {
     key.strip_prefix(&[EVENTS])?.try_into().ok().map(u64::from_be_bytes)
 }

@@ -1,4 +1,4 @@
-//! Merges rows in memory and archived rows into pages, newest first.
+//! Builds pages by merging in-memory rows with archived rows, newest first.
 
 use std::{cmp::Ordering, ops::Bound, sync::Arc};
 
@@ -24,7 +24,7 @@ pub struct Page<K, V> {
     pub next: Option<K>,
 }
 
-/// Returns at most `limit` rows of a span that pass the filter, in descending key order.
+/// Returns the rows in a span that pass the filter, in descending key order and up to `limit` rows.
 pub(super) fn page<K: RowKey, V: Stored + Clone>(
     view: &Shards<K, V>,
     disk: &StateDisk,

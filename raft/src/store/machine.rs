@@ -55,7 +55,8 @@ impl StateMachine {
         let installed = Box::new(installed);
         flusher.request(|done| Request::Replace(installed, done)).await.ok_or(SnapshotError::Stopped)?;
         orc_runtime::fail_point("install.replaced");
-        // Readers may still have the old folder open. If it cannot be deleted, the next start deletes it.
+        // Readers may still have the old folder open. If the folder cannot be deleted now, it is deleted at
+        // the next startup.
         blocking(move || {
             let _ = remove_folder(&old);
             Ok(())

@@ -71,7 +71,7 @@ struct Core {
     /// Limits the number of copies of the database.
     copies: Arc<Semaphore>,
     threads: Vec<BackgroundThread>,
-    /// Called when a read finds damage.
+    /// Called when a read operation detects damaged data.
     fatal: FatalHandler,
 }
 
@@ -85,9 +85,9 @@ impl Core {
     }
 }
 
-/// Queues work for a thread. If the queue is full, a spawned task waits for a free slot. The caller must not
-/// wait itself, because a caller with a stalled client could reserve a slot and never use it. The limit on
-/// pending calls also limits the number of these tasks.
+/// Queues work for a thread. If the queue is full, a spawned task waits for a free slot on the caller's
+/// behalf. Otherwise a caller with a stalled client could reserve a slot and never use it. The number of
+/// spawned tasks is bounded by the limit on pending calls.
 fn enqueue<T: Send + 'static>(
     core: &Arc<Core>,
     queue: fn(&Core) -> &mpsc::Sender<T>,

@@ -35,7 +35,7 @@ pub struct OpenOptions {
     pub cluster_id: Option<Uuid>,
     /// Called with the error that stops this node.
     pub fatal: FatalHandler,
-    /// The longest time that a change of the state waits to be written.
+    /// The maximum delay before a state change is written.
     pub flush_interval: Duration,
     pub event_retention: EventRetention,
     /// The size of the cache for the latest log entries.
@@ -86,7 +86,7 @@ pub fn open(data: &Path, options: OpenOptions) -> Result<Opened, StartError> {
     let log_folder = folders.log();
     create_folder(&log_folder).map_err(start_error(&log_folder))?;
     let log = OpenedLog::open(&log_folder, identity.incarnation, current.is_none())?;
-    // Only the process that holds the lock of the log may delete anything.
+    // A process must hold the log's lock before it deletes anything.
     folders.clean(current.as_deref()).map_err(start_error(data))?;
     let (disk, loaded) = open_state(&folders, current)?;
     let position = loaded.encoder.position();

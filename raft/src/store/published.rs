@@ -16,11 +16,11 @@ use tokio::sync::{broadcast, watch};
 use super::{events::Ring, view::View};
 use crate::{clock::TimeEstimate, ticker::Ticker, types::LogId};
 
-/// Effects of one log entry, in order. An empty list means that a snapshot was installed, and that the
-/// effects before it were missed.
+/// The effects of one log entry, in order. An empty list means that a snapshot was installed and earlier
+/// effects were missed.
 pub type Effects = Arc<[Effect]>;
-/// Events of one log entry, in order. An empty list means that a snapshot was installed, and that the events
-/// before it were missed.
+/// The events of one log entry, in order. An empty list means that a snapshot was installed and earlier
+/// events were missed.
 pub type Events = Arc<[Arc<Recorded>]>;
 
 /// The number of log entries by which a receiver may lag before it misses effects or events.
@@ -29,7 +29,7 @@ const LAG_MAX: usize = 4_096;
 pub struct Published {
     pub view: View,
     pub ring: RwLock<Ring>,
-    /// Number of the first event that can still be read.
+    /// The sequence number of the first event that can still be read.
     pub events_first: AtomicU64,
     pub events: broadcast::Sender<Events>,
     pub effects: broadcast::Sender<Effects>,
@@ -95,7 +95,7 @@ impl Published {
         if !new_events.is_empty() {
             self.ring.write().push(new_events);
             if self.events.receiver_count() > 0 {
-                // An error means that the receivers have gone.
+                // An error means that all receivers have been dropped.
                 let _ = self.events.send(new_events.into());
             }
         }

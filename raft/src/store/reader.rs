@@ -38,12 +38,12 @@ type SelectTable<K, V> = fn(&View) -> (&Shards<K, V>, &Ledger<K>);
 
 /// These methods read only from memory, and never wait for the disk.
 impl StateReader {
-    /// A live run, or an ended one that is still in memory.
+    /// Returns a run if it is live, or has ended but is still in memory.
     pub fn run(&self, id: &RunId) -> Option<Arc<Run>> {
         self.view().runs.get(id)
     }
 
-    /// A live task, or an ended one that is still in memory.
+    /// Returns a task if it is live, or has ended but is still in memory.
     pub fn task(&self, id: &TaskId) -> Option<Arc<Task>> {
         self.view().tasks.get(id)
     }
@@ -219,7 +219,7 @@ impl StateReader {
         self.list(|view| &view.workflow_versions, keys::WORKFLOW_VERSIONS, span, limit, all).await
     }
 
-    /// Finds a chunk of the items of a `foreach` step, whether the step is live or has ended.
+    /// Finds a chunk of a `foreach` step's items, whether the step is live or has ended.
     pub async fn find_foreach_items(
         &self,
         key: ForEachItemsKey,
@@ -241,7 +241,7 @@ impl StateReader {
         }
     }
 
-    /// A page of live and ended runs, and the number of all matching runs if it is known.
+    /// Returns a page of live and ended runs, along with the total number of matches if known.
     pub async fn list_runs(
         &self,
         query: Query<RunId, Run>,
@@ -249,7 +249,7 @@ impl StateReader {
         self.search(|view| (&view.runs, &view.run_ledger), keys::RUNS, query).await
     }
 
-    /// A page of live and ended tasks, and the number of all matching tasks if it is known.
+    /// Returns a page of live and ended tasks, along with the total number of matches if known.
     pub async fn list_tasks(
         &self,
         query: Query<TaskId, Task>,
@@ -385,9 +385,9 @@ impl StateReader {
     }
 }
 
-/// Runs disk reads on a shared pool of threads, or on a dedicated thread if they take long.
+/// These methods read from disk on a shared thread pool. Long operations get a dedicated thread instead.
 impl StateReader {
-    /// Reads on one of a few shared threads, so `read` must not wait for anything except the disk.
+    /// Calls `read` on a small shared thread pool, so `read` may wait only for the disk.
     pub(super) async fn blocking<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Core, &StateDisk) -> Result<T, ReadError> + Send + 'static,
@@ -396,7 +396,7 @@ impl StateReader {
         self.checked(found.map_err(|_| ReadError::Stopped)?)
     }
 
-    /// Reads on a dedicated thread, so `read` may wait for the consumer of the rows.
+    /// Calls `read` on a dedicated thread, so `read` may wait for the consumer of the rows.
     pub(super) async fn read_on_own_thread<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Core, &StateDisk) -> Result<T, ReadError> + Send + 'static,
@@ -437,7 +437,8 @@ impl StateReader {
             loop {
                 let disk = core.disk.read().clone();
                 let found = read(core, &disk);
-                // The loop ends, because it repeats only if yet another snapshot was installed.
+                // The loop terminates, because each repetition requires another snapshot to have been
+                // installed.
                 if Arc::ptr_eq(&disk, &core.disk.read()) {
                     return found;
                 }

@@ -18,7 +18,7 @@ use crate::{codec::Stored, error::ReadError};
 pub struct RetentionLimits {
     /// Rows that ended before this time have expired, unless they have their own retention time.
     pub ended_since: Timestamp,
-    /// The maximum number of rows to keep. Above this limit, the rows that ended first expire.
+    /// The maximum number of rows to keep. Above this limit, the rows with the earliest end times expire.
     pub max: u64,
     /// The current time, used for rows that have their own retention time.
     pub now: Timestamp,

@@ -41,8 +41,8 @@ pub fn log_options() -> Options {
     options
 }
 
-/// The options for the state database. It may lose its latest writes in a power cut, because it stores its
-/// log position and the log is replayed from there.
+/// The options for the state database. This database can safely lose its latest writes in a power cut,
+/// because it stores its log position and the log is replayed from there.
 pub fn state_options() -> Options {
     base(DBRecoveryMode::PointInTime, 64 << 20)
 }

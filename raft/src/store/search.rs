@@ -1,5 +1,5 @@
-//! Searches runs and tasks, and merges rows in memory and archived rows into one sorted list. Archived rows
-//! are found through an index, so a search reads few rows that it does not return.
+//! Implements search for runs and tasks. In-memory rows and archived rows are merged into one sorted list.
+//! Archived rows are found through an index, so few rows are read unnecessarily.
 
 use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
@@ -61,9 +61,9 @@ pub struct Query<K, V> {
     pub counted: Vec<Group>,
     /// A row must have a label from each of these lists.
     pub labels: Vec<Vec<Group>>,
-    /// The first key that is searched.
+    /// The inclusive lower bound of the keys to search.
     pub from: Option<K>,
-    /// Only keys before this one are searched.
+    /// The exclusive upper bound of the keys to search.
     pub before: Option<K>,
     /// The search starts after this position.
     pub after: Option<Place<K>>,
@@ -136,7 +136,7 @@ pub(super) fn search<K: RowKey, V: Stored + Listed + Clone>(
         if query.order.is_by_end() { ended_in_memory(sources, query) } else { in_memory(sources, query) };
     let archived = if query.order.is_by_end() { by_end(sources, query)? } else { by_group(sources, query)? };
     rows.extend(archived.rows);
-    // The sort is stable, so deduplication keeps the in-memory copy of a row that is in both sources.
+    // If a row is in both sources, deduplication keeps the in-memory copy, because the sort is stable.
     match query.order.is_forward() {
         true => rows.sort_by(|one, other| one.0.cmp(&other.0)),
         false => rows.sort_by(|one, other| other.0.cmp(&one.0)),

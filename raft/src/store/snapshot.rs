@@ -26,7 +26,7 @@ use crate::{
 
 /// The file name of the manifest in a snapshot folder.
 pub const MANIFEST: &str = "ORC-MANIFEST";
-/// Two snapshots are kept, because one may still be sent to a peer while the next is built.
+/// Two snapshots are kept, because one may still be in transit to a peer while the next is being built.
 const COUNT_MAX: usize = 2;
 const NAME: &str = "snap-";
 

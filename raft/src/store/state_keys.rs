@@ -70,7 +70,8 @@ impl View<'_> {
         Ok(found.map(|bytes| codec::decode(&bytes)).transpose()?)
     }
 
-    /// Calls `with` for each selected key that had a value, in order, until `with` returns `false`.
+    /// Visits the selected keys in order and calls `with` for each key that had a value. Stops when `with`
+    /// returns `false`.
     fn each(
         &self,
         number: Option<u64>,
@@ -138,7 +139,7 @@ impl View<'_> {
     }
 }
 
-/// Each of these reads sees all changes that were applied before the call.
+/// Each of these methods sees all changes that were applied before it was called.
 impl StateReader {
     /// Returns at most `limit` keys that have a value. Reads snapshot `number` if given, and the current
     /// state otherwise.
@@ -173,9 +174,9 @@ impl StateReader {
         self.blocking(move |_, disk| View::of(disk).differences(from, to, &wanted, limit)).await
     }
 
-    /// Calls `with` for each selected key that has a value, in key order, and finally with `None`. Stops
-    /// early if `with` returns `false`. Reads snapshot `number` if given, and the current state otherwise.
-    /// The callback may block, because it runs on a dedicated thread.
+    /// Calls `with` in key order for each selected key that has a value, and then once more with `None`.
+    /// Stops early if `with` returns `false`. Reads snapshot `number` if given, and the current state
+    /// otherwise. The callback may block, because it runs on a dedicated thread.
     pub async fn each_key(
         &self,
         number: Option<u64>,

@@ -46,7 +46,7 @@ pub struct Span<K> {
 
 pub type Range<K> = (Bound<K>, Bound<K>);
 
-/// Whether the range can contain no key. `BTreeMap::range` panics for most such ranges.
+/// Whether the range is empty. `BTreeMap::range` panics for most empty ranges.
 fn is_empty<K: Ord>((lower, upper): &Range<K>) -> bool {
     match (lower, upper) {
         (Bound::Included(lower), Bound::Included(upper)) => lower > upper,
@@ -187,7 +187,7 @@ fn shared<K: Clone, V>((key, row): (&K, &Arc<V>)) -> (K, Arc<V>) {
     (key.clone(), row.clone())
 }
 
-/// The row counts and pending deletions of a table, which list queries need.
+/// Tracks a table's row counts and pending deletions for use in list queries.
 #[derive(Debug)]
 pub struct Ledger<K> {
     /// The counts of the rows in memory.

@@ -1,4 +1,4 @@
-//! Errors of requests to other nodes.
+//! Errors that occur in requests to other nodes.
 
 use serde::{Deserialize, Serialize};
 
@@ -37,7 +37,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Whether the other node certainly did not receive the request.
+    /// Whether the request is guaranteed not to have reached the other node.
     pub fn is_certainly_not_sent(&self) -> bool {
         match self {
             CallError::Unreachable { .. }

@@ -29,7 +29,7 @@ pub enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     pub kind: Kind,
-    /// The number of the request, which its response repeats.
+    /// The request number. The response carries the same number.
     pub id: u64,
     pub body: Bytes,
 }

@@ -28,7 +28,7 @@ pub enum Class {
     /// Requests that a node sends on behalf of its callers.
     Forward,
     Snapshot,
-    /// Only the discovery requests of a node that has not joined a cluster yet.
+    /// Reserved for discovery requests from a node that has not joined a cluster yet.
     Join,
 }
 

@@ -39,8 +39,8 @@ const PING_AFTER: Duration = Duration::from_secs(1);
 /// If nothing arrives for this long, not even an answer to a ping, the connection is dead. TCP itself would
 /// wait for minutes.
 const DEAD_AFTER: Duration = Duration::from_millis(2500);
-/// The slowest tolerated transfer rate of a large request. The request gets this extra time only while other
-/// connections show that the peer is alive.
+/// The slowest tolerated transfer rate for a large request. The request gets extra time based on this rate,
+/// but only while other connections show that the peer is alive.
 const TRANSFER_BYTES_PER_MS_MIN: usize = 100;
 const COALESCE: usize = 64;
 
@@ -57,7 +57,7 @@ pub struct Outgoing {
 pub struct Target {
     pub node: u64,
     pub address: RwLock<String>,
-    /// When the last data from this node arrived, in milliseconds since `epoch`. Zero means never.
+    /// When data last arrived from the target node, in milliseconds since `epoch`. Zero means never.
     pub last_received: AtomicU64,
     pub epoch: Instant,
 }
@@ -223,7 +223,8 @@ impl Session {
         }
     }
 
-    /// Numbers the requests and puts them into the buffer. A request is dropped if its caller has given up.
+    /// Assigns a number to each request and appends the request to the buffer. A request is dropped if its
+    /// caller has given up.
     fn take(&mut self, batch: &mut Vec<Outgoing>) {
         let mut replies = self.pending.replies.lock();
         if replies.is_empty() {

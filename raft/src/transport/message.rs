@@ -90,7 +90,7 @@ impl Request {
     }
 }
 
-/// A response to the request of the same name, unless stated otherwise.
+/// Each variant answers the request of the same name, unless stated otherwise.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Response {
     Append(AppendEntriesResponse<u64>),

@@ -18,7 +18,7 @@ pub use hello::{Class, Hello, Local};
 pub use peers::{Answer, Peers, ask_once};
 pub use server::{BoxFuture, Server, Service};
 
-/// The largest body of a frame, in bytes. A connection that sends a longer one is closed.
+/// The maximum size of a frame body, in bytes. If a peer sends a larger body, its connection is closed.
 pub const FRAME_MAX: usize = 8 << 20;
 /// The id of the only Raft group.
 pub const GROUP: u32 = 0;

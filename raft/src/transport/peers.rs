@@ -69,7 +69,7 @@ impl Peers {
         Peers { inner: Arc::new(Inner { local, epoch: Instant::now(), peers, transfers }) }
     }
 
-    /// Each outgoing snapshot transfer holds this lock for reading until the snapshot is installed.
+    /// Each outgoing snapshot transfer holds a read guard on this lock until the snapshot is installed.
     pub fn transfers(&self) -> &tokio::sync::RwLock<()> {
         &self.inner.transfers
     }

@@ -141,7 +141,7 @@ impl Receiving {
         self.offer.transfer
     }
 
-    /// Deletes the received files. If that fails, the next start deletes them.
+    /// Deletes the received files. If that fails, they are deleted at the next startup.
     pub async fn discard(self) {
         let _ = blocking(move || std::fs::remove_dir_all(self.folder.path)).await;
     }

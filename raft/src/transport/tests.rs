@@ -1,4 +1,4 @@
-//! Tests of the transport: two nodes, one of them with an echo service.
+//! Transport tests with two nodes. One node runs an echo service.
 
 use std::{
     sync::{

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use crate::harness::{Cluster, TestNode, create_task, done, eventually, one, set, value};
 
-/// Writes until `stop` is set; returns the number of acknowledged writes.
+/// Keeps writing until `stop` is set, and returns the number of acknowledged writes.
 fn write_on(replica: Replica, stop: Arc<AtomicBool>) -> tokio::task::JoinHandle<u32> {
     tokio::spawn(async move {
         let mut acknowledged = 0;

@@ -1,4 +1,4 @@
-//! Leadership is transferred while callers keep writing.
+//! Tests leadership transfers while callers keep writing.
 
 use std::sync::{
     Arc,
@@ -41,7 +41,8 @@ impl Writer {
     }
 }
 
-/// Transfers leadership to each node in turn. No writer may fail, and no other node may be elected.
+/// Transfers leadership to each node in turn. Every write must succeed, and only the chosen node may be
+/// elected.
 async fn check_leadership_transfers(size: u64) {
     let cluster = Cluster::of(size).await;
     cluster.leader().await;

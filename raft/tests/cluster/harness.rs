@@ -62,7 +62,7 @@ impl TestNode {
         self.replica = Some(replica);
     }
 
-    /// Ends the node like `kill -9`.
+    /// Stops the node abruptly, like `kill -9`.
     pub fn kill(&mut self) {
         self.replica = None;
     }
@@ -187,7 +187,7 @@ pub async fn one(replica: &Replica, proposal: Proposal) -> Result<Outcome, Unava
     replica.submit(vec![proposal]).await.pop().expect("one answer")
 }
 
-/// Proposes until there is an outcome, so the proposal must be safe to repeat.
+/// Retries the proposal until it has an outcome. The proposal must be safe to repeat.
 pub async fn done(replica: &Replica, proposal: Proposal) -> Outcome {
     let until = Instant::now() + TIMEOUT;
     loop {

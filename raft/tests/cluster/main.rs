@@ -1,5 +1,5 @@
-//! Clusters on loopback with real disks: elections, forwarding, snapshots, membership and restarts. Tests
-//! with processes and power cuts are in `tests/` of the workspace.
+//! Tests elections, forwarding, snapshots, membership and restarts, using clusters on loopback with real
+//! disks. Tests that involve processes and power cuts are in the workspace's `tests/` folder.
 
 mod backup;
 mod handover;

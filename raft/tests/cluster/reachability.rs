@@ -45,7 +45,7 @@ async fn a_voter_that_the_quorum_needs_is_not_removed() {
     done(&leader, set("after.all", "1")).await;
 }
 
-/// Forwards connections to a node, with at most `pace` bytes per millisecond on each.
+/// Forwards connections to a node, limiting each connection to `pace` bytes per millisecond.
 async fn slow_proxy(listener: TcpListener, to: SocketAddr, pace: usize) {
     while let Ok((near, _)) = listener.accept().await {
         let Ok(far) = TcpStream::connect(to).await else { continue };

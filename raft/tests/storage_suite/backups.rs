@@ -68,7 +68,7 @@ async fn a_restored_backup_is_the_same_state_in_a_new_cluster() {
     let backup = begin(&node).await;
     let (index, hash) = node.reader.state_hash().await.unwrap();
     let expected = node.reader.inspect(rows).await.unwrap();
-    // The backup must not contain log entries that are applied while it is being written.
+    // Log entries that are applied while the backup is being written must not appear in the backup.
     node.add_history(20, 4).await;
     node.reader.sync().await.unwrap();
     let size = backup.size();

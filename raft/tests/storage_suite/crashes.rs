@@ -257,7 +257,7 @@ async fn the_log_is_purged_only_up_to_the_durable_state() {
     let mut node = Node::open(folder.path()).await;
     assert_eq!(node.log.get_log_state().await.unwrap().last_purged_log_id, Some(place(5)));
 
-    // While a snapshot is being installed, older entries are hidden at once, but stay on the disk.
+    // While a snapshot is being installed, older entries are hidden immediately, but stay on the disk.
     node.log.purge(place(last.index + 50)).await.unwrap();
     assert!(node.log.try_get_log_entries(0..1_000).await.unwrap().is_empty());
     drop(node);
@@ -307,7 +307,7 @@ async fn a_row_damaged_at_runtime_stops_the_node() {
     node.add_history(0, 200).await;
     node.reader.sync().await.unwrap();
     drop(node);
-    // After a restart the rows are in table files, and only the first block of the events is in memory.
+    // After a restart, the rows are in table files, and only the first block of events is in memory.
     let (fatal_errors, mut recording_options) = (Arc::new(Mutex::new(Vec::new())), options(1));
     let recorder = fatal_errors.clone();
     recording_options.fatal = Arc::new(move |fatal| recorder.lock().push(fatal.to_string()));

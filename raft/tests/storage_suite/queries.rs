@@ -1,4 +1,4 @@
-//! Tests notifications, and reads that combine rows or events from memory and from the disk.
+//! Tests of notifications, and of queries that combine in-memory rows or events with data on disk.
 
 use std::sync::{
     Arc,

@@ -1,5 +1,5 @@
-//! Compares searches over live and ended rows with a full scan. Also tests deleting rows and rebuilding the
-//! index.
+//! Checks search results for live and ended rows against a full scan. Also tests deleting rows and rebuilding
+//! the index.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -18,7 +18,7 @@ fn id(number: u128) -> RunId {
     RunId(Uuid::from_u128(number))
 }
 
-/// Creates a run of one of five workflows. Several runs share each label.
+/// Creates a run for one of five workflows. Each label is shared by several runs.
 fn run(number: u128) -> Command {
     let Command::CreateRun(create) = create_run(number) else {
         unreachable!("`create_run` returns this command")

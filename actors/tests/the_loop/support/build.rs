@@ -56,7 +56,7 @@ pub(crate) fn run_of(definition: &Definition, inputs: &str) -> (RunId, Command) 
     (id, Command::CreateRun(Box::new(create)))
 }
 
-/// A task for the action `echo`, without a run.
+/// Builds a standalone task for the action `echo`.
 pub(crate) fn single_task(payload: &str) -> (TaskId, Command) {
     let id = TaskId::Single(Uuid::new_v4());
     let task = NewTask {

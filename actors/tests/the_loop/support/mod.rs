@@ -99,7 +99,7 @@ impl Cluster {
         outcome.result.expect("the command is accepted");
     }
 
-    /// Connects a component for the action `echo` to a node.
+    /// Connects a component to a node. The component offers the action `echo`.
     pub(crate) async fn connect(&self, node: usize, id: &str, held: Vec<HeldAttempt>) -> SessionHandle {
         let coordinator = &self.node(node).coordinator;
         coordinator.connect(component(id, 4), held, 64).await.expect("the component connects")

@@ -37,7 +37,7 @@ pub(crate) struct World {
     pub(crate) held: watch::Sender<bool>,
     /// While this is set, effects are dropped and their receivers get a lag error.
     pub(crate) drops_effects: watch::Sender<bool>,
-    /// The number of upcoming reads of a component that will panic.
+    /// Reading a component panics this many more times.
     pub(crate) faults: AtomicUsize,
     /// The number of searches for stuck work so far.
     pub(crate) sweeps: AtomicUsize,
@@ -95,7 +95,7 @@ impl World {
         let events = std::mem::take(&mut state.journal.events);
         self.history.lock().extend(events.iter().cloned());
         self.due.send_replace(state.next_due());
-        // Send errors are ignored. They occur only while no node is running.
+        // Errors from sending are ignored. They occur only while no node is running.
         if *self.drops_effects.borrow() {
             for _ in 0..20_000 {
                 let _ = self.effects.send(Arc::from([]));
