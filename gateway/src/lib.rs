@@ -1,5 +1,5 @@
 //! The HTTP gateway of a node: turns requests into commands and reads, and their outcomes into answers. It
-//! owns routes, limits of requests, and streams.
+//! owns routes, request limits, and streams.
 
 pub mod health;
 pub mod metrics;
@@ -83,7 +83,7 @@ pub struct GatewaySettings {
     pub limits: BodyLimits,
     /// Origins and host names that the guard accepts.
     pub browsers: Browsers,
-    /// Secrets that sign webhooks and that tasks may use.
+    /// Secrets for webhook signatures and for use by tasks.
     pub secrets: Secrets,
 }
 
@@ -150,7 +150,7 @@ impl Gateway {
         }
     }
 
-    /// Enters a later phase. A call with an earlier phase than the current one has no effect.
+    /// Advances to a later phase. An attempt to enter an earlier phase has no effect.
     pub fn enter(&self, phase: Phase) {
         self.phase.send_if_modified(|now| {
             let later = phase > *now;
@@ -191,7 +191,7 @@ impl Gateway {
         self.actors.get().map(|actors| actors.coordinator.message_queues()).unwrap_or_default()
     }
 
-    /// The latest health checks; empty before the first ones.
+    /// The results of the latest health checks. The report is empty until the checks have run once.
     pub fn health(&self) -> Arc<Report> {
         self.actors.get().map(|actors| actors.reports.borrow().clone()).unwrap_or_default()
     }

@@ -1,4 +1,5 @@
-//! Implements the commands that need the node's code: `orc server`, and verifying and restoring backups.
+//! Implements the commands that need the node's code: `orc server` and the commands that verify and restore
+//! backups.
 
 use std::path::Path;
 
@@ -20,7 +21,7 @@ use crate::{
     server,
 };
 
-/// The implementation of [`NodeProcess`] that the `orc` binary passes to the command line.
+/// The implementation of [`NodeProcess`] that the `orc` binary passes to the command-line interface.
 pub struct Process;
 
 impl NodeProcess for Process {

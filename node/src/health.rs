@@ -37,8 +37,8 @@ struct Limits {
     /// The limit for a disk sync is the maximum election timeout. A leader with slower syncs can lose its
     /// leadership.
     sync: Duration,
-    /// How long the cluster may be without a leader. The limit allows one election timeout each for detecting
-    /// the failure, voting, and repeating a split vote.
+    /// How long the cluster may be without a leader. The limit is three election timeouts: one to detect the
+    /// failure, one to vote, and one to vote again after a split vote.
     leader: Duration,
 }
 

@@ -1,5 +1,5 @@
 //! `GET /cluster/backup`: streams the state of this node at one log index as a file. A stalled reader is
-//! disconnected. Because of the `Content-Length`, it notices that the file is incomplete.
+//! disconnected. The reader can tell from `Content-Length` that the file is incomplete.
 
 use std::{sync::Arc, time::Duration};
 

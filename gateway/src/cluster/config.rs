@@ -22,7 +22,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&cluster_config_to_json(&gateway.cluster.config())))
 }
 
-/// `PUT /cluster/config`: settings that the body does not name keep their values.
+/// `PUT /cluster/config`: settings omitted from the body keep their values.
 pub async fn put(gateway: Arc<Gateway>, call: Call) -> Answered {
     let changes: Value = call.json()?;
     gateway.await_consistency(&call).await?;

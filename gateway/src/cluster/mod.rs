@@ -26,7 +26,7 @@ use crate::{
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// `GET /cluster`: the status of the cluster as this node knows it, even if there is no leader.
+/// `GET /cluster`: returns this node's view of the cluster status. Works even if there is no leader.
 pub async fn status(gateway: Arc<Gateway>, _: Call) -> Answered {
     Ok(Reply::json(&gateway.cluster_status().await))
 }

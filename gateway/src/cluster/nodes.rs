@@ -35,7 +35,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&show_node(node, leader_log)))
 }
 
-/// `POST /cluster/nodes`: cannot add a node, because only the node itself can join, with the identity in its
+/// `POST /cluster/nodes`: this call cannot add a node. A node must join by itself, using the identity in its
 /// data folder. If the node has not joined yet, the answer says how to start it.
 pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: AddNode = call.json()?;

@@ -36,8 +36,7 @@ pub struct MissingSecret {
     pub name: String,
     /// The nodes that do not have the secret.
     nodes: Vec<NodeId>,
-    /// Whether another node has the secret. True also if a node did not answer, because it may have the
-    /// secret.
+    /// Whether another node has the secret. A node that did not answer is assumed to have it.
     pub elsewhere: bool,
 }
 
@@ -110,7 +109,7 @@ impl Gateway {
     }
 }
 
-/// How to provide a secret, as a hint for users.
+/// Returns a hint that tells users how to provide a secret.
 pub fn how_to_set(name: &str) -> String {
     format!("set ORC_SECRET_{name}, or put {name}=... into the file of --secrets-file, on every node")
 }

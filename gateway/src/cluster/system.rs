@@ -49,8 +49,8 @@ pub async fn readyz(gateway: Arc<Gateway>, _: Call) -> Answered {
     }
 }
 
-/// The reasons why callers should use another node. A slow disk is not one of them: the node still works, and
-/// the disks of the other nodes may be just as slow.
+/// Returns the reasons why callers should use another node. A slow disk is not such a reason: the node still
+/// works, and the other nodes' disks may be just as slow.
 fn readiness_failures(behind: &Check, report: &Report) -> Vec<String> {
     let cannot_write = |check: &&Check| {
         [health::DISK_SPACE, health::DISK_LATENCY].contains(&check.name.as_str()) && check.measured.is_none()

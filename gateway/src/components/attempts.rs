@@ -1,5 +1,5 @@
-//! Results of attempts over plain HTTP: complete, fail, heartbeat. The fencing token identifies the attempt,
-//! so no session is needed.
+//! Plain HTTP endpoints that complete an attempt, fail it, or send its heartbeat. The fencing token
+//! identifies the attempt, so no session is needed.
 
 use std::{sync::Arc, time::Duration};
 
@@ -56,7 +56,7 @@ fn too_large() -> Refusal {
     refusal.hint("keep large data elsewhere and answer with a reference to it, or fail the attempt")
 }
 
-/// A failure reported by a component, cut to the length that the state stores.
+/// Converts a failure reported by a component, truncating it to the maximum length that the state stores.
 pub fn failure(code: &str, message: &str) -> Failure {
     let cut = |text: &str, most: usize| Text::from(&text[..text.floor_char_boundary(most)]);
     let code = if code.is_empty() { codes::TASK_FAILED } else { code };
@@ -87,8 +87,8 @@ fn pulse(task: &Task) -> AttemptPulse {
 }
 
 impl Gateway {
-    /// The command that records a failed attempt. It includes the output of the attempt if the output is
-    /// within the limits and the cluster's rules support it.
+    /// Builds the command that records a failed attempt. The attempt's output is included if it is within the
+    /// limits and the cluster's rules allow it.
     pub fn failed(
         &self,
         task: TaskId,

@@ -1,5 +1,5 @@
-//! Durable messages over plain HTTP: send, read, acknowledge, and the dead-letter list. The module `messages`
-//! has the messages that expect a reply.
+//! Durable messages over plain HTTP: send, read, acknowledge, and the dead-letter list. Messages that expect
+//! a reply are handled in `messages`.
 
 use std::sync::Arc;
 
@@ -174,7 +174,7 @@ fn selection(body: SelectDeadMessages) -> Result<DeadMessages, Refusal> {
 }
 
 impl Gateway {
-    /// Sends messages and returns their ids. A repeated call returns the ids of the first call.
+    /// Sends messages and returns their ids. A repeated call returns the same ids as the first call.
     async fn enqueue(
         &self,
         call: &Call,

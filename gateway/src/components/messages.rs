@@ -1,5 +1,5 @@
 //! Messages to components, and their replies. These messages are not in the log, so they are lost if the
-//! component or the node fails. The module `durable` has the messages that survive such a failure.
+//! component or the node fails. Messages that survive such a failure are handled in `durable`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -71,7 +71,7 @@ pub async fn reply(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::nothing())
 }
 
-/// Converts the payload or error that a component sent to a reply.
+/// Builds a reply from the payload or error that a component sent.
 pub fn component_reply(payload: Option<&str>, error: Option<ErrorBody>) -> ComponentReply {
     match error {
         Some(error) => Err(RemoteError { code: error.code.into(), message: error.message.into() }),

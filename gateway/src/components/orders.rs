@@ -12,8 +12,9 @@ use orc_workflow::expression::fill_secrets;
 use crate::{Gateway, render};
 
 impl Gateway {
-    /// Converts an attempt to the message for its component, with secrets filled in. Returns `None` if the
-    /// attempt has ended. If this node lacks a secret or the run, it fails the attempt and returns `None`.
+    /// Builds the message that delivers an attempt to its component, with secrets filled in. Returns `None`
+    /// if the attempt has ended. If the run or a secret is missing on this node, the function fails the
+    /// attempt and returns `None`.
     pub fn task_order(&self, delivery: &Delivery) -> Option<TaskOrder> {
         let (id, place) = (delivery.task.id, self.step_of(delivery.task.id));
         if id.step().is_some() && place.is_none() {
@@ -73,8 +74,8 @@ pub fn message_order(message: &orc_actors::Message) -> MessageOrder {
     }
 }
 
-/// Converts a durable message to the message for its component. Returns `None` if the message is not assigned
-/// to a session.
+/// Wraps a durable message for delivery to its component. Returns `None` if the message is not assigned to a
+/// session.
 pub fn durable_order(message: &QueuedMessage) -> Option<DurableOrder> {
     let delivery = message.delivery.as_ref()?;
     Some(DurableOrder {

@@ -18,13 +18,12 @@ use crate::{
 };
 
 const WAIT: Duration = Duration::from_secs(30);
-/// How long a poll waits until this node has applied the runs of the assigned tasks. The client gives up 5 s
-/// after `wait`, so this time must be shorter.
+/// How long a poll waits for this node to apply the runs that the assigned tasks belong to. This must be less
+/// than 5 s, because the client gives up 5 s after `wait` has elapsed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 
-/// `POST /components/{id}/poll`: answers as soon as there is a task or a message, and at the latest after
-/// `wait`.
+/// `POST /components/{id}/poll`: answers as soon as there is a task or a message, or when `wait` has elapsed.
 pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     let body: Poll = call.json_or_default()?;
@@ -42,9 +41,9 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
         () = draining => orc_actors::Polled::default(),
     };
     if polled.tasks.iter().any(|delivery| gateway.lacks_step_of(delivery.task.id)) {
-        // This node has not applied the run of an assigned task yet. It must wait for the run instead of
-        // refusing the poll: other items that the poll has taken would be lost, and an election must not cost
-        // the task an attempt.
+        // An assigned task belongs to a run that this node has not applied yet, so the node waits for the
+        // run. Refusing the poll would lose the other items already taken. Also, a task must not lose an
+        // attempt because of an election.
         let catch_up = async {
             while gateway.cluster.read_barrier().await.is_err() {
                 sleep(CATCH_UP_PAUSE).await;

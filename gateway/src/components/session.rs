@@ -46,11 +46,11 @@ const FRAME_MAX: usize = 1024 * 1024;
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// A component that accepts no data for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum number of messages in one frame, and the size in bytes from which a frame gets no more
-/// messages.
+/// Limits for combining messages into one frame. A frame is full when it reaches either the message count or
+/// the size in bytes.
 const COALESCE_MAX: usize = 64;
 const FRAME_BYTES: usize = 256 * 1024;
-/// The number of orders that may be queued in addition to one task and one cancellation for each slot.
+/// Spare capacity of the order queue, on top of one task and one cancellation per slot.
 const ORDERS_SPARE: usize = 256;
 /// The maximum number of answers that are queued for the writer.
 const ANSWERS_MAX: usize = 256;
@@ -66,8 +66,8 @@ pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::ready(response.into_response()))
 }
 
-/// Returns the WebSocket upgrade of a call. Refuses a call without one, with the hint `otherwise`, which
-/// names an alternative that needs no WebSocket.
+/// Returns the WebSocket upgrade of a call. A call that requests no upgrade is refused with the hint
+/// `otherwise`, which suggests an alternative to a WebSocket.
 pub fn upgrade_of(upgrade: Option<Ws>, otherwise: &str) -> Result<Ws, Refusal> {
     let missing = || {
         let refusal = Refusal::bad_request("this is a WebSocket: ask for an upgrade").status(426);
@@ -94,7 +94,7 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
         _ => return writer.bye(ByeReason::Protocol).await,
     };
     // If the component has disconnected, it may already have a session on another node. Opening a session
-    // here would end that one.
+    // here would end the other session.
     let session = match unless_disconnected(&mut frames, open(&gateway, &id, hello)).await {
         Some(Ok(session)) => session,
         Some(Err(reason)) => return writer.bye(reason).await,

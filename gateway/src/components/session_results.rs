@@ -1,6 +1,6 @@
-//! Proposes the results that arrive through a session. Several results can be pending at once. Each one is
-//! answered with accepted, refused or retry. While the maximum number is pending, the session reads no
-//! further messages.
+//! Proposes the results that arrive through a session. Several results can be pending concurrently. The
+//! answer to each is "accepted", "refused" or "retry". When the limit of pending results is reached, the
+//! session pauses reading.
 
 use std::{sync::Arc, time::Duration};
 
@@ -90,8 +90,8 @@ impl Results {
         self.settle(Settled { message_id, token, stale: false }, command).await;
     }
 
-    /// Proposes the command until the cluster accepts or rejects it, or until the session ends. So the
-    /// component need not repeat its message.
+    /// Proposes the command until the cluster accepts or rejects it, or until the session ends. The component
+    /// therefore need not repeat its message.
     async fn settle(&self, named: Settled, command: impl FnOnce(MessageId) -> MessageCommand) {
         let stale = Settled { stale: true, ..named.clone() };
         let Ok(message) = named.message_id.parse() else { return self.send_answer(stale.into()).await };
@@ -102,7 +102,7 @@ impl Results {
             let outcome = proposer.decide(Command::Message(command), || !answers.is_closed()).await;
             let Some(outcome) = outcome else { return };
             // An unknown message counts as settled. Either it was acknowledged, perhaps by an earlier
-            // proposal of this command, or its delivery was given up.
+            // proposal of this command, or the cluster stopped trying to deliver it.
             let is_stale = matches!(outcome.result, Err(Rejection::StaleDelivery { .. }));
             // If the session has ended, the answer is lost. The message is then delivered again, unless it
             // was acknowledged.
@@ -111,7 +111,7 @@ impl Results {
         });
     }
 
-    /// Waits until fewer than the maximum number of results are pending, then proposes this one in the
+    /// Waits until the number of pending results is below the limit, then proposes the result in the
     /// background. The component receives the answer later.
     async fn propose(&self, named: AttemptRef, command: impl FnOnce(TaskId) -> Command) {
         let task = match named.task_id.parse::<TaskId>() {

@@ -5,7 +5,7 @@ use orc_domain::{Component, ComponentStatus};
 
 use crate::render::{labels, time};
 
-/// Converts a component to its API form. `running` is the number of tasks that run on the component.
+/// Converts a component to its API form. `running` is the number of tasks currently running on the component.
 pub fn view(component: &Component, running: u32) -> ComponentView {
     let session = component.session.as_ref();
     ComponentView {

@@ -26,10 +26,10 @@ use crate::{
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
-/// The maximum number of events that are rendered at once.
+/// The maximum number of events that are rendered in one batch.
 const BATCH_MAX: usize = 128;
-/// The approximate size in bytes at which a piece of the stream gets no more events. A piece has at most one
-/// batch of events.
+/// The approximate size limit for one piece of the stream, in bytes. A piece holds at most one batch of
+/// events.
 const PIECE_BYTES: usize = 256 * 1024;
 
 /// The filters of an event stream. If `run` or `key` is set, events with another run or key are rejected.
@@ -41,7 +41,7 @@ pub struct EventFilter {
     pub run: Option<RunId>,
     pub key: Option<Pattern>,
     pub component: Option<ComponentId>,
-    /// Only events of log entries after this index are sent.
+    /// An event is sent only if its log entry comes after this index.
     pub above_rev: u64,
 }
 
@@ -62,7 +62,7 @@ impl EventFilter {
 }
 
 impl Gateway {
-    /// Answers with a stream of the events after the number `after`.
+    /// Answers with a stream of the events whose sequence number is greater than `after`.
     pub async fn feed(self: Arc<Self>, wanted: EventFilter, after: u64) -> Answered {
         let wanted = Arc::new(wanted);
         // If there are too many subscriptions, this refuses the call before the stream begins.
@@ -144,8 +144,8 @@ impl Feed {
         }
     }
 
-    /// Sends stored events. When the reader's buffer is full, waits for room if `patient` is set, and returns
-    /// otherwise.
+    /// Sends stored events. When the reader's buffer is full, the function waits for room if `patient` is
+    /// set. Otherwise, it returns.
     async fn catch_up(&mut self, patient: bool) -> Result<CatchUp, StreamEnd> {
         let bytes_max = if patient { PIECE_BYTES } else { PIECE_BYTES / 16 };
         let mut bytes = bytes_max;
@@ -186,7 +186,7 @@ impl Feed {
         }
     }
 
-    /// Sends live events. Returns when the reader falls behind or when the subscription was cut because it
+    /// Sends live events. Returns when the reader falls behind, or when the subscription is closed because it
     /// missed events.
     async fn listen(&mut self, live: &mut Subscription) -> Result<(), StreamEnd> {
         let mut beat = Instant::now() + HEARTBEAT;
@@ -270,8 +270,8 @@ impl Feed {
         self.pieces.send(room, text).map_err(|_| StreamEnd)
     }
 
-    /// Waits until the buffer has room for a piece. If the buffer is empty and only the budget that all
-    /// streams share is used up, the reader gets heartbeats in the meantime.
+    /// Waits until the buffer has room for a piece. If the buffer is empty but the budget shared by all
+    /// streams is used up, the reader receives heartbeats during the wait.
     async fn room(&self, bytes: usize, events: usize) -> Result<Reservation, StreamEnd> {
         loop {
             let room = self.pieces.room(bytes, events, Instant::now() + HEARTBEAT).await;

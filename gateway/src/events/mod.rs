@@ -1,4 +1,4 @@
-//! `/events`: pages and streams of events, from any position, and events posted by clients.
+//! `/events`: reads events from any position, as pages or as a stream, and records events posted by clients.
 
 pub mod feed;
 pub mod names;
@@ -94,7 +94,8 @@ async fn page(gateway: &Gateway, call: &Call, query: EventsQuery) -> Answered {
 }
 
 impl Gateway {
-    /// The first events after the number `since`. Without `since`, the oldest stored events.
+    /// Returns the first events after the sequence number `since`, or the oldest stored events if `since` is
+    /// absent.
     async fn oldest_events(
         &self,
         since: Option<u64>,

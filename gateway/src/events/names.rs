@@ -1,5 +1,5 @@
-//! Looks up the names of workflows and steps for events, which contain only ids. The names for a whole batch
-//! of events are loaded at once, so that rendering does no I/O.
+//! Looks up workflow and step names, because events contain only ids. The names for a whole batch of events
+//! are loaded in advance, so that rendering does no I/O.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,7 +10,7 @@ use crate::{Gateway, events::view::Names};
 /// The maximum number of runs whose definitions are cached.
 const KNOWN_MAX: usize = 1_024;
 
-/// The definitions of runs that occur in events.
+/// The workflow definitions of the runs that events refer to.
 #[derive(Default)]
 pub struct EventNames(BTreeMap<RunId, (Arc<Definition>, BlockIx)>);
 

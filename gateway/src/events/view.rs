@@ -12,7 +12,7 @@ use crate::{
     settings::cluster_config_to_json,
 };
 
-/// Names of steps and workflows for events, which contain only ids.
+/// Provides step and workflow names, because events contain only ids.
 pub trait Names {
     /// The id of a step in its definition, such as `train`.
     fn step(&self, run: RunId, step: StepIx) -> Option<String>;
@@ -418,7 +418,7 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The type of an event about the start or end of a child run that executes an item or a handler. `status` is
+/// Returns the event type for the start or end of a child run that executes an item or a handler. `status` is
 /// `None` for the start.
 fn child_kind(parent: Option<&Parent>, status: Option<RunStatus>) -> Option<&'static str> {
     match parent?.role {
@@ -572,7 +572,7 @@ fn describe_trouble(event: &HealthEvent, names: &dyn Names) -> EventContent {
     match event {
         HealthEvent::Raised { code, message, concerned, count } => {
             of_concerned(concerned, names).and(|data| {
-                // The JavaScript orchestrator API calls the id of a run `workflowId`.
+                // In the JavaScript orchestrator API, the run id is named `workflowId`.
                 let data = data.maybe("workflowId", concerned.run.map(|run| run.to_string()));
                 data.text("code", code).text("message", message).with("count", *count)
             })

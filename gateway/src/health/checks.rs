@@ -14,9 +14,9 @@ use crate::health::{
     report::{Check, Subject},
 };
 
-/// The maximum number of committed log entries that are not applied yet. An entry holds up to some hundred
-/// commands and takes a few milliseconds to apply. So at this limit, reads return data that is several
-/// seconds old.
+/// The maximum number of committed log entries that are not applied yet. An entry holds up to a few hundred
+/// commands and takes a few milliseconds to apply. At this limit, a read therefore returns data that is
+/// several seconds old.
 pub const APPLY_LAG_MAX: u64 = 1_000;
 /// The maximum number of components listed in a message.
 const NAMED_MAX: usize = 5;
@@ -26,8 +26,8 @@ pub const DISK_SPACE: &str = "diskSpace";
 /// The name of the check for disk latency. Its result also decides whether the node is ready.
 pub const DISK_LATENCY: &str = "diskLatency";
 
-/// Checks that the cluster has a leader. An election in progress is normal, so the check fails only if no
-/// leader was known for the time `within`.
+/// Checks that the cluster has a leader. An election in progress is normal, so the check fails only if the
+/// node has been without a leader for the duration given by `within`.
 pub fn leader(known: Option<Leadership>, waited: Duration, within: Duration) -> Check {
     let subject = Subject::new("leader", millis(within), "ms");
     match known.and_then(|known| Some((known.leader?, known.term))) {
@@ -88,8 +88,9 @@ pub fn memory(found: &Memory) -> Check {
 }
 
 /// Checks whether components send heartbeats. The check fails only if more than half of the components are
-/// silent, because then the cause is probably this node or its network. A single silent component is not a
-/// problem of this node: its session expires, and its tasks are assigned to other components.
+/// silent, because then the cause is probably this node or its network. A single silent component does not
+/// indicate a fault in this node: the component's session expires, and its tasks are assigned to other
+/// components.
 pub fn heartbeats(found: &Heartbeats) -> Check {
     let subject = Subject::new("heartbeats", count(found.expected / 2), "components");
     let overdue = count(found.overdue.len());

@@ -22,8 +22,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Disk {
     folder: PathBuf,
     limits: DiskLimits,
-    /// Has a single permit, which each probe holds until it is done. So while a probe hangs, no second one
-    /// starts.
+    /// Prevents a second probe from starting while one hangs. Each probe holds the only permit until it is
+    /// done.
     place: Arc<Semaphore>,
 }
 

@@ -1,5 +1,5 @@
-//! The free space on the disk of the data folder, in three stages. When the space is low, the node rejects
-//! new work. When the space runs out, the node stops before a write fails.
+//! Classifies the free space on the data folder's disk into three stages. When the space is low, the node
+//! rejects new work. When the space runs out, the node stops before a write fails.
 
 use std::{
     fmt,
@@ -10,16 +10,17 @@ use std::{
 
 use tokio::{sync::watch, time::sleep};
 
-/// Interval between measurements. Even at 300 MiB/s, a node writes less between two measurements than most
-/// disks have left when the node stops.
+/// The interval between measurements. On most disks, the reserve at which the node stops is more than the
+/// node can write in one interval, even at 300 MiB/s.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The limits that separate the stages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskLimits {
-    /// Free space is low below this percentage of the disk, or below `low_bytes` if that is more.
+    /// Free space counts as low when it falls below this percentage of the disk or below `low_bytes`,
+    /// whichever is larger.
     pub low_percent: u64,
-    /// Free space is always low below this number of bytes.
+    /// Free space always counts as low when it falls below this number of bytes.
     pub low_bytes: u64,
     /// The node stops if less than this percentage of the disk is free.
     pub out_percent: u64,
@@ -49,9 +50,9 @@ pub struct DiskSpace {
     pub free: u64,
     /// Size of the disk in bytes.
     pub total: u64,
-    /// New work is rejected below this number of free bytes.
+    /// New work is rejected when fewer than this many bytes are free.
     pub low: u64,
-    /// The node stops below this number of free bytes.
+    /// The node stops when fewer than this many bytes are free.
     pub out: u64,
 }
 

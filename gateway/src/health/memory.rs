@@ -20,8 +20,8 @@ pub struct Memory {
     pub used: u64,
     /// The configured maximum in bytes.
     pub max: u64,
-    /// The node rejects new work while it uses more than this number of bytes. While memory is short, the
-    /// limit is 5 % below `max`, so that the node does not switch back and forth.
+    /// The node rejects new work while it uses more than this number of bytes. Once exceeded, the limit drops
+    /// to 5 % below `max` until memory use recovers. This prevents flapping.
     pub limit: u64,
 }
 
@@ -30,8 +30,8 @@ impl Memory {
         Memory { used: 0, max, limit: max }
     }
 
-    /// Measures the resident memory of the process. The result is 0 if the system does not report the memory,
-    /// and in simulations, where several nodes share a process.
+    /// Measures the resident memory of the process. The result is 0 if the system does not report memory use.
+    /// It is also 0 in simulations, where several nodes share a process.
     fn measure(self) -> Memory {
         let status = if SIMULATED { None } else { read_to_string("/proc/self/status").ok() };
         self.with(status.and_then(|status| proc_bytes(&status, "VmRSS:")).unwrap_or(0))
@@ -54,8 +54,8 @@ impl fmt::Display for Memory {
     }
 }
 
-/// The default memory limit: three quarters of the machine's memory, or of the memory that the control group
-/// of the process may use (cgroup v2) if that is less.
+/// Returns the default memory limit, which is three quarters of the usable memory. The usable memory is the
+/// machine's memory or the process's cgroup v2 limit, whichever is smaller.
 pub fn default_memory_max() -> u64 {
     let machine = if SIMULATED { None } else { read_to_string("/proc/meminfo").ok() };
     let Some(machine) = machine.and_then(|text| proc_bytes(&text, "MemTotal:")) else { return NO_LIMIT };

@@ -1,4 +1,4 @@
-//! What a node measures of itself: memory, disk space, and the results of its health checks.
+//! Monitors this node's memory use, disk space and health checks.
 
 pub mod checks;
 mod disk;

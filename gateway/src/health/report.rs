@@ -27,8 +27,8 @@ pub struct Check {
     pub is_ok: bool,
     /// The measured value. `None` if the measurement failed.
     pub measured: Option<u64>,
-    /// The highest value with which the check passes. For values such as free disk space, it is the lowest
-    /// one.
+    /// The threshold for passing the check. It is usually a maximum, but a minimum for values such as free
+    /// disk space.
     pub limit: u64,
     /// The unit of `measured` and `limit`.
     pub unit: &'static str,

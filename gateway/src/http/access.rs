@@ -1,5 +1,5 @@
-//! How handlers reach the replicated state: reads as recent as the call demands, and proposals with the
-//! caller's idempotency key.
+//! Gives handlers access to the replicated state. Each read has the consistency that the caller requested,
+//! and each proposal carries the caller's idempotency key.
 
 use std::{sync::Arc, time::Instant};
 
@@ -25,7 +25,8 @@ pub struct Accepted {
 }
 
 impl Gateway {
-    /// Waits until this node has applied the log index that the caller names, usually that of its last write.
+    /// Waits until this node has applied the log index given in the request. This is usually the index of the
+    /// caller's last write.
     pub async fn await_min_index(&self, call: &Call) -> Result<(), Refusal> {
         if let Some(index) = call.min_index()? {
             self.cluster.wait_applied(index).await?;
@@ -33,7 +34,7 @@ impl Gateway {
         Ok(())
     }
 
-    /// Waits until reads on this node are as recent as the call demands.
+    /// Waits until this node's state is recent enough for the requested consistency.
     pub async fn await_consistency(&self, call: &Call) -> Result<(), Refusal> {
         self.await_min_index(call).await?;
         match call.consistency()? {
@@ -50,7 +51,7 @@ impl Gateway {
         Ok(self.cluster.earlier_outcome(idempotency).await?.is_some())
     }
 
-    /// Proposes a command; a rejection becomes a refusal with the details that the archive has.
+    /// Proposes a command. A rejection is converted to a refusal, with details from the archive.
     pub async fn command(&self, call: &Call, command: Command) -> Result<Accepted, Refusal> {
         let outcome = self.propose(call.idempotency()?, command).await?;
         self.accepted(call, outcome).await
@@ -81,8 +82,8 @@ impl Gateway {
         }
     }
 
-    /// Turns a rejection into a refusal. If the command was for a run or task that has ended, the refusal
-    /// says how it ended, as long as the archive has it.
+    /// Turns a rejection into a refusal. If the command targeted a run or task that has ended and is still
+    /// archived, the refusal says how it ended.
     async fn explain(&self, rejection: Rejection, rev: u64) -> Refusal {
         match rejection {
             Rejection::RunNotLive { run } => match self.ended_run(run, rev).await {
@@ -119,7 +120,7 @@ fn too_late(detail: String) -> Refusal {
     Refusal::new(codes::INVALID_TRANSITION, detail).hint("GET it to see how it ended")
 }
 
-/// An internal error: the answer does not belong to this kind of command.
+/// Returns the internal error for an answer that does not match the kind of command.
 pub fn unexpected(answer: &Answer) -> Refusal {
     Refusal::new(codes::INTERNAL, format!("the answer {answer:?} does not belong to this command"))
 }

@@ -28,7 +28,7 @@ pub struct BodyLimits {
     pub length_max: usize,
     /// The maximum time between two pieces of a body.
     pub idle_max: Duration,
-    /// The maximum time until the whole body has arrived.
+    /// The time limit for receiving the whole body.
     pub total_max: Duration,
 }
 
@@ -40,8 +40,8 @@ impl Default for BodyLimits {
 }
 
 impl BodyLimits {
-    /// Reads a body. If the body exceeds a limit, the refusal names the limit. The returned share reserves
-    /// the memory of the body in the budget.
+    /// Reads a body. If the body exceeds a limit, the refusal names the limit. The returned share counts the
+    /// body's memory against the budget.
     pub async fn read(
         &self,
         headers: &HeaderMap,
@@ -93,8 +93,8 @@ impl BodyLimits {
         }
     }
 
-    /// Reads and discards the rest of a refused body for a short time. Otherwise the client would see a reset
-    /// connection instead of the answer.
+    /// Reads and discards the rest of a refused body for a short time. Otherwise, the client would see a
+    /// reset connection instead of the answer.
     async fn drain(&self, body: &mut BodyStream) {
         let mut left = 4 * self.length_max;
         let pieces = async {

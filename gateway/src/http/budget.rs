@@ -17,7 +17,7 @@ use crate::http::problem::Refusal;
 /// The `Retry-After` of calls refused for lack of memory.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A budget of memory. It stores how many bytes are not taken.
+/// A memory budget, which tracks the number of free bytes.
 #[derive(Debug)]
 pub struct Budget {
     free: AtomicI64,
@@ -28,15 +28,16 @@ impl Budget {
         Arc::new(Budget { free: AtomicI64::new(signed(bytes)) })
     }
 
-    /// Takes a share of this size. Returns `None` if the share would be more than half of the free bytes. So
-    /// large requests always leave room for small ones.
+    /// Takes a share of this size. Returns `None` if the share would be more than half of the free bytes.
+    /// This way, large requests always leave room for small ones.
     pub fn take(self: &Arc<Self>, bytes: usize) -> Option<Share> {
         let mut share = self.nothing();
         share.grow(bytes).then_some(share)
     }
 
     /// Takes a further share for a holder that has `held` bytes already. The holder's total may be at most a
-    /// quarter of the free bytes, so many slow holders cannot use up the budget.
+    /// quarter of the free bytes, which means that even a large number of slow holders cannot use up the
+    /// budget.
     pub fn take_more(self: &Arc<Self>, bytes: usize, held: usize) -> Option<Share> {
         if held > 0 && signed(held + bytes) > self.free() / 4 {
             return None;
@@ -71,8 +72,8 @@ impl Share {
         self.bytes
     }
 
-    /// Enlarges the share to this size if the budget has room for it, and returns whether it had. A share
-    /// that is not empty may grow to a quarter of the free bytes.
+    /// Grows the share to the given size, or returns false if the budget has no room. A non-empty share may
+    /// grow to at most a quarter of the free bytes.
     #[must_use]
     pub fn grow(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
@@ -127,7 +128,7 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-/// The refusal of a call for which the budget has no room.
+/// Builds the refusal that is sent when the budget has no room for a call.
 pub fn refusal() -> Refusal {
     Refusal::from(Unavailable::Overloaded { retry_after: RETRY_AFTER }).hint(
         "the memory of this node for requests and answers is used up: send less at once, or ask another node",

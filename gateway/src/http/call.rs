@@ -1,5 +1,5 @@
-//! A request as handlers see it: typed access to its path, query, headers and body, with a refusal for each
-//! invalid part.
+//! A request as handlers see it. Provides typed access to the path, query, headers and body, and returns a
+//! refusal if a part is invalid.
 
 use std::{
     borrow::Cow,
@@ -67,7 +67,7 @@ pub enum Consistency {
     Stale,
 }
 
-/// Query parameters that every read accepts; they are removed before a typed query is parsed.
+/// Query parameters common to all read requests. They are removed before a typed query is parsed.
 const SHARED: [&str; 1] = ["consistency"];
 
 impl Call {
@@ -117,7 +117,7 @@ impl Call {
         text::decode(&self.body).map_err(|error| json::no_text(&error))
     }
 
-    /// The condition on the current version that `If-Match` or `If-None-Match` sets.
+    /// Parses `If-Match` or `If-None-Match` into a condition on the current version.
     pub fn condition(&self) -> Result<Expect, Refusal> {
         match (self.text_header(headers::IF_MATCH)?, self.text_header(headers::IF_NONE_MATCH)?) {
             (None, None) => Ok(Expect::Any),
@@ -181,7 +181,7 @@ impl Call {
             .map_err(|error| Refusal::bad_request(format!("in the query: {}", json::with_suggestion(&error))))
     }
 
-    /// A query parameter that every read accepts.
+    /// Returns one of the query parameters common to all read requests.
     pub fn shared_parameter(&self, name: &str) -> Result<Option<String>, Refusal> {
         debug_assert!(SHARED.contains(&name), "the typed query would refuse `{name}`");
         let pairs: Vec<(String, String)> = orc_api::parse_query(&self.query).map_err(Refusal::bad_request)?;

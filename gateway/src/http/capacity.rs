@@ -1,5 +1,5 @@
-//! Refuses requests that add data while disk or memory is nearly full. The route table marks them `adds`.
-//! Requests that read, end or delete something are always accepted.
+//! While disk or memory is nearly full, the node refuses requests that add data. The route table marks these
+//! requests with `adds`. Requests that read, end or delete something are always accepted.
 
 use orc_api::codes;
 
@@ -18,7 +18,7 @@ impl Gateway {
         }
     }
 
-    /// Refuses while disk or memory is nearly full.
+    /// Returns a refusal if disk or memory is nearly full.
     pub fn has_room(&self) -> Result<(), Refusal> {
         let node = self.cluster.node();
         if let Some(memory) = self.memory().filter(Memory::is_over_limit) {

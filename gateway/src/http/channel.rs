@@ -1,5 +1,5 @@
-//! `GET /calls`: many concurrent calls over one WebSocket. Each is answered as the same HTTP request would
-//! be; answers that are ready together are written together.
+//! `GET /calls`: many concurrent calls over one WebSocket. Each call gets the same answer as the equivalent
+//! HTTP request. Answers that are ready together are written together.
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,8 +30,8 @@ use crate::{
 
 /// A client that accepts no data for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum number of calls beyond the limit that wait until their refusal is written. When it is reached,
-/// no further messages are read.
+/// The maximum number of unsent refusals for calls that exceeded the concurrency limit. At this maximum, the
+/// channel pauses reading.
 const REFUSALS_MAX: usize = 1_024;
 /// A channel without calls is closed after this time. Clients close their idle channels earlier.
 const IDLE_MAX: Duration = Duration::from_secs(120);

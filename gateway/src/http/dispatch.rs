@@ -1,4 +1,4 @@
-//! The way of a request from its arrival to its answer: routing, guard, body, handler, panics, common headers
+//! Takes a request through each stage of processing: routing, guard, body, handler, panics, common headers
 //! and metrics. Every request gets an answer, even if its handler panics.
 
 use std::{
@@ -42,8 +42,8 @@ pub struct Arrived {
     pub upgrade: Option<warp::ws::Ws>,
     /// The slot of the connection that the request arrived on.
     pub slot: Option<Arc<Slot>>,
-    /// Whether the limit of concurrent calls leaves room for this one. If not, the request is refused, and
-    /// its body is not read.
+    /// Whether this request is within the limit on concurrent calls. If not, the request is refused, and its
+    /// body is not read.
     pub admitted: bool,
     pub body: Body,
 }
@@ -185,7 +185,7 @@ fn refused(refusal: Refusal, path: String, request_id: String) -> Reply {
     reply.header(header::CACHE_CONTROL, "no-store").headers(own)
 }
 
-/// The client's request id if it is a plain word, else a new one.
+/// Returns the client's request id if it is a plain word. Otherwise, generates a new id.
 fn request_id(headers: &HeaderMap) -> String {
     let given = headers.get(headers::REQUEST_ID).and_then(|value| value.to_str().ok());
     let plain = |text: &&str| {

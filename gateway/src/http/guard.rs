@@ -1,7 +1,7 @@
-//! Protects a node from web pages that send requests through the browser of a user who can reach the node.
-//! Browsers let any page send requests, and only hide the answers from it. So the guard refuses writes and
-//! WebSockets unless the page is served by the node or its origin is listed. Programs other than browsers do
-//! not send the headers that the guard checks, so they are not affected.
+//! Protects a node from cross-site requests, which a web page sends through its visitor's browser. Browsers
+//! let any page send requests, and only prevent the page from reading the answers. The guard therefore
+//! accepts a page's write requests and WebSockets only if the node serves that page or the page's origin is
+//! listed. Other clients are unaffected, because only browsers send the headers that the guard checks.
 
 use std::{borrow::Cow, net::IpAddr};
 
@@ -28,11 +28,11 @@ impl Guard {
         Guard(browsers)
     }
 
-    /// Refuses a request that a web page may not make. If the request is the preflight request of a listed
-    /// page, returns the answer to it.
+    /// Refuses a request that a web page is not allowed to make. For a preflight request from a listed
+    /// origin, returns the preflight response.
     pub fn check(&self, route: &str, method: &Method, headers: &HeaderMap) -> Result<Option<Reply>, Refusal> {
         // The host name of a webhook is not checked, because webhooks may arrive through a tunnel with its
-        // own host name. Their signature is a better proof.
+        // own host name. A webhook's signature is stronger proof of its source.
         if route != paths::HOOK {
             self.check_host(headers)?;
         }
@@ -44,7 +44,7 @@ impl Guard {
         if only_reads || !is_of_another_site(headers) { Ok(None) } else { Err(foreign_page(headers)) }
     }
 
-    /// The origin of the page that made the request, if it is listed.
+    /// Returns the origin of the requesting page, if that origin is listed.
     pub fn listed(&self, headers: &HeaderMap) -> Option<&str> {
         if self.0.origins.is_empty() {
             return None;
@@ -53,7 +53,7 @@ impl Guard {
         self.0.origins.iter().find(|known| **known == *origin).map(String::as_str)
     }
 
-    /// Lets a listed page read the answer, and tells caches that answers differ by origin.
+    /// Lets a page from a listed origin read the answer, and tells caches that answers differ by origin.
     pub fn share(&self, page: Option<&str>, answer: &mut HeaderMap) {
         if self.0.origins.is_empty() {
             return;
@@ -71,7 +71,7 @@ impl Guard {
         let Some(names) = &self.0.hosts else { return Ok(()) };
         let Some(host) = value(headers, header::HOST.as_str()) else { return Ok(()) };
         let name = without_port(&host).to_ascii_lowercase();
-        // Names below `localhost` are safe, because browsers do not ask a DNS server for them.
+        // Subdomains of `localhost` are safe, because browsers do not ask a DNS server for them.
         let is_local = name == "localhost" || name.ends_with(".localhost") || name == DOCKER_HOST;
         if is_local || is_address(&name) || names.contains(&name) {
             return Ok(());
@@ -85,7 +85,8 @@ impl Guard {
     }
 }
 
-/// The answer to the preflight request of a listed page. `None` if the request is not a preflight request.
+/// Builds the response to a preflight request from a listed origin. Returns `None` for any other kind of
+/// request.
 fn preflight(method: &Method, headers: &HeaderMap) -> Option<Reply> {
     let wanted = value(headers, header::ACCESS_CONTROL_REQUEST_METHOD.as_str())?;
     if *method != Method::OPTIONS {
@@ -131,7 +132,7 @@ fn foreign_page(headers: &HeaderMap) -> Refusal {
 }
 
 /// The value of a header. An empty header counts as missing. Repeated headers are joined with commas, so the
-/// result differs from every valid value.
+/// result never matches a valid value.
 fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<Cow<'h, str>> {
     let mut values = headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
     let first = values.next()?;
@@ -262,7 +263,7 @@ mod tests {
             ("GET", "host: [::1]:7420 | upgrade: websocket | origin: http://[::1]:7420", "passes"),
             ("POST", "host: Orc.Example.com | origin: http://orc.example.com", "passes"),
             ("POST", "host: orc.example.com:80 | origin: http://orc.example.com", "passes"),
-            // A request to a node behind a proxy that ends TLS
+            // A request to a node behind a proxy that terminates TLS
             ("POST", "host: orc.example.com | origin: https://orc.example.com", "passes"),
             ("POST", "host: orc.example.com:443 | origin: https://orc.example.com", "passes"),
             ("POST", "host: orc.example.com:80 | origin: https://orc.example.com", "has a foreign page"),

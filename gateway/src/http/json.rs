@@ -11,7 +11,7 @@ use orc_workflow::{
     text::{self, NotText},
 };
 
-/// Levels of nesting in a body.
+/// The maximum nesting depth of a body.
 pub const DEPTH_MAX: usize = 64;
 
 pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
@@ -100,7 +100,7 @@ fn pointer_of<T: DeserializeOwned>(body: &[u8]) -> String {
     pointer
 }
 
-/// The position at which a body exceeds the nesting limit. `None` if it does not. The whole text is searched,
+/// Returns the position at which a body exceeds the nesting limit, if any. The whole text is searched,
 /// because the parser does not look into embedded raw JSON.
 fn too_deep(body: &[u8]) -> Option<(usize, usize)> {
     let (mut depth, mut in_text, mut escaped) = (0usize, false, false);
@@ -124,7 +124,7 @@ pub fn nests_too_deep(text: &[u8]) -> bool {
     too_deep(text).is_some()
 }
 
-/// Line and column, counted from 1, of a byte offset in a text.
+/// Converts a byte offset to a line and a column, both counted from 1.
 pub fn line_and_column(text: &[u8], place: usize) -> (usize, usize) {
     let before = &text[..place.min(text.len())];
     let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;

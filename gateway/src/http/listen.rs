@@ -37,10 +37,10 @@ pub struct ConnectionLimits {
     pub total_max: usize,
     /// The maximum number of open connections from one address. If it is `None`, only `total_max` applies.
     pub per_peer_max: Option<usize>,
-    /// The maximum time until the headers of a request have arrived. It includes the pause after the previous
-    /// request on the connection.
+    /// The time limit for receiving a request's headers. It includes the pause after the previous request on
+    /// the connection.
     pub header_timeout: Duration,
-    /// How long a client may accept no data while an answer is written.
+    /// How long a client may stall while an answer is being written.
     pub write_timeout: Duration,
 }
 
@@ -51,7 +51,7 @@ impl Default for ConnectionLimits {
     }
 }
 
-/// A connection's place within the limits, freed when the last reference is dropped.
+/// Counts a connection against the limits until the last reference to the slot is dropped.
 pub struct Slot {
     _permit: OwnedSemaphorePermit,
     peer: IpAddr,
@@ -166,7 +166,7 @@ fn follow_target<B>(request: &mut Request<B>) {
     }
 }
 
-/// The answer to a connection beyond the limits.
+/// The response sent when a new connection would exceed the limits.
 const TOO_MANY_CONNECTIONS: &str = concat!(
     "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/problem+json\r\nretry-after: 1\r\n",
     "connection: close\r\ncontent-length: 156\r\n\r\n",

@@ -1,4 +1,5 @@
-//! The machinery below the handlers: connections, limits, routing, requests, answers, streams, lists.
+//! The HTTP infrastructure that handlers build on: connections, limits, routing, requests, answers, streams
+//! and lists.
 
 pub mod access;
 pub mod body;

@@ -1,4 +1,4 @@
-//! Limits, cursors and pages of lists. A cursor is the key of the last row of the previous page.
+//! Pagination of lists. A cursor is the key of the last row of the previous page.
 
 use std::str::FromStr;
 
@@ -32,7 +32,8 @@ pub fn page<T, V, K: ToString>(rows: &[T], next: Option<K>, show: impl Fn(&T) ->
     Page { items, next_cursor, total: None, total_is_exact: None }
 }
 
-/// The first items whose sizes fit into one page. At least one is returned, so that a reader makes progress.
+/// Takes as many items as fit into the byte limit of a page. At least one item is returned, so that a reader
+/// makes progress.
 pub fn within_bytes<T>(items: impl Iterator<Item = T>, size: impl Fn(&T) -> usize) -> Vec<T> {
     let mut bytes = 0;
     let fits = |item: &T| {

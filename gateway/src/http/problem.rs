@@ -92,7 +92,7 @@ impl Refusal {
         self
     }
 
-    /// Overrides the status that belongs to the code.
+    /// Overrides the default HTTP status of the error code.
     pub fn status(mut self, status: u16) -> Self {
         self.0.problem.status = status;
         self

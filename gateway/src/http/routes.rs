@@ -1,4 +1,4 @@
-//! The route table of the HTTP API: each path with its methods and handlers. The answers 404 and 405 are
+//! The route table of the HTTP API: each path with its methods and handlers. The 404 and 405 responses are
 //! derived from this table.
 
 use std::{future::Future, pin::Pin, sync::Arc};
@@ -22,7 +22,7 @@ use crate::{
 
 pub type Handler = fn(Arc<Gateway>, Call) -> Pin<Box<dyn Future<Output = Answered> + Send>>;
 
-/// A method of a path.
+/// The handler for one HTTP method on a path.
 pub struct Endpoint {
     method: Method,
     pub handler: Handler,
@@ -40,14 +40,14 @@ pub struct Route {
 pub const RUN_STEPS: &str = "/api/v1/runs/{id}/steps";
 /// `GET` one version of a state key.
 pub const STATE_VERSION: &str = "/api/v1/state/keys/{key}/versions/{version}";
-/// `GET` name, version and cluster of this node.
+/// `GET` the name, version and cluster of this node.
 pub const INFO: &str = "/api/v1/info";
 
 /// `GET` the manual.
 const DOCS: &str = "/docs/";
 /// `GET` a page of the manual.
 const DOCS_PAGE: &str = "/docs/{*page}";
-/// `GET` the explanation of an error, whose `type` is this path.
+/// `GET` the explanation of an error. The error's `type` field contains this path.
 const DOCS_PROBLEM: &str = "/docs/problems/{code}";
 
 macro_rules! routes {
@@ -208,8 +208,9 @@ impl Found {
 /// Finds routes by path.
 pub struct Router {
     all: matchit::Router<&'static Route>,
-    /// Only the routes with placeholders. They are tried if the first match does not support the method,
-    /// because a name can equal a word of another route: a workflow may be named `validate`.
+    /// The routes that have placeholders. They are tried if the first match does not support the method. This
+    /// is needed because a name can equal a fixed segment of another route. For example, a workflow may be
+    /// named `validate`.
     named: matchit::Router<&'static Route>,
 }
 

@@ -1,5 +1,5 @@
-//! Parses the parameters of lists of runs and tasks into a search, and renders its result as a page. A cursor
-//! contains the order, a hash of the filters, and the last row.
+//! Builds a search from the query parameters of a run list or task list, and renders the result as a page. A
+//! cursor contains the order, a hash of the filters, and the last row.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -271,7 +271,7 @@ fn labels(text: Option<&str>) -> Result<Vec<Vec<Facet>>, Refusal> {
     Ok(lists)
 }
 
-/// Parses a time, or a duration before now.
+/// Parses an absolute time, or a duration that is subtracted from `now`.
 fn moment(name: &str, text: &str, now: Timestamp) -> Result<Timestamp, Refusal> {
     if let Ok(at) = text.parse::<orc_api::Timestamp>() {
         return Ok(Timestamp(at.0));

@@ -1,4 +1,4 @@
-//! The rows that lists can search, runs and tasks: their fields, searchable texts and keys.
+//! Makes runs and tasks searchable by defining their fields, searchable texts and keys.
 
 use std::{fmt::Display, str::FromStr};
 
@@ -9,9 +9,9 @@ use orc_workflow::definition::TITLE_LABEL;
 
 pub trait Searched: Listed + Send + Sync + 'static {
     type Key: FromStr + Display + Clone + Ord + Send + 'static;
-    /// Names of the fields in a list, for the parameter `fields`.
+    /// The field names that the `fields` parameter accepts.
     const FIELDS: &'static [&'static str];
-    /// The lowest key of rows created at this time.
+    /// Returns the lowest possible key for a row created at the given time.
     fn key_at(at: Timestamp) -> Self::Key;
     /// The facet for a value of the `workflow` or `action` filter.
     fn counted(word: &str) -> Facet;

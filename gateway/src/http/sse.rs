@@ -26,8 +26,8 @@ pub fn event(text: &mut String, event: &orc_api::Event) {
     let _ = write!(text, "id: {}\ndata: {data}\n\n", event.seq);
 }
 
-/// Renders a page of log lines. The id of the page is the position in the logs of all nodes, so a client can
-/// resume on any node.
+/// Renders a page of log lines. The page's id records a position in each node's log, so a client can resume
+/// on any node.
 pub fn log_page(page: &orc_api::LogPage) -> String {
     let data = serde_json::to_string(page).expect("a page has string keys, so it serializes");
     format!("id: {}\ndata: {data}\n\n", page.next)

@@ -36,7 +36,7 @@ pub async fn answer(socket: &TcpListener, header_timeout: Duration) -> Infallibl
             .header_read_timeout(header_timeout)
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service_fn(respond));
-        // An error of a connection is ignored, because it concerns only the client of this connection.
+        // A connection error is ignored, because it affects only that connection's client.
         connections.spawn(async move { connection.await.is_ok() });
     }
 }

@@ -1,5 +1,6 @@
-//! The buffer between a stream and its reader. It is limited in events and bytes, and by a budget that all
-//! streams share. Writers reserve room before they render; a reader that stalls is disconnected.
+//! The buffer between a stream and its reader. Each buffer has an event limit and a byte limit, and all
+//! streams share a memory budget. Writers reserve room before they render; a reader that stalls is
+//! disconnected.
 
 use std::{
     sync::Arc,
@@ -25,7 +26,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of bytes passed to the connection at a time. Because the slices are small, a slow
 /// reader shows progress and is not mistaken for a stalled one.
 const SLICE: usize = 64 << 10;
-/// Pause between checks whether other streams have released shared memory.
+/// How often to check whether other streams have released shared memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Why nothing more can be sent.
@@ -40,7 +41,7 @@ pub enum StreamEnd {
 struct Waiting {
     events: usize,
     bytes: usize,
-    /// When the reader last accepted data. If the buffer was empty, the time at which new data arrived.
+    /// When the reader last accepted data. This time is also reset when data arrives in an empty buffer.
     moved: Instant,
 }
 
@@ -148,8 +149,8 @@ impl StreamWriter {
         if is_empty { self.try_reserve(bytes, 1) } else { None }
     }
 
-    /// Waits until [`StreamWriter::try_reserve`] succeeds. Returns `None` if there is still no room at the
-    /// time `until`.
+    /// Waits until [`StreamWriter::try_reserve`] succeeds. Returns `None` if there is still no room by the
+    /// deadline `until`.
     pub async fn room(
         &self,
         bytes: usize,
@@ -188,7 +189,7 @@ impl StreamWriter {
     /// Sends a piece in the room reserved for it.
     pub fn send(&self, room: Reservation, text: String) -> Result<(), StreamEnd> {
         let piece = Bytes::from_owner(Piece { text, _room: room });
-        // The channel has a place for each event of the buffer, so it is never full.
+        // The channel's capacity covers the buffer's event limit, so the channel is never full.
         self.pieces.try_send(piece).map_err(|_| StreamEnd::Gone)
     }
 
@@ -286,7 +287,7 @@ mod tests {
         assert_eq!(sent(&writer, 5 << 20, 1), Some(Ok(())));
         let began = Instant::now();
         let slow = async {
-            // Twice the time after which a stalled reader is disconnected.
+            // Keep going for twice the stall timeout.
             while began.elapsed() < 2 * patience {
                 sleep(patience / 10).await;
                 assert_eq!(taken(&mut inlet).await, SLICE);

@@ -96,8 +96,8 @@ impl Gateway {
         Ok(LogRequest { log, wanted, cursor })
     }
 
-    /// Parses a request for the log of a task. A step's task is deleted when it ends, so it is looked up
-    /// through its run.
+    /// Parses a request for the log of a task. The task of a step is looked up through its run, because such
+    /// a task is deleted as soon as it ends.
     pub async fn log_of_task(&self, call: &Call) -> Result<LogRequest, Refusal> {
         let id = call.task_id()?;
         let query: LogsQuery = call.query()?;

@@ -57,7 +57,8 @@ fn refuse_pages(call: &Call) -> Result<(), Refusal> {
 
 fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
     let LogRequest { log, mut wanted, mut cursor } = request;
-    // `Last-Event-ID` takes precedence over the query, as it is newer when a client reconnects.
+    // `Last-Event-ID` takes precedence over the query, because the header is more recent when a client
+    // reconnects.
     if let Some(last) = call.text_header(headers::LAST_EVENT_ID)?.filter(|last| !last.is_empty()) {
         let wrong = |()| Refusal::bad_request("Last-Event-ID must be the id of an event of this stream");
         cursor = last.parse().map_err(wrong)?;
@@ -141,7 +142,7 @@ impl Follower {
 
     /// Sends all lines stored so far. If the log has ended, the last page says so.
     async fn catch_up(&mut self, ended: bool) -> Result<(), StreamEnd> {
-        // Pending requests are dropped, as their lines are read here.
+        // Pending requests are dropped, because this function reads the same lines itself.
         (self.answers, self.asked) = (FuturesUnordered::new(), BTreeSet::new());
         loop {
             let (gateway, owners) = (&self.gateway, &self.log.owners);
@@ -190,7 +191,7 @@ impl Follower {
         self.show(gathered, missing, false).await
     }
 
-    /// Sends a page, unless it contains nothing new for the reader.
+    /// Sends a page if it contains anything new for the reader.
     async fn show(
         &mut self,
         mut gathered: Gathered,

@@ -130,7 +130,7 @@ fn text_of(events: &[Event<'_>]) -> String {
     text.collect()
 }
 
-/// Derives the link anchor of a heading or row in the way that code hosting sites do.
+/// Derives the link anchor of a heading or row using the same rules as code-hosting sites.
 fn anchor(text: &str) -> String {
     let letters = text.chars().filter_map(|letter| match letter {
         ' ' | '_' | '-' => Some('-'),

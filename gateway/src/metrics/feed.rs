@@ -1,5 +1,5 @@
-//! Counts the events that this node applies. Counting never delays writes. If it falls behind, it skips log
-//! entries and records how many it skipped.
+//! Counts the events that this node applies. Counting never delays writes. If the counting task falls behind,
+//! it skips log entries and records how many it skipped.
 
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
-//! Limits the number of values of user-defined labels, such as action names. Each value creates time series
-//! that are never removed.
+//! Limits how many distinct values a user-defined label, such as the action name, can have. Each value
+//! creates time series that are never removed.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
 
-/// The label of all values beyond the limit.
+/// The label value that replaces all values beyond the limit.
 const OTHER: &str = "other";
 /// The maximum number of distinct values per label. A histogram has about 15 time series for each value.
 const VALUES_MAX: usize = 100;

@@ -137,7 +137,7 @@ impl Metrics {
         self.replies.with_label_values(&[component]).observe(took.as_secs_f64());
     }
 
-    /// Counts changes of the leader that this node sees.
+    /// Counts the leader changes that this node observes.
     pub async fn follow_leadership(self: Arc<Self>, mut leadership: watch::Receiver<Leadership>) {
         let mut known = None;
         loop {

@@ -14,7 +14,7 @@ use crate::{metrics::counters::EventCounters, replica::Cluster};
 /// tasks are counted but not timed.
 const TRACKED_MAX: usize = 50_000;
 
-/// Access to the stored state, for runs and tasks that started before tracking did.
+/// Access to the stored state, for runs and tasks that started before tracking began.
 pub(super) trait Rows {
     fn definition(&self, id: &DefinitionId) -> Option<Arc<Definition>>;
     fn run(&self, id: &RunId) -> Option<Arc<Run>>;
@@ -46,7 +46,7 @@ pub(super) struct Tracker {
 pub(super) struct TrackedRun {
     definition: Option<Arc<Definition>>,
     block: BlockIx,
-    /// Whether the run is counted in the metrics. `foreach` items and handlers are not, because they are
+    /// Whether the run is counted in the metrics. `foreach` items and handlers are excluded, because they are
     /// parts of another run.
     pub(super) counts: bool,
     pub(super) started: Option<Timestamp>,
@@ -207,8 +207,8 @@ impl Tracker {
         self.runs.remove(&id).or_else(|| Some(TrackedRun::of(&*rows.run(&id)?, rows)))
     }
 
-    /// Records that a step is no longer pending. `work` is true once the step has started, which queues its
-    /// task if it has one.
+    /// Records that a step is no longer pending. `work` is true once the step has started. Starting a step
+    /// queues its task, if it has one.
     pub(super) fn step_began(
         &mut self,
         run: RunId,

@@ -1,4 +1,5 @@
-//! Counts runs, tasks and slots. Counting blocks the node from applying log entries, so the result is cached.
+//! Takes a census of runs, tasks and slots. The node cannot apply log entries during a census, so the result
+//! is cached.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -55,7 +56,7 @@ impl CensusCache {
 /// The number of queued tasks by action and priority. Tasks of paused runs are not counted.
 pub type Queued = BTreeMap<(ActionName, Priority), u64>;
 
-/// Counts of the whole cluster at one log index.
+/// Cluster-wide totals at one log index.
 #[derive(Debug, Default)]
 pub struct Census {
     pub counts: Counts,
@@ -63,7 +64,7 @@ pub struct Census {
     pub tasks_running: Vec<TaskId>,
     /// Some of the runs that count against `maxConcurrentWorkflows`.
     pub executing_runs: Vec<RunId>,
-    /// Actions whose tasks are not assigned.
+    /// The actions for which task assignment is paused.
     pub paused_actions: Arc<BTreeSet<ActionName>>,
     /// The runs and tasks that were reported as deadlocked.
     pub stuck: Arc<BTreeSet<Text>>,
@@ -94,7 +95,7 @@ impl Census {
         }
     }
 
-    /// The number of tasks that run on a component.
+    /// The number of tasks currently running on a component.
     pub fn running_on(&self, component: &ComponentId) -> u32 {
         self.running_on.get(component).copied().unwrap_or(0)
     }
@@ -124,7 +125,7 @@ fn queued(state: &State) -> Queued {
 }
 
 impl Cluster {
-    /// Counts of runs, tasks and slots, renewed at most ten times a second.
+    /// Returns the number of runs, tasks and slots. The result is refreshed at most ten times a second.
     pub async fn census(&self) -> Result<Arc<Census>, ReadError> {
         let reader = self.reader().clone();
         self.census_cache.get(async move { reader.inspect(Census::of).await }).await
@@ -156,7 +157,7 @@ mod tests {
                 Ok(Census::default())
             }
         };
-        // This caller starts the count, and is then never polled again.
+        // The first caller triggers the census, and its future is never polled again.
         let mut idle = Box::pin(census_cache.get(count()));
         assert!((&mut idle).now_or_never().is_none());
         let results =
@@ -164,7 +165,7 @@ mod tests {
         let results = results.expect("the other callers receive the count");
         let first = results[0].as_ref().expect("a count");
         let same = results.iter().flatten().filter(|census| Arc::ptr_eq(census, first)).count();
-        // Callers that arrive more than 100 ms later get a new count.
+        // Callers that arrive more than 100 ms later get a new census.
         assert!(
             same > 1 && counts.load(Ordering::Relaxed) < 100,
             "{same} callers received the first of {counts:?}"

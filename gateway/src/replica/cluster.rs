@@ -58,8 +58,8 @@ impl Cluster {
         self.applied.borrow().map_or(0, |id| id.index)
     }
 
-    /// No row that has been read so far is newer than this log index. [`Cluster::applied`] can be lower,
-    /// because it is updated after the rows.
+    /// An upper bound on the log index of every row read so far. [`Cluster::applied`] can be lower, because
+    /// it is updated after the rows.
     pub fn newest(&self) -> u64 {
         self.reader().newest()
     }
@@ -74,7 +74,7 @@ impl Cluster {
         self.replica.now()
     }
 
-    /// Waits until reads on this node include every write acknowledged before the call.
+    /// Waits until this node's state includes every write acknowledged before the call.
     pub async fn read_barrier(&self) -> Result<(), Unavailable> {
         self.replica.read_barrier().await.map(|_| ())
     }
@@ -122,7 +122,7 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// Counts of waiting and running tasks for each action.
+    /// The number of waiting and running tasks for each action.
     pub async fn backlog(&self) -> Result<BTreeMap<ActionName, ActionBacklog>, ReadError> {
         self.reader().inspect(State::backlog).await
     }
@@ -187,7 +187,7 @@ impl Cluster {
         self.reader().key(key)
     }
 
-    /// State keys in order, beginning after `after`.
+    /// Lists the state keys in order, beginning after `after`.
     pub fn keys(
         &self,
         prefix: &str,
@@ -350,8 +350,8 @@ impl Cluster {
         self.reader().snapshots()
     }
 
-    /// Returns up to `limit` keys that have a value. `number` selects a snapshot, and `None` the current
-    /// state.
+    /// Returns up to `limit` keys that have a value. The keys come from the snapshot `number`, or from the
+    /// current state if `number` is `None`.
     pub async fn keys_at(
         &self,
         number: Option<u64>,
@@ -399,7 +399,7 @@ impl Cluster {
         self.reader().dead_message(id)
     }
 
-    /// Up to `limit` messages in the dead-letter list older than `before`, newest first.
+    /// Returns up to `limit` dead letters that are older than `before`, newest first.
     pub fn dead_messages(
         &self,
         before: Option<MessageId>,
@@ -473,8 +473,8 @@ impl Cluster {
         self.find_foreach_items((run, step_index, number)).await
     }
 
-    /// Builds the commands that delete ended runs with their child runs and items. The commands must be
-    /// proposed in order. They delete children before parents, so an interrupted deletion can be repeated.
+    /// Builds the commands that delete ended runs, along with their child runs and items. The commands must
+    /// be proposed in order. They delete children before parents, so an interrupted deletion can be repeated.
     pub async fn deletion(&self, runs: &[RunId]) -> Result<Vec<DeleteEnded>, ReadError> {
         let (mut to_delete, mut open) = (Vec::new(), runs.to_vec());
         while let Some(id) = open.pop() {

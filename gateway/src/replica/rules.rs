@@ -1,6 +1,6 @@
 //! Upgrades the rules version of a cluster. Every member must first confirm that it supports the newer rules.
 //! A command then raises the version. If a member is too old to understand the request, it counts as not
-//! supporting them.
+//! supporting the newer rules.
 
 use std::{collections::BTreeSet, time::Duration};
 

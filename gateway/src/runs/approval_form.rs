@@ -15,7 +15,7 @@ const ERRORS_MAX: usize = 20;
 pub fn check(request: &Json, data: Option<&Raw>) -> Result<(), Refusal> {
     let request: Value = serde_json::from_str(request.as_str()).unwrap_or_default();
     let Some(form) = request.get("form") else { return Ok(()) };
-    // Users write the forms, so patterns use a regex engine that matches in linear time.
+    // Forms come from users, so patterns are matched by a linear-time regex engine.
     let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
     let Ok(validator) = options.build(form) else { return Ok(()) };
     let data = data.map_or(Ok(Value::Null), |data| serde_json::from_str(data.get()));

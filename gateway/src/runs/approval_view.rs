@@ -7,8 +7,8 @@ use orc_domain::{BadId, Definition, Run, RunId, StepIx, StepKind, StepStatus, Ta
 
 use crate::render::{raw, time};
 
-/// The id of an approval. Its text form consists of `appr_`, the 26 characters of the run's id, and the
-/// step's index, like the id of a step's task.
+/// The id of an approval. Its text form resembles the id of a step's task: `appr_`, followed by the 26
+/// characters of the run's id and the step's index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ApprovalId(pub RunId, pub StepIx);
 

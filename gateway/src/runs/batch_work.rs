@@ -76,7 +76,7 @@ impl Batches {
         self.0.lock().iter().find(|batch| batch.id == id).cloned()
     }
 
-    /// The batch that an earlier call with the same idempotency key started.
+    /// Finds the batch started by an earlier call with the same idempotency key.
     pub fn started_by(&self, idempotency: &Idempotency) -> Option<Result<Arc<Batch>, Refusal>> {
         let batches = self.0.lock();
         let same = |batch: &&Arc<Batch>| batch.wanted.idempotency.is_some_and(|of| of.key == idempotency.key);
@@ -237,8 +237,8 @@ impl Gateway {
         let refused = |refusal: Refusal| CommandError::Refused(refusal.detail().to_owned());
         self.has_room().map_err(refused)?;
         let (create, definition) = self.plan_retry(run, true).await.map_err(refused)?;
-        // All attempts use the same idempotency key, so the run is retried only once. If the caller sent a
-        // key, this key is derived from it, so repeating the call on another node is safe, too.
+        // All attempts use the same idempotency key, so the run is retried only once. The key is derived from
+        // the caller's key, if there is one. This makes it safe to repeat the call on another node, too.
         let key = match &batch.wanted.idempotency {
             Some(call) => combined_key(&call.key, run),
             None => IdempotencyKey(create.id.0.into_bytes()),

@@ -1,4 +1,4 @@
-//! Explains in sentences why a run or task waits, or how it ended.
+//! Explains in plain sentences why a run or task is waiting, or how it ended.
 
 use orc_api::{
     AttemptView, ErrorBody, Explanation, ItemView, RunView, StepStatus, StepView, TaskView, WaitingFor,

@@ -196,8 +196,8 @@ impl Gateway {
         Ok(Reply::json(&changed).rev(accepted.rev).replayed(accepted.replayed))
     }
 
-    /// Waits until the run has ended. If the deadline passes or this node stops first, returns the run as it
-    /// is.
+    /// Waits until the run has ended. If the deadline passes or this node stops first, returns the run in its
+    /// current state.
     pub async fn wait_for_run(&self, call: &Call, id: RunId, deadline: Instant) -> Result<RunView, Refusal> {
         let mut draining = std::pin::pin!(self.draining());
         loop {

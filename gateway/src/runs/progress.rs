@@ -28,7 +28,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Collects the results of `run` that a new run can reuse if it begins at `start`.
+    /// Collects the reusable results of `run` for a new run that begins at `start`.
     ///
     /// # Errors
     /// Fails if the results cannot be read or do not fit into a log entry.

@@ -113,8 +113,8 @@ pub fn carried(run: &Run, start: &Start) -> Vec<(StepIx, Step)> {
     kept.map(|(step_index, step)| (step_index, step.clone())).collect()
 }
 
-/// Returns the steps of a retry that must not use cached outputs. This applies to compensated steps and the
-/// steps after them. It also applies to steps that an earlier rerun left unfinished.
+/// Returns the steps that must bypass the output cache in a retry. These are the compensated steps, the steps
+/// after them, and any steps that an earlier rerun left unfinished.
 pub fn uncached_steps(run: &Run, steps: &[StepDef], carried: &[(StepIx, Step)]) -> Vec<(StepIx, Step)> {
     let undone = (0..)
         .zip(steps)

@@ -29,8 +29,8 @@ use orc_workflow::definition::{Compiled, DefinitionErrors};
 /// The maximum length of a `dedupe` value or a group name.
 const KEY_BYTES_MAX: usize = 256;
 
-/// Starts a run of the definition in the body, or of a stored workflow. With `wait`, it answers when the run
-/// has ended.
+/// Starts a run of the definition in the body, or of a stored workflow. With `wait`, the handler answers when
+/// the run has ended.
 pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: StartQuery = call.query()?;
     let body: StartRun = call.json()?;
@@ -131,8 +131,8 @@ fn manual_trigger(given: &Raw) -> Result<Json, Refusal> {
     let Ok(Value::Object(mut trigger)) = serde_json::from_str(given.get()) else {
         return Err(Refusal::invalid("/trigger", "`trigger` must be an object, such as {\"body\": {}}"));
     };
-    // Callers may not set `chain`. It lists the workflows that led to this run and is used to stop endless
-    // loops.
+    // Callers may not set `chain`. That field lists the workflows that led to this run, so that endless loops
+    // can be stopped.
     trigger.remove("chain");
     trigger.insert("type".to_owned(), Value::from("manual"));
     Ok(Json::from(Value::Object(trigger).to_string()))
@@ -156,7 +156,7 @@ pub fn schedule_group(
     group(definition, inputs, &Origin { trigger, ..Origin::default() })
 }
 
-/// Builds a concurrency group with the caller's name for it and the workflow's limit.
+/// Builds a concurrency group from the name that the caller chose and the workflow's limit.
 fn named_group(definition: &Definition, name: Text) -> Result<Group, Refusal> {
     let Some(concurrency) = &definition.concurrency else {
         let refusal = Refusal::invalid("/concurrencyKey", "the workflow has no `concurrency`, so no groups");

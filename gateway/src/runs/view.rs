@@ -127,7 +127,7 @@ impl RunDetails<'_> {
         Some(view)
     }
 
-    /// If a step has a task, it shows the task's status. A `parallel` step counts as running while its
+    /// A step with a task is shown with the task's status. A `parallel` step counts as running while its
     /// children run.
     fn step_status(
         &self,
@@ -190,7 +190,7 @@ pub fn summary(run: &Run, now: Timestamp) -> RunSummary {
     }
 }
 
-/// The title that the workflow's `title` expression made for this run.
+/// The title that the workflow's `title` expression produced for this run.
 fn title(run: &Run) -> Option<String> {
     run.labels.get(TITLE_LABEL).map(ToString::to_string)
 }

@@ -1,5 +1,5 @@
-//! Wakes the calls that wait for the end of a run or task. Events wake them, without polling; they then read
-//! the state again.
+//! Wakes API calls that are waiting for a run or task to end. The calls do not poll. Instead, an event wakes
+//! each call, which then reads the state again.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,7 +19,7 @@ pub enum Subject {
 /// Dropping a sender wakes all receivers that wait for its subject.
 type Waiting = BTreeMap<Subject, watch::Sender<()>>;
 
-/// The waiting calls of this node.
+/// The API calls that are waiting on this node.
 #[derive(Default)]
 pub struct Waiters(Arc<Mutex<Waiting>>);
 
@@ -39,7 +39,7 @@ impl Waiters {
     }
 
     fn wake(&self, subject: Subject) {
-        // Thousands of calls may wait, so they are woken after the lock is released.
+        // Thousands of calls may be waiting, so they are woken after the lock is released.
         let waiting = self.0.lock().remove(&subject);
         drop(waiting);
     }
@@ -49,7 +49,7 @@ impl Waiters {
         drop(waiting);
     }
 
-    /// Wakes the calls that wait for the run or task that ended with this event.
+    /// If the event ends a run or task, wakes the calls that are waiting for that run or task.
     pub fn notify(&self, event: &Event) {
         if let Some(run) = event.ended_run() {
             self.wake(Subject::Run(run));

@@ -14,7 +14,7 @@ use crate::{render::time, replica::Census, runs::family_view::step_id};
 pub struct WaitContext {
     /// All registered components.
     pub components: Vec<Arc<Component>>,
-    /// Counts of runs and tasks.
+    /// The number of runs and tasks.
     pub census: Arc<Census>,
     /// The cluster's limits.
     pub config: Arc<ClusterConfig>,
@@ -102,7 +102,7 @@ impl WaitContext {
         WaitingFor { on, ..reason("slot", format!("every component that offers `{action}` is busy")) }
     }
 
-    /// Whether a task waits because no connected worker can take it.
+    /// Whether a task is waiting because no connected worker can take it.
     pub fn lacks_worker(&self, task: &Task) -> bool {
         self.of_task(task).is_some_and(|waiting| ["component", "labels"].contains(&waiting.reason.as_str()))
     }
@@ -147,7 +147,7 @@ impl WaitContext {
         self.of_whole(run)
     }
 
-    /// Explains why a run is waiting. Waiting steps are not reported while another step is running.
+    /// Explains why a run is waiting. Waiting steps are reported only if no step is running.
     pub fn of_run(&self, run: &Run, steps: &[Option<WaitingFor>], working: bool) -> Option<WaitingFor> {
         if run.status.is_terminal() {
             return None;

@@ -9,7 +9,8 @@ use warp::http::Uri;
 pub struct Browsers {
     /// Origins whose pages have the same access as any other client.
     pub origins: Vec<String>,
-    /// Host names accepted besides IP addresses and `localhost`. `None` accepts every name.
+    /// The host names that are accepted in addition to IP addresses and `localhost`. `None` accepts every
+    /// name.
     pub hosts: Option<Vec<String>>,
 }
 

@@ -1,4 +1,4 @@
-//! Converts the cluster configuration from and to JSON, with the setting names of the public API. Used by
+//! Converts the cluster configuration to and from JSON, using the setting names of the public API. Used by
 //! `GET/PUT /cluster/config` and by configuration files.
 
 use std::time::Duration;
@@ -68,7 +68,7 @@ pub fn switched_off(config: &ClusterConfig) -> Vec<String> {
     SETTINGS.iter().filter(is_off).map(Setting::path).collect()
 }
 
-/// Applies the settings in `changes`, a JSON object, to `base`. Reports all errors, not only the first.
+/// Applies the settings from the JSON object `changes` to `base`. Reports all errors, not only the first.
 ///
 /// A disabled switch overrides a conflicting number. For example, `enableVersioning: false` keeps one version
 /// regardless of `maxVersions`.

@@ -29,9 +29,9 @@ pub(super) struct Finder {
     plain: AhoCorasick,
     /// Matches the same values in a [`DecodedText`]. Escapes in the values are decoded, too.
     unquoted: AhoCorasick,
-    /// Whether a value contains a space, which URLs may encode as `+`.
+    /// Whether any secret value contains a space, which URLs may encode as `+`.
     has_space: bool,
-    /// Values that JSON may contain as a number, without quotes.
+    /// The secret values that could appear in JSON as unquoted numbers.
     numbers: Vec<String>,
 }
 
@@ -120,8 +120,8 @@ impl Finder {
             let unquoted = DecodedText::of(text);
             if self.unquoted.is_match(&unquoted.bytes) {
                 let places = self.unquoted.find_overlapping_iter(&unquoted.bytes);
-                // Unescaped parts have been searched above. Matching them again in decoded form could redact
-                // text that only resembles a secret.
+                // Parts without escapes were already searched above. Matching them again in decoded form
+                // could redact text that only resembles a secret.
                 found.extend(places.filter_map(|place| unquoted.place(text, place.range())));
             }
         }
@@ -391,7 +391,7 @@ mod tests {
         ] {
             assert_eq!(finder.redact(text), None, "{text}");
         }
-        // With URL escapes decoded, this value ends within a character.
+        // With URL escapes decoded, this value ends in the middle of a character.
         assert_eq!(super::tests::finder(&["bcd%E4"]).redact("a%62cd䀀e").as_deref(), Some("a***e"));
         assert!(Finder::new(["abc"].into_iter()).is_none(), "it is too short");
     }

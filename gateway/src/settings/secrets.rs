@@ -9,15 +9,15 @@ use orc_workflow::text;
 
 /// Prefix of the environment variables that hold secrets.
 const PREFIX: &str = "ORC_SECRET_";
-/// The minimum length, in bytes, at which a single line of a multi-line secret is redacted. Lines are matched
+/// Each line of a multi-line secret is redacted if it has at least this many bytes. Lines are matched
 /// separately because logs arrive line by line.
 const REDACTED_LINE_MIN: usize = 8;
 
 #[derive(Clone, Default)]
 pub struct Secrets {
     values: BTreeMap<String, String>,
-    /// Finds only whole values, and is used for task results. Later steps depend on these results, and single
-    /// lines of a secret, such as those of a certificate, are often not confidential.
+    /// Finds only whole values. Used for task results, which later steps depend on. Individual lines of a
+    /// secret, such as a certificate, are often not confidential.
     whole: Option<Finder>,
     /// Finds whole values and each of their lines. Used for logs.
     lines: Option<Finder>,

@@ -123,7 +123,7 @@ pub async fn restore(gateway: Arc<Gateway>, call: Call) -> Answered {
     let Answer::Keys(versions) = &accepted.answer else { return Err(unexpected(&accepted.answer)) };
     let made = versions.first().copied().unwrap_or_default();
     gateway.cluster.wait_applied(accepted.rev).await?;
-    // Later writes may already have pushed the new version out of the history.
+    // Later updates may already have pushed the new version out of the history.
     let written = gateway.stored_version(&key, made).await.ok();
     let value = render::raw(written.as_ref().and_then(|written| written.value.as_ref()).unwrap_or(&value));
     let shown =
@@ -171,7 +171,7 @@ pub async fn export(gateway: Arc<Gateway>, call: Call) -> Answered {
         let given_up = Arc::new(AtomicBool::new(false));
         let gives_up = given_up.clone();
         let written = gateway.cluster.each_key(number, wanted, move |row| {
-            // A stalled reader is disconnected, as it would keep a view of the database open.
+            // A stalled reader is disconnected, because it would otherwise keep a view of the database open.
             let send = |piece: &mut BytesMut| {
                 let sent =
                     runtime.block_on(lines.send_timeout(Ok(piece.split().freeze()), STALL_TIMEOUT)).is_ok();

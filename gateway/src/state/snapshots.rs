@@ -44,7 +44,8 @@ pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(shown.created(&location).rev(accepted.rev).replayed(accepted.replayed))
 }
 
-/// Warns at 90 % of the limit. At the limit no snapshot can be created, not even by a workflow step.
+/// Warns when the number of snapshots reaches 90 % of the limit. At the limit, even workflow steps can no
+/// longer create snapshots.
 fn limit_warnings(all: &[Arc<Snapshot>], limit: u32) -> Vec<String> {
     let (kept, limit) = (all.iter().filter(|snapshot| snapshot.is_kept()).count(), limit as usize);
     let warning = || {

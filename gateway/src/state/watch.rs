@@ -13,7 +13,8 @@ use crate::{
     http::{call::Call, problem::Refusal, reply::Answered},
 };
 
-/// How many times the search for the first event is tried while old events are being deleted.
+/// The maximum number of attempts to find the first event. An attempt can fail if old events are deleted
+/// concurrently.
 const READ_ATTEMPTS_MAX: usize = 8;
 
 /// Watches keys by exact name or glob.

@@ -61,7 +61,7 @@ pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&deleted).rev(accepted.rev).replayed(accepted.replayed))
 }
 
-/// Adds the caller's expectation to the message about a conflict.
+/// Extends the message of a version conflict to say what the caller expected.
 fn compared(refusal: Refusal, expect: Expect) -> Refusal {
     let expected = match expect {
         Expect::Version(version) => format!("you expected {version}"),

@@ -28,13 +28,13 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct LogCursor(BTreeMap<(NodeId, Owner), u64>);
 
 impl LogCursor {
-    /// The offsets of some logs on one node.
+    /// Returns the offsets of the given logs on one node.
     pub fn on(&self, node: NodeId, owners: &[Owner]) -> Vec<(Owner, u64)> {
         owners.iter().map(|owner| (*owner, self.0.get(&(node, *owner)).copied().unwrap_or(0))).collect()
     }
 
     fn set(&mut self, node: NodeId, owner: Owner, offset: u64) {
-        // Offsets of 0 are omitted, so that the text form names only nodes with lines.
+        // Offsets of 0 are omitted, so that the text form lists only the nodes that have lines.
         if offset > 0 {
             self.0.insert((node, owner), offset);
         } else {

@@ -109,8 +109,8 @@ impl Index {
         Some(file)
     }
 
-    /// Removes the logs that were last written before `before`. If the rest exceeds `bytes_max`, also removes
-    /// the least recently written logs until 10 % are free.
+    /// Removes the logs whose last write is older than `before`. If the remaining logs exceed `bytes_max`,
+    /// the least recently written logs are also removed, until 10 % of the limit is free.
     pub(super) fn take_old(&mut self, before: u64, bytes_max: u64) -> Vec<(Owner, LogFile)> {
         let mut by_age: Vec<(u64, Owner)> =
             self.logs.iter().map(|(owner, log)| (log.written_at, *owner)).collect();
@@ -134,8 +134,8 @@ impl Index {
     }
 }
 
-/// The current time in milliseconds since 1970. Adjustments of the system clock while the node runs have no
-/// effect, because they could expire all logs at once.
+/// The current time in milliseconds since 1970. Changes to the system clock are ignored while the node is
+/// running, because a clock jump could make all logs expire.
 pub(super) fn now_ms() -> u64 {
     static BEGAN: LazyLock<(Duration, Instant)> =
         LazyLock::new(|| (SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(), Instant::now()));

@@ -1,5 +1,5 @@
-//! Task logs. Each node stores the logs of the components connected to it in files of limited size, outside
-//! the replicated state. Readers merge the logs of all nodes.
+//! Task logs. Each node stores the logs of its connected components. The logs are kept in size-limited files,
+//! outside the replicated state. Readers merge the logs of all nodes.
 
 mod gather;
 mod index;
@@ -107,7 +107,7 @@ pub struct Record {
     pub text: String,
 }
 
-/// Lines of one task that are to be written.
+/// One task's lines, waiting to be written.
 #[derive(Debug)]
 pub struct Batch {
     pub owner: Owner,

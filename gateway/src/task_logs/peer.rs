@@ -1,5 +1,5 @@
-//! The messages with which nodes read each other's logs. They are JSON, so that nodes of different versions
-//! can understand each other.
+//! The messages that nodes exchange to read each other's logs. They are JSON, so that nodes of different
+//! versions can understand each other.
 
 use std::time::Duration;
 

@@ -21,11 +21,11 @@ const BYTES_MAX: usize = 512 * 1024;
 /// A filter for log lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineFilter {
-    /// Only lines of this child run. `steps` then refers to the steps of the child.
+    /// Selects the lines of this child run. If this field is set, `steps` refers to the child's steps.
     pub child: Option<RunId>,
-    /// Only lines of these steps.
+    /// Selects the lines of these steps.
     pub steps: Option<Vec<StepIx>>,
-    /// Only lines that contain this text.
+    /// Selects the lines that contain this text.
     pub text: Option<String>,
     /// The maximum number of lines.
     pub limit: usize,
@@ -88,7 +88,7 @@ pub(super) fn read(
         lines.upto = oldest.start;
         lines.found.extend(gap(folder, owner, oldest)?);
     }
-    // A tail read drops its oldest lines as it goes, so it needs the size of each line.
+    // When reading the tail, the oldest lines are dropped along the way, so the size of each line is needed.
     let mut sizes: VecDeque<usize> = lines.found.iter().map(|found| found.record.text.len()).collect();
     let mut bytes: usize = sizes.iter().sum();
     for file in files.iter().filter(|file| file.end() > after) {

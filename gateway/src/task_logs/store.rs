@@ -1,5 +1,5 @@
-//! The logs stored on this node. Lines are accepted without waiting for the disk, and can be read while
-//! others are written.
+//! The logs stored on this node. Lines are accepted without waiting for the disk, and a log can be read while
+//! it is being written.
 
 use std::{
     io,
@@ -26,12 +26,12 @@ use crate::task_logs::{
     writer::{LogWriter, WriteCommand},
 };
 
-/// The write queue is limited both in its number of batches and in bytes.
+/// The write queue limits both the number of batches and their total size in bytes.
 const QUEUE_MAX: usize = 4096;
 const QUEUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Memory that a line needs in addition to its text, in bytes.
 const LINE_COST: usize = 64;
-/// How long a reader waits until earlier lines are written.
+/// How long a reader waits for earlier lines to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lines arrive faster than they can be written.
@@ -48,7 +48,7 @@ pub struct LogStore {
 }
 
 impl LogStore {
-    /// Opens a folder, which is created if necessary, and starts the writer thread.
+    /// Opens the folder, creating it if necessary, and starts the writer thread.
     ///
     /// # Errors
     /// Fails if the folder cannot be read or the thread cannot be started.

@@ -155,8 +155,8 @@ fn retry_of(requested: &WireRetry, default: &Retry, pointer: &str) -> Result<Ret
 }
 
 impl Gateway {
-    /// Proposes the tasks. An unknown dependency may just have ended, so it is looked up in the archive once
-    /// more.
+    /// Proposes the tasks. If a dependency is unknown, the archive is checked again, because the dependency
+    /// may have just ended.
     async fn create_tasks(
         &self,
         call: &Call,

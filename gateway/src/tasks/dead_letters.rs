@@ -24,7 +24,8 @@ use crate::{
 /// The maximum number of tasks that one call requeues.
 const REQUEUE_MAX: usize = 500;
 const REQUEUE_BYTES_MAX: usize = 1024 * 1024;
-/// How many times tasks are selected, in case concurrent calls remove the selected tasks from the list.
+/// The maximum number of attempts to select tasks. Selection is repeated if a concurrent call removes the
+/// selected tasks from the list.
 const SELECTIONS_MAX: usize = 5;
 
 /// `GET /tasks/dead`: newest first.
@@ -151,7 +152,7 @@ impl Gateway {
         }
     }
 
-    /// Builds replacements for the oldest selected tasks, as many as fit into one command.
+    /// Builds replacements for as many of the selected tasks as fit into one command, oldest first.
     async fn replacement_tasks(&self, which: &DeadSelection) -> Result<Vec<NewTask>, Refusal> {
         let (dead, all) = match which {
             DeadSelection::Tasks(tasks) => (tasks.clone(), true),

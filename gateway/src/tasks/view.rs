@@ -8,7 +8,8 @@ use crate::{
     runs::waiting_view::WaitContext,
 };
 
-/// Converts a task to its API form. Lists set `whole` to false, which omits the payload, output and history.
+/// Converts a task to its API form. If `whole` is false, as it is for lists, the payload, output and history
+/// are omitted.
 pub fn view(task: &Task, wait_context: Option<&WaitContext>, whole: bool) -> TaskView {
     let step = task.id.step();
     TaskView {

@@ -1,5 +1,5 @@
-//! Finds the chain of workflows that led to an event by following parent runs and earlier triggers. The chain
-//! is used to stop workflows from starting each other endlessly.
+//! Follows parent runs and earlier triggers to find the chain of workflows that led to an event. The chain is
+//! used to stop workflows from starting each other endlessly.
 
 use orc_domain::{Event, Recorded, Repeat, Run, RunId, StepIx, StepKind};
 use orc_raft::store::EventsError;
@@ -11,7 +11,7 @@ use crate::{Gateway, triggers::Stop};
 pub(super) const CHAIN_MAX: usize = 16;
 /// The maximum number of a run's ancestors to search.
 const ANCESTORS_MAX: usize = 64;
-/// How many events to search backwards for the step that changed a state key.
+/// The maximum number of earlier events to examine when looking for the step that changed a state key.
 const WRITES_MAX: u64 = 256;
 
 impl Gateway {
@@ -29,7 +29,8 @@ impl Gateway {
         }
     }
 
-    /// Returns the workflows that led to a run, including its own. All events of the run share this chain.
+    /// Returns the workflows that led to a run, including the run's own workflow. All events of the run share
+    /// this chain.
     async fn chain_of(&self, run: RunId) -> Result<Vec<String>, Stop> {
         let (mut next, mut names, mut before) = (Some(run), Vec::new(), Vec::new());
         for _ in 0..ANCESTORS_MAX {
@@ -82,14 +83,14 @@ impl Gateway {
     }
 }
 
-/// The parent of a run, or the run that started it as a detached child.
+/// Returns the parent of a run. For a detached child, returns the run that started the child.
 fn starter(run: &Run) -> Option<RunId> {
     let parent = run.parent.as_ref().map(|parent| parent.run);
     parent
         .or_else(|| run.earlier.filter(|earlier| earlier.how == Repeat::Detached).map(|earlier| earlier.run))
 }
 
-/// Reads the chain from the `trigger` of a run. Only runs that were started by an event have one.
+/// Reads the chain from the `trigger` of a run. A run has a chain only if an event started the run.
 fn stored_chain(run: &Run) -> Vec<String> {
     let trigger = run.origin.trigger.as_ref();
     let trigger: Option<Value> = trigger.and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());

@@ -24,7 +24,7 @@ pub(super) struct TriggerIndex {
     workflows: BTreeMap<WorkflowName, Arc<TriggeredWorkflow>>,
     /// Keyed by the pattern's text.
     patterns: BTreeMap<Text, Listeners>,
-    /// Maps each workflow to the workflows that start when one of its runs ends.
+    /// Maps each workflow to the workflows that are triggered by the end of its runs.
     after: BTreeMap<WorkflowName, BTreeSet<WorkflowName>>,
     waits: BTreeMap<(RunId, StepIx), Text>,
 }
@@ -256,8 +256,8 @@ fn is_slot_event(event: &Event) -> bool {
     matches!(event, Event::RunWaits { .. } | Event::RunContinued { .. })
 }
 
-/// Whether a run can cause this event without the event naming the run. Such events must not start runs,
-/// because an endless loop could not be detected.
+/// Whether this event may have been caused by a run that the event does not identify. Such events must not
+/// start runs, because an endless loop could not be detected.
 fn has_unknown_chain(event: &Event) -> bool {
     matches!(
         event,

@@ -94,9 +94,9 @@ struct Follower<'g> {
 }
 
 impl<'g> Follower<'g> {
-    /// Resumes after the last event that the state records as handled. That position is not updated while
-    /// there are no triggers or waiting steps. In that case, the follower skips to the first event that can
-    /// matter.
+    /// Resumes after the last event that the state records as handled. That position advances only while a
+    /// trigger or a waiting step exists. If neither existed, the follower skips ahead to the first event that
+    /// can matter.
     async fn begin(gateway: &'g Gateway) -> Result<Self, Stop> {
         let following = gateway.cluster.following().await?;
         let (followed, last) = (following.followed, following.last);
@@ -179,7 +179,7 @@ impl<'g> Follower<'g> {
         Err(Stop::LostLeadership)
     }
 
-    /// Continues at the oldest stored event, as earlier ones were deleted.
+    /// Continues at the oldest stored event, because the earlier events were deleted.
     async fn jump_to(&mut self, first_seq: u64) -> Result<(), Stop> {
         let following = self.gateway.cluster.following().await?;
         let seq = first_seq.saturating_sub(1);
@@ -235,7 +235,8 @@ impl<'g> Follower<'g> {
                 Reaction::Wait { run, step } => Ok(gateway.offer_event(&event, run, step, names)),
             }
         });
-        // Filters, disk reads and proposals all run concurrently, but proposals are queued in event order.
+        // Filtering, reading from disk and proposing all happen concurrently, but proposals are queued in
+        // event order.
         let mut planned = std::pin::pin!(planned.buffered(IN_FLIGHT_MAX));
         let mut enqueued = FuturesOrdered::new();
         while let Some(next) = planned.next().await {
@@ -280,7 +281,7 @@ async fn position_of(gateway: &Gateway, seq: u64) -> Result<EventCursor, Stop> {
 }
 
 impl Gateway {
-    /// Proposes a command until it is accepted or rejected, while this node is the leader.
+    /// Keeps proposing a command until it is accepted or rejected, or until this node loses the leadership.
     async fn propose_until_decided(
         &self,
         idempotency: Option<Idempotency>,

@@ -1,4 +1,4 @@
-//! Queues the proposals that events cause, in event order.
+//! Queues the proposals that result from events, in event order.
 
 use std::{sync::Arc, task::Poll};
 
@@ -20,7 +20,7 @@ pub(super) enum Next {
 
 /// A command that has not been proposed yet.
 pub(super) struct Planned {
-    /// Makes repeated proposals take effect once.
+    /// Ensures that a repeated proposal takes effect only once.
     pub(super) key: Option<Idempotency>,
     pub(super) command: Command,
     /// The definition of the run, sent only if the state does not have it.

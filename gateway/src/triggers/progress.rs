@@ -102,7 +102,7 @@ impl Progress {
         urgent_since.into_iter().chain(ahead_since).min()
     }
 
-    /// Returns the unrecorded position and reports, and marks them as recorded.
+    /// Returns the position and the reports that have not been recorded yet, and marks them as recorded.
     pub(super) fn take_unrecorded(&mut self) -> Option<(EventCursor, Vec<SkippedStarts>)> {
         if self.entry_end <= self.recorded {
             return None;

@@ -37,7 +37,7 @@ struct Start<'a> {
 
 impl Gateway {
     /// Starts a run for an event trigger. Events caused by runs of the same workflow are ignored, except
-    /// those that a step emitted on purpose.
+    /// those that a step emitted explicitly.
     pub(super) async fn start_by_event(
         &self,
         event: &Recorded,

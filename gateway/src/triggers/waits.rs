@@ -1,4 +1,4 @@
-//! Passes events to the steps that wait for them, if the step's filter accepts the event.
+//! Delivers an event to each waiting step whose filter accepts the event.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use crate::{
 };
 
 impl Gateway {
-    /// Gives a step the event, or fails the step if its filter cannot be evaluated. Does nothing if the step
-    /// no longer waits.
+    /// Delivers the event to a step, or fails the step if its filter cannot be evaluated. Does nothing if the
+    /// step is no longer waiting.
     pub(super) fn offer_event(
         &self,
         recorded: &Recorded,
@@ -52,7 +52,7 @@ impl Gateway {
         Next::Propose(Box::new(Planned { key: None, command, body: None, on_outcome: Box::new(on_outcome) }))
     }
 
-    /// Loads a live run and those of its ancestors that share its definition.
+    /// Loads a live run, along with the ancestors that share its definition.
     fn family(&self, run: RunId) -> Option<RunAncestry> {
         let cluster = self.cluster.clone();
         let key: ReadKey = Arc::new(move |key| cluster.key(&key.parse().ok()?)?.value.clone());

@@ -133,8 +133,8 @@ impl Gateway {
         row.ok_or_else(|| orc_domain::Rejection::ScheduleUnknown { schedule: id.clone() }.into())
     }
 
-    /// Refuses to start a run whose secrets are missing, unless an earlier call with the same idempotency key
-    /// started it.
+    /// Refuses to start a run whose secrets are missing. The check does not apply if an earlier call with the
+    /// same idempotency key already started the run.
     async fn has_secrets_of(&self, call: &Call, schedule: &ScheduleId) -> Result<(), Refusal> {
         let workflow =
             self.cluster.schedule(schedule).and_then(|row| self.cluster.workflow(&row.spec.workflow));

@@ -1,5 +1,5 @@
-//! Parses single settings into typed values and collects the errors, so that all of them can be reported at
-//! once.
+//! Parses individual settings into typed values and collects the errors, so that all of them can be reported
+//! together.
 
 use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The validated configuration of a server. Validation reports all errors at once.
+//! The validated configuration of a server. Validation reports all errors together.
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
@@ -74,9 +74,9 @@ pub struct Limits {
     pub connections_per_peer: usize,
     /// The maximum size of a request body in bytes.
     pub body: usize,
-    /// Time in which all headers of a request must arrive.
+    /// The time limit for receiving all headers of a request.
     pub header_timeout: Duration,
-    /// Time in which the body of a request must arrive.
+    /// The time limit for receiving the body of a request.
     pub body_timeout: Duration,
     /// The connection is closed if a client stops reading a response for this long.
     pub write_timeout: Duration,
@@ -93,7 +93,7 @@ pub struct RaftTimings {
     pub election_max: Duration,
 }
 
-/// When snapshots are taken and the Raft log is truncated.
+/// Controls when snapshots are taken and when the Raft log is truncated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotPolicy {
     /// The number of log entries between two snapshots.

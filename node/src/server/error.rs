@@ -9,8 +9,8 @@ use orc_gateway::health::DiskSpace;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// Raft or the storage failed to start. For example, exit code 74 is used if the data folder is damaged
-    /// or belongs to another node.
+    /// Raft or the storage failed to start. For example, the data folder may be damaged or belong to another
+    /// node, which results in exit code 74.
     #[error("this node cannot start")]
     Replica(#[source] StartFailure),
     #[error("{address} cannot be listened on")]

@@ -1,4 +1,4 @@
-//! Raises the limit of open files and connections to the maximum that the system allows.
+//! Raises the limit on open files and connections to the maximum that the system allows.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tracing::warn;

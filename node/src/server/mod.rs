@@ -131,7 +131,7 @@ fn replica_options(config: &ServerConfig, http_addr: String) -> ReplicaOptions {
     options
 }
 
-/// Prints the addresses of the node as the first line on stdout, in the format of the log.
+/// Prints the addresses of the node as the first line on stdout, using the configured log format.
 fn announce(config: &ServerConfig, node: &Node) {
     let (id, replica) = (config.node_id, node.gateway.cluster.replica());
     let (http, peers) = (format!("http://{}", node.address), replica.peer_address());

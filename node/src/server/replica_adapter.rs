@@ -45,8 +45,8 @@ impl ReplicaAdapter {
         Arc::new(ReplicaAdapter { replica, cluster, catalog, leadership })
     }
 
-    /// Lets other nodes reach the components connected here, read the task logs stored here, and ask which
-    /// rules this node supports and which secrets it has.
+    /// Answers requests from other nodes. They can reach this node's components, read its task logs, and ask
+    /// which rules and secrets it has.
     pub fn answer_with(
         &self,
         coordinator: WeakCoordinator,

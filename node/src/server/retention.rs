@@ -1,5 +1,5 @@
-//! Enforces retention. The leader proposes the deletion of expired runs and tasks in small batches, in the
-//! order in which they ended.
+//! Enforces retention. The leader proposes commands that delete expired runs and tasks in small batches,
+//! earliest end time first.
 
 use std::{
     mem::take,

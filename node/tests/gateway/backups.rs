@@ -1,4 +1,4 @@
-//! Tests that back up a running node and restore the file as a new cluster, using the command line.
+//! Uses the command line to back up a running node and to restore the backup as a new cluster.
 
 use std::{
     path::Path,

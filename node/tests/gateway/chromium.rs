@@ -55,14 +55,14 @@ pub fn find() -> Option<PathBuf> {
 }
 
 impl Chromium {
-    /// Starts the browser, which resolves all names below `.test` to this machine.
+    /// Starts the browser, configured to resolve all `.test` domains to this machine.
     pub async fn start(program: PathBuf) -> Chromium {
         let profile = tempfile::tempdir().expect("a folder");
         let mut command = Command::new(program);
         command.args(QUIET).arg("--host-resolver-rules=MAP *.test 127.0.0.1");
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         if rustix::process::geteuid().is_root() {
-            // Chromium refuses to run as root with its sandbox.
+            // When run as root, Chromium requires its sandbox to be disabled.
             command.arg("--no-sandbox");
         }
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());

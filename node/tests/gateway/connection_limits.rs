@@ -60,7 +60,7 @@ async fn connections_are_limited_per_address_and_closed_when_they_stall() {
     let response = rest(&mut connect(&node).await).await;
     assert!(response.starts_with("HTTP/1.1 503") && response.contains("too many connections"), "{response}");
     node.read("/state/keys/long").await.ok(200);
-    // Nothing reads these connections, so only the write timeout can end them.
+    // The test never reads from these connections, so only the write timeout can end them.
     let request = "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     until(|| async { answered(&node, request).await.starts_with("HTTP/1.1 200").then_some(()) }).await;
     drop(greedy);

@@ -19,7 +19,7 @@ pub fn id_of(started: &Value) -> String {
     started["runId"].as_str().expect("an id").to_owned()
 }
 
-/// Waits for the end of a run, and returns it.
+/// Waits for a run to end, and returns the run.
 pub async fn ended(node: &NodeClient, run: &str) -> Value {
     let view = node.read(&format!("/runs/{run}/wait?timeout=20000")).await.ok(200);
     assert!(view["endedAt"].is_string(), "the run has not ended: {view}");

@@ -1,4 +1,4 @@
-//! Tests the filters, order, pages and totals of run and task lists. Also tests deletion by request, by
+//! Tests the filters, order, pages and totals of run lists and task lists. Also tests deletion by request, by
 //! retention and by batch.
 
 use std::collections::BTreeSet;

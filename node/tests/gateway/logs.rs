@@ -114,8 +114,8 @@ async fn invalid_log_requests_are_refused() {
     node.read("/runs/run_00000000000000000000000000/logs").await.problem(404, "NOT_FOUND");
 }
 
-/// Starts a worker whose action logs the number of lines given in its input. The action then waits for the
-/// optional `gate` and logs a final line.
+/// Starts a worker whose action writes as many log lines as its input specifies. The action then waits for
+/// the optional `gate` and logs a final line.
 pub fn worker(node: &NodeClient, action: &str, gate: Option<oneshot::Receiver<()>>) -> JoinHandle<()> {
     let gate = std::sync::Arc::new(tokio::sync::Mutex::new(gate));
     let worker =

@@ -1,4 +1,4 @@
-//! Tests durable messages, over HTTP and over a worker's session, and events that clients post.
+//! Tests durable messages, both over HTTP and over a worker's session. Also tests events posted by clients.
 
 use std::{
     sync::{Arc, Mutex},

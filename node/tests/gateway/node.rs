@@ -57,7 +57,8 @@ pub fn server_at(address: &str, id: u64, data: Option<&Path>) -> Command {
     command
 }
 
-/// Returns the environment variable for coverage data, to pass to processes whose environment is cleared.
+/// Returns the environment variable for coverage data. Pass it to any process that starts with a cleared
+/// environment.
 pub fn coverage() -> impl Iterator<Item = (String, String)> {
     std::env::vars().filter(|(name, _)| name == "LLVM_PROFILE_FILE")
 }

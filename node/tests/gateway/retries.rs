@@ -1,4 +1,4 @@
-//! Tests retries and reruns, and that repeated requests do not start a run twice.
+//! Tests retries and reruns. Also checks that a repeated request does not start a second run.
 
 use serde_json::{Value, json};
 

@@ -13,7 +13,7 @@ async fn fixture() -> Fixture {
     fixture
 }
 
-/// Runs a workflow to its end; returns the id and the run.
+/// Runs a workflow until it ends. Returns the run's id and the run itself.
 async fn run(fixture: &Fixture, definition: &Value) -> (String, Value) {
     let run = start_run(&fixture.client, definition).await;
     let view = ended(&fixture.client, &run).await;

@@ -1,5 +1,5 @@
-//! Tests that events start runs and wake waiting steps. Each event takes effect once, and triggers cannot
-//! loop forever.
+//! Checks that an event can start a run or wake waiting steps. Each event takes effect once, and triggers
+//! cannot loop forever.
 
 use serde_json::{Value, json};
 
@@ -110,8 +110,8 @@ async fn the_end_of_a_run_starts_a_run_of_another_workflow() {
     let [alarm] = runs_of(&node, "alarm", 1).await.try_into().expect("one run");
     let seen = &alarm["trigger"];
     assert_eq!((&seen["run"], &seen["error"]["code"]), (&json!(bad), &json!("CONDITION_FALSE")));
-    // When a `foreach` item calls the workflow, the called run fires the trigger. The item's own run does
-    // not.
+    // When a `foreach` item calls the workflow, only the run of the called workflow fires the trigger, not
+    // the item's own run.
     let each = json!([{"id": "each", "foreach": {"items": "[1, 2]"}, "workflow": "upstream"}]);
     start_run(&node, &json!({"name": "Caller", "steps": each})).await;
     runs_of(&node, "downstream", 3).await;
@@ -231,7 +231,7 @@ async fn cycles_of_triggers_are_stopped() {
     let runs = runs_of(&node, "again", 16).await;
     assert_eq!(runs[15]["trigger"]["chain"], json!(vec!["again"; 15]));
     assert_eq!(skipped(&node, "again").await["data"]["cause"], "chainTooLong");
-    // Apart from explicitly emitted events, the events of a run never trigger its own workflow.
+    // A run can trigger its own workflow only through events that it emits explicitly.
     let wide = json!({"name": "Wide", "triggers": {"event": {"type": "**",
         "filter": "trigger.event.type == 'state.changed' ? trigger.event.subject == 'wide.key'
                    : has(trigger.event.data.workflow) && trigger.event.data.workflow == 'Wide'"}},

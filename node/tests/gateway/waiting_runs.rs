@@ -8,7 +8,7 @@ use crate::{
     node::{NodeClient, server, shared, start, until},
 };
 
-/// Waits until the run is waiting, and returns it.
+/// Returns the run once it has begun to wait.
 pub async fn waiting(node: &NodeClient, run: &str) -> Value {
     until(|| async {
         let view = node.read(&format!("/runs/{run}")).await.ok(200);

@@ -80,7 +80,7 @@ async fn a_session_carries_tasks_messages_and_drains() {
         // Dropping the sender stops the worker, too.
         let _ = stopped.await;
     }));
-    // A line break in the payload must not split the message of the session.
+    // A line break in the payload must not split the session message.
     let task = node
         .post("/tasks", "{\"name\":\"sum\",\"action\":\"sum\",\"payload\":[1,\n 2,\r\n 3]}")
         .await

@@ -51,7 +51,7 @@ async fn ended(node: &NodeClient, arguments: &[&str]) -> Output {
     run_with_stdin(node, "", arguments).await
 }
 
-/// Runs a command to its end, with this input on stdin.
+/// Runs a command to completion, with this input on stdin.
 async fn run_with_stdin(node: &NodeClient, input: &str, arguments: &[&str]) -> Output {
     let mut child = spawned(node, arguments);
     let mut stdin = child.stdin.take().expect("stdin is piped");

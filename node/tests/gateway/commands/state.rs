@@ -164,7 +164,7 @@ async fn a_watch_prints_each_change_until_it_is_interrupted() {
     let node = shared().await;
     let mut people = RunningCommand::new(&node, &["state", "watch", "seen.*"]);
     let mut programs = RunningCommand::new(&node, &["state", "watch", "seen.key", "-o", "jsonl"]);
-    // The watch misses writes made before it connects, so the key is written repeatedly.
+    // The watcher sees only changes made after it has connected, so the key is written repeatedly.
     let ticking = until(|| async {
         node.put("/state/keys/seen.key", r#"{"value": 1}"#).await.ok(200);
         None::<()>

@@ -1,4 +1,4 @@
-//! Tests the commands for waiting tasks and for the dead-letter list.
+//! Tests the commands that manage waiting tasks and the dead-letter list.
 
 use super::{assert_contains, json, orc, refused};
 use crate::{
