@@ -1,23 +1,23 @@
-//! Requests and answers for approvals. An approval is a step that waits for a person's decision.
+//! Request and answer types for approvals. An approval is a step that waits for a person's decision.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Raw, RunStatus, Timestamp};
 
-/// An approval that waits for a decision: an item of `GET /approvals`.
+/// A pending approval, as listed by `GET /approvals`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ApprovalView {
     /// The id of the approval. It consists of `appr_`, the 26 characters of the run's id, and the position of
     /// the step.
     pub id: String,
-    /// The run that waits.
+    /// The run that is waiting for the decision.
     pub run_id: String,
     /// The name of the run's workflow.
     pub workflow: String,
-    /// The id of the step that waits.
+    /// The id of the waiting step.
     pub step: String,
-    /// The display name of the step that waits.
+    /// The display name of the waiting step.
     pub step_name: String,
     /// The question for the approvers. Its `prompt` field has the text, and its `form` field is a JSON Schema
     /// for [`Decide::data`].
@@ -43,7 +43,7 @@ pub struct Decide {
     /// A comment on the decision, at most 4096 bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
-    /// The answers to the form of the approval.
+    /// The values that the user entered in the approval's form.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Raw>,
 }

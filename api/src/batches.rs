@@ -1,5 +1,5 @@
-//! Requests and answers for batches. A batch applies one action to every run that matches a filter, in the
-//! background.
+//! Request and answer types for batches. A batch applies one action to every run that matches a filter, in
+//! the background.
 
 use serde::{Deserialize, Serialize};
 
@@ -43,7 +43,7 @@ pub struct StartBatch {
     pub action: BatchAction,
     /// Selects the runs that the action applies to. At least one field of the filter must be set.
     pub filter: RunFilter,
-    /// Whether to report only how many runs match, without changing them.
+    /// If `true`, the node only counts the matching runs and does not change them.
     #[serde(default)]
     pub dry_run: bool,
     /// The human-readable reason for the request.
@@ -58,10 +58,10 @@ pub struct BatchStarted {
     /// The id of the batch. Absent for a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// The number of runs that match the filter and have a status in which the action is possible.
+    /// The number of runs that match the filter and whose status allows the action.
     pub matched: u64,
-    /// Whether more runs match than fit in one batch (100,000). If so, start another batch after this batch
-    /// has ended.
+    /// Whether the number of matching runs exceeds the limit for one batch (100,000). If so, start another
+    /// batch after this batch has ended.
     #[serde(default)]
     pub more: bool,
 }

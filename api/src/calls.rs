@@ -55,7 +55,7 @@ pub fn join<H: Serialize>(head: &H, body: &[u8]) -> Bytes {
 /// Splits a message into its head and its body.
 ///
 /// # Errors
-/// If the first line is not a valid head.
+/// Returns an error if the first line is not a valid head.
 pub fn split<H: for<'de> Deserialize<'de>>(message: &Bytes) -> Result<(H, Bytes), serde_json::Error> {
     let end = message.iter().position(|byte| *byte == b'\n').unwrap_or(message.len());
     let head = serde_json::from_slice(&message[..end])?;

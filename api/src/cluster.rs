@@ -1,4 +1,4 @@
-//! Requests and answers for the cluster, its nodes and the system status.
+//! Request and answer types for the cluster, its nodes and the system status.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -14,14 +14,14 @@ open_enum! {
         Follower => "follower",
         /// A node that follows the leader and has no vote.
         Learner => "learner",
-        /// A voter that stands for election.
+        /// A voter that is requesting votes in order to become the leader.
         Candidate => "candidate",
         /// A node that does not answer.
         Down => "down",
     }
 }
 
-/// The cluster as one node sees it, as returned by `GET /cluster`.
+/// One node's view of the cluster, as returned by `GET /cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
@@ -79,10 +79,10 @@ pub struct ClusterNode {
     /// The log index of the node's newest snapshot.
     #[serde(default)]
     pub snapshot: Option<u64>,
-    /// The address for other nodes, as `host:port`.
+    /// The address that other nodes connect to, as `host:port`.
     #[serde(default)]
     pub peer_addr: String,
-    /// The address for clients, as `host:port`.
+    /// The address that clients connect to, as `host:port`.
     #[serde(default)]
     pub http_addr: String,
     /// The time since the node started, in milliseconds.
@@ -102,9 +102,9 @@ pub struct ClusterNode {
 pub struct AddNode {
     /// The id of the node, such as `node-4`.
     pub id: String,
-    /// The address for other nodes, as `host:port`.
+    /// The address that other nodes connect to, as `host:port`.
     pub peer_addr: String,
-    /// The address for clients, as `host:port`.
+    /// The address that clients connect to, as `host:port`.
     pub http_addr: String,
 }
 
@@ -151,7 +151,7 @@ pub struct SystemStatus {
     pub healthy: bool,
     /// The time since the node started, in milliseconds.
     pub uptime: u64,
-    /// Counts of runs, tasks, components and state keys.
+    /// Statistics about runs, tasks, components and state keys.
     pub components: StatusComponents,
     /// The latest health checks of the responding node.
     pub health: HealthStatus,
@@ -166,40 +166,40 @@ pub struct SystemStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StatusComponents {
-    /// Counts of runs.
+    /// Statistics about runs.
     pub workflow_manager: WorkflowManagerStatus,
-    /// Counts of tasks.
+    /// Statistics about tasks.
     pub task_scheduler: TaskSchedulerStatus,
-    /// Counts of components.
+    /// Statistics about components.
     pub component_coordinator: ComponentCoordinatorStatus,
-    /// Counts of state keys and events.
+    /// Statistics about state keys and events.
     pub state_manager: StateManagerStatus,
 }
 
-/// Counts of runs in a [`SystemStatus`].
+/// The statistics about runs in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WorkflowManagerStatus {
-    /// Runs that are being executed.
+    /// The number of runs that are being executed.
     pub active_workflows: u64,
-    /// Runs that wait because the limit on active runs is reached.
+    /// The number of runs that are queued because the limit on active runs has been reached.
     pub queued_workflows: u64,
-    /// Runs that are paused, or wait for a person, an event, a signal or a time. They do not count towards
-    /// the limit on active runs.
+    /// The number of runs that are paused or are waiting for a person, an event, a signal or a timer. These
+    /// runs do not count towards the limit on active runs.
     pub waiting_workflows: u64,
 }
 
-/// Counts of tasks in a [`SystemStatus`].
+/// The statistics about tasks in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TaskSchedulerStatus {
-    /// Tasks that a worker is executing.
+    /// The number of tasks that workers are executing.
     pub running_tasks: u64,
-    /// Tasks that wait for a worker.
+    /// The number of tasks that are waiting for a worker.
     pub queued_tasks: u64,
-    /// Tasks on the dead-letter list.
+    /// The number of tasks on the dead-letter list.
     pub dead_tasks: u64,
-    /// Tasks that were removed from the dead-letter list because it was full.
+    /// The number of tasks that were dropped from the dead-letter list because the list was full.
     pub dead_tasks_overflowed: u64,
     /// Paused actions, whose tasks are not assigned to workers.
     pub paused_actions: Vec<String>,
@@ -208,13 +208,13 @@ pub struct TaskSchedulerStatus {
     pub deadlocks: Vec<String>,
 }
 
-/// Counts of components in a [`SystemStatus`].
+/// The statistics about components in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ComponentCoordinatorStatus {
-    /// Components that are connected to any node.
+    /// The number of components that are connected to any node.
     pub connected_components: u64,
-    /// Registered components, connected or not.
+    /// The number of registered components, whether or not they are connected.
     pub registered_components: u64,
     /// The number of tasks that connected workers could take now.
     pub free_slots: u64,
@@ -223,11 +223,11 @@ pub struct ComponentCoordinatorStatus {
     pub messages_waiting: u64,
 }
 
-/// Counts of state keys and events in a [`SystemStatus`].
+/// The statistics about state keys and events in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StateManagerStatus {
-    /// State keys, including deleted ones whose versions are still stored.
+    /// The number of state keys, including deleted keys whose versions are still stored.
     pub keys: u64,
     /// The sequence number (`seq`) of the newest event.
     pub last_event: u64,

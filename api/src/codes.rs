@@ -5,7 +5,7 @@ macro_rules! codes {
     ($($name:ident $status:literal)+) => {
         $(#[doc = concat!("Sent with HTTP status ", $status, ".")] pub const $name: &str = stringify!($name);)+
 
-        /// Every code with an HTTP status.
+        /// All error codes that have an HTTP status.
         pub const ALL: &[&str] = &[$(stringify!($name)),+];
 
         /// Returns the HTTP status for a code, or `None` if the code is not in [`ALL`].
@@ -53,9 +53,9 @@ codes! {
 
 /// Error code of a run that failed.
 pub const WORKFLOW_FAILED: &str = "WORKFLOW_FAILED";
-/// Error code of a task that failed in all its attempts.
+/// Error code of a task whose attempts all failed.
 pub const TASK_FAILED: &str = "TASK_FAILED";
-/// Error code of a task that depends on a task which did not complete.
+/// Error code of a task that failed because one of its dependencies did not complete.
 pub const DEPENDENCY_FAILED: &str = "DEPENDENCY_FAILED";
 /// Error code from a component: the attempt was cancelled by the node.
 pub const CANCELLED: &str = "CANCELLED";

@@ -1,5 +1,5 @@
-//! Requests and answers for components, long polls and messages. The messages of WebSocket sessions are in
-//! [`super::session`].
+//! Request and answer types for components, long polls and messages. The messages of WebSocket sessions are
+//! in [`super::session`].
 
 use std::collections::BTreeMap;
 
@@ -49,7 +49,7 @@ pub struct RegisterComponent {
     /// has 0 slots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<u32>,
-    /// How long the component stays registered after its last session ends. By default it stays registered
+    /// How long the component stays registered after its last session ends. By default, it stays registered
     /// until it is removed explicitly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Millis>,
@@ -97,7 +97,7 @@ pub struct ComponentView {
 #[serde(deny_unknown_fields)]
 pub struct DrainComponent {
     /// How long running attempts may take to finish. After that time, their tasks are reassigned to other
-    /// components. By default there is no limit.
+    /// components. By default, there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Millis>,
 }
@@ -120,13 +120,13 @@ pub struct Polled {
     /// The current cluster time. Compare deadlines with this time, not with the component's own clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<u64>,
-    /// Attempts to start.
+    /// The attempts that the component must start.
     #[serde(default)]
     pub tasks: Vec<TaskOrder>,
-    /// Messages that the sender expects a reply to.
+    /// The messages that the component must reply to.
     #[serde(default)]
     pub messages: Vec<MessageOrder>,
-    /// Attempts to stop.
+    /// The attempts that the component must stop.
     #[serde(default)]
     pub cancels: Vec<CancelOrder>,
     /// Durable messages. The component must handle them in this order and acknowledge each message.

@@ -1,4 +1,4 @@
-//! Requests and answers for events and event streams.
+//! Request and answer types for events and event streams.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -28,13 +28,13 @@ impl Event {
     /// Deserializes the data of the event.
     ///
     /// # Errors
-    /// If the data does not have the shape of `T`.
+    /// Returns an error if the data does not have the shape of `T`.
     pub fn data<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         serde_json::from_str(self.data.get())
     }
 }
 
-/// The answer to `GET /events`: a page of the events after `since`, oldest first.
+/// The answer to `GET /events`. It contains one page of the events that follow `since`, oldest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EventPage {
@@ -47,8 +47,8 @@ pub struct EventPage {
     pub last_seq: u64,
 }
 
-/// The name of the event that reports a gap in a stream because older events were deleted. The stream
-/// continues at [`StreamReset::first_seq`].
+/// The name of the event that reports a gap in a stream. A gap occurs when older events have been deleted.
+/// The stream continues at [`StreamReset::first_seq`].
 pub const STREAM_EVENT_RESET: &str = "reset";
 
 /// The data of a `reset` event in an event stream.

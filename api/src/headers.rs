@@ -27,7 +27,7 @@ pub const REQUEST_ID: &str = "x-request-id";
 pub const ETAG: &str = "etag";
 /// Applies a write only if the current version matches the header's value (compare-and-set).
 pub const IF_MATCH: &str = "if-match";
-/// With the value `*`, applies a write only if the resource does not exist yet.
+/// If this header is `*`, the write is applied only if the resource does not exist yet.
 pub const IF_NONE_MATCH: &str = "if-none-match";
 /// The delay before the request may be retried, in seconds.
 pub const RETRY_AFTER: &str = "retry-after";

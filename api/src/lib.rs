@@ -109,7 +109,8 @@ pub type Raw = Box<RawValue>;
 /// Serializes `value` into [`Raw`] JSON.
 ///
 /// # Errors
-/// If `value` cannot be written as JSON (a map with keys that are not strings, a failing `Serialize`).
+/// Returns an error if `value` cannot be written as JSON, for example because a map has non-string keys or a
+/// `Serialize` implementation fails.
 pub fn raw<T: Serialize + ?Sized>(value: &T) -> Result<Raw, serde_json::Error> {
     serde_json::value::to_raw_value(value)
 }
@@ -129,7 +130,7 @@ pub struct Page<T> {
     /// The cursor of the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
-    /// The number of items on all pages. Absent if they were not counted.
+    /// The total number of items across all pages. Absent if the items were not counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<u64>,
     /// Whether `total` is known. Absent on lists that never count all items.

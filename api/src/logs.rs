@@ -1,4 +1,4 @@
-//! Requests and answers for the logs of tasks.
+//! Request and answer types for the logs of tasks.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ open_enum! {
         Stdout => "stdout",
         /// The standard error.
         Stderr => "stderr",
-        /// A message about the log itself, such as the number of lines that were dropped at this place.
+        /// A message about the log itself, such as the number of lines that were dropped at this point.
         System => "system",
     }
 }
@@ -27,7 +27,7 @@ pub fn cut_log_line(text: &mut String) {
     }
 }
 
-/// Returns the notice that appears in a log where lines were dropped.
+/// Returns the notice that replaces dropped lines in a log.
 #[must_use]
 pub fn dropped_log_lines(count: u64, why: &str) -> String {
     let (lines, were) = if count == 1 { ("line", "was") } else { ("lines", "were") };
@@ -60,7 +60,7 @@ pub struct LogToken {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LogLine {
-    /// The time at which the line was written, by the clock of the component.
+    /// The time at which the line was written, according to the component's clock.
     pub at: Timestamp,
     /// The node that stores the line.
     pub node: String,
@@ -99,7 +99,7 @@ pub struct LogPage {
     /// Whether more lines were available when the page was read.
     #[serde(default)]
     pub more: bool,
-    /// Whether the run or task has ended and these are its last lines.
+    /// Whether the run or task has ended and this page contains its last lines.
     #[serde(default)]
     pub ended: bool,
     /// The nodes that did not answer. Their lines are missing from this page.
@@ -111,21 +111,21 @@ pub struct LogPage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogsQuery {
-    /// Only lines of this step (such as `evaluate`) or item (such as `evaluate[7]`). This filter applies only
-    /// to the logs of runs.
+    /// Selects the lines of this step (such as `evaluate`) or item (such as `evaluate[7]`). This filter
+    /// applies only to the logs of runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// Only lines of steps that failed. This filter applies only to the logs of runs, and streams do not
-    /// support it.
+    /// Selects the lines of steps that failed. This filter applies only to the logs of runs, and streams do
+    /// not support it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<bool>,
-    /// Only lines that contain this text.
+    /// Selects the lines that contain this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
-    /// The `next` cursor of the previous page. By default the page starts at the oldest stored line.
+    /// The `next` cursor of the previous page. By default, the page starts at the oldest stored line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Starts this many lines before the end of the log. Cannot be combined with `from`.
+    /// The number of lines before the end of the log at which reading starts. Cannot be combined with `from`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<u32>,
     /// The number of lines per page, from 1 to 5000. Defaults to 500. Does not apply to streams.

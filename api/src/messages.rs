@@ -1,4 +1,4 @@
-//! Requests and answers for durable messages. Components receive these messages in the format defined in
+//! Request and answer types for durable messages. Components receive these messages in the format defined in
 //! [`super::session`].
 
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,7 @@ pub struct DurableMessage {
     pub dead_at: Option<Timestamp>,
 }
 
-/// The answer to a durable message. The HTTP status is 202.
+/// The answer to a request that sends a durable message. The HTTP status is 202.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MessageAccepted {
@@ -113,11 +113,11 @@ pub struct MessagesMoved {
     pub count: u64,
 }
 
-/// Query of a list of durable messages.
+/// The query parameters for listing durable messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MessagesQuery {
-    /// Only messages for this component.
+    /// Selects the messages for this component.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub component: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.

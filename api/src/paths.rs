@@ -5,12 +5,12 @@ use std::borrow::Cow;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-/// `GET` with an upgrade to WebSocket opens a call channel: [`super::calls`].
+/// `GET` upgrades the connection to a WebSocket and opens a call channel (see [`super::calls`]).
 pub const CALLS: &str = "/api/v1/calls";
 
-/// `POST` starts a run, `GET` lists runs.
+/// `POST` starts a run. `GET` lists runs.
 pub const RUNS: &str = "/api/v1/runs";
-/// `GET` reads a run, `DELETE` deletes a run that has ended.
+/// `GET` reads a run. `DELETE` deletes a run that has ended.
 pub const RUN: &str = "/api/v1/runs/{id}";
 /// `GET` waits for a run to end. If `timeout` expires first, the answer is the current state of the run.
 pub const RUN_WAIT: &str = "/api/v1/runs/{id}/wait";
@@ -24,11 +24,11 @@ pub const RUN_RESUME: &str = "/api/v1/runs/{id}/resume";
 pub const RUN_TERMINATE: &str = "/api/v1/runs/{id}/terminate";
 /// `POST` sends a signal to a run. The signal is stored until a step consumes it.
 pub const RUN_SIGNAL: &str = "/api/v1/runs/{id}/signals/{name}";
-/// `POST` starts a new run that continues an ended run from its failed steps.
+/// `POST` retries a run that has ended. The retry is a new run that starts from the failed steps.
 pub const RUN_RETRY: &str = "/api/v1/runs/{id}/retry";
-/// `POST` starts a new run that repeats an ended run, from its start or from a given step.
+/// `POST` repeats a run that has ended. The new run starts from the beginning or from a given step.
 pub const RUN_RERUN: &str = "/api/v1/runs/{id}/rerun";
-/// `GET` lists the runs that a run has started: items of a `foreach`, called workflows and handlers.
+/// `GET` lists the children of a run. A child executes a `foreach` item, a called workflow or a handler.
 pub const RUN_CHILDREN: &str = "/api/v1/runs/{id}/children";
 /// `GET` reads the steps of a run and their dependencies as a graph.
 pub const RUN_GRAPH: &str = "/api/v1/runs/{id}/graph";
@@ -43,18 +43,18 @@ pub const APPROVALS: &str = "/api/v1/approvals";
 pub const APPROVAL_APPROVE: &str = "/api/v1/approvals/{id}/approve";
 /// `POST` rejects a pending approval.
 pub const APPROVAL_REJECT: &str = "/api/v1/approvals/{id}/reject";
-/// `GET` reads a page of the lines that the tasks of a run have logged, from all nodes.
+/// `GET` reads one page of a run's log lines, collected from all nodes.
 pub const RUN_LOGS: &str = "/api/v1/runs/{id}/logs";
 /// `GET` streams the log lines of a run until the run ends.
 pub const RUN_LOGS_STREAM: &str = "/api/v1/runs/{id}/logs/stream";
-/// `GET` explains why a run waits, or how it ended.
+/// `GET` explains why a run is waiting or how it ended.
 pub const RUN_EXPLAIN: &str = "/api/v1/runs/{id}/explain";
 
-/// `POST` stores a workflow or a new version of it, `GET` lists the stored workflows.
+/// `POST` stores a workflow or a new version of it. `GET` lists the stored workflows.
 pub const WORKFLOWS: &str = "/api/v1/workflows";
 /// `POST` validates a workflow without storing it.
 pub const WORKFLOWS_VALIDATE: &str = "/api/v1/workflows/validate";
-/// `GET` reads a workflow, `PUT` stores a new version, `DELETE` deletes all its versions.
+/// `GET` reads a workflow. `PUT` stores a new version. `DELETE` deletes all its versions.
 pub const WORKFLOW: &str = "/api/v1/workflows/{name}";
 /// `GET` lists the versions of a workflow.
 pub const WORKFLOW_VERSIONS: &str = "/api/v1/workflows/{name}/versions";
@@ -71,32 +71,32 @@ pub const WORKFLOW_RESUME: &str = "/api/v1/workflows/{name}/resume";
 /// `GET` reads the JSON Schema of workflow files.
 pub const WORKFLOW_SCHEMA: &str = "/api/v1/schemas/workflow.json";
 
-/// `POST` creates a schedule, `GET` lists schedules.
+/// `POST` creates a schedule. `GET` lists schedules.
 pub const SCHEDULES: &str = "/api/v1/schedules";
-/// `GET` reads a schedule, `PUT` creates or changes it, `DELETE` deletes it.
+/// `GET` reads a schedule. `PUT` creates or changes it. `DELETE` deletes it.
 pub const SCHEDULE: &str = "/api/v1/schedules/{id}";
 /// `POST` pauses a schedule. A paused schedule starts no runs.
 pub const SCHEDULE_PAUSE: &str = "/api/v1/schedules/{id}/pause";
 /// `POST` resumes a paused schedule.
 pub const SCHEDULE_RESUME: &str = "/api/v1/schedules/{id}/resume";
-/// `POST` starts a run of a schedule now.
+/// `POST` makes a schedule start a run immediately.
 pub const SCHEDULE_TRIGGER: &str = "/api/v1/schedules/{id}/trigger";
-/// `GET` lists the next times at which a schedule starts runs.
+/// `GET` lists the upcoming start times of a schedule.
 pub const SCHEDULE_NEXT: &str = "/api/v1/schedules/{id}/next";
 
 /// `POST` receives a signed webhook request from another system. The request may start a run.
 pub const HOOK: &str = "/api/v1/hooks/{workflow}/{hook}";
 
-/// `POST` starts a batch, `GET` lists the batches of the responding node.
+/// `POST` starts a batch. `GET` lists the batches of the responding node.
 pub const BATCHES: &str = "/api/v1/batches";
 /// `GET` reads a batch. The request must go to the node that executes the batch.
 pub const BATCH: &str = "/api/v1/batches/{id}";
 /// `POST` cancels a batch.
 pub const BATCH_CANCEL: &str = "/api/v1/batches/{id}/cancel";
 
-/// `POST` schedules one task or a list of tasks, `GET` lists tasks.
+/// `POST` schedules one task or a list of tasks. `GET` lists tasks.
 pub const TASKS: &str = "/api/v1/tasks";
-/// `GET` reads a task, `PATCH` changes its priority.
+/// `GET` reads a task. `PATCH` changes its priority.
 pub const TASK: &str = "/api/v1/tasks/{id}";
 /// `GET` waits for a task to end. If `timeout` expires first, the answer is the current state of the task.
 pub const TASK_WAIT: &str = "/api/v1/tasks/{id}/wait";
@@ -104,7 +104,7 @@ pub const TASK_WAIT: &str = "/api/v1/tasks/{id}/wait";
 pub const TASK_CANCEL: &str = "/api/v1/tasks/{id}/cancel";
 /// `POST` replaces a dead-lettered task with a new one.
 pub const TASK_RETRY: &str = "/api/v1/tasks/{id}/retry";
-/// `GET` explains why a task waits, or how it ended.
+/// `GET` explains why a task is waiting or how it ended.
 pub const TASK_EXPLAIN: &str = "/api/v1/tasks/{id}/explain";
 /// `GET` counts the waiting and running tasks of each action.
 pub const TASKS_BACKLOG: &str = "/api/v1/tasks/backlog";
@@ -124,29 +124,29 @@ pub const TASK_COMPLETE: &str = "/api/v1/tasks/{id}/complete";
 pub const TASK_FAIL: &str = "/api/v1/tasks/{id}/fail";
 /// `POST` reports that an attempt is alive.
 pub const TASK_HEARTBEAT: &str = "/api/v1/tasks/{id}/heartbeat";
-/// `POST` uploads log lines of an attempt, `GET` reads a page of the task's log.
+/// `POST` uploads log lines of an attempt. `GET` reads a page of the task's log.
 pub const TASK_LOGS: &str = "/api/v1/tasks/{id}/logs";
 /// `GET` streams the log lines of a task until the task ends.
 pub const TASK_LOGS_STREAM: &str = "/api/v1/tasks/{id}/logs/stream";
 
 /// `GET` lists components.
 pub const COMPONENTS: &str = "/api/v1/components";
-/// `PUT` registers a component, `GET` reads it, `DELETE` removes it.
+/// `PUT` registers a component. `GET` reads it. `DELETE` removes it.
 pub const COMPONENT: &str = "/api/v1/components/{id}";
-/// `GET` with an upgrade to WebSocket opens a component session: [`super::session`].
+/// `GET` upgrades the connection to a WebSocket and opens a component session (see [`super::session`]).
 pub const COMPONENT_CONNECT: &str = "/api/v1/components/{id}/connect";
 /// `POST` fetches work by long polling, for components without a WebSocket session.
 pub const COMPONENT_POLL: &str = "/api/v1/components/{id}/poll";
 /// `POST` reports that a polling component is alive.
 pub const COMPONENT_HEARTBEAT: &str = "/api/v1/components/{id}/heartbeat";
-/// `POST` drains a component: it receives no new tasks.
+/// `POST` drains a component, which then receives no new tasks.
 pub const COMPONENT_DRAIN: &str = "/api/v1/components/{id}/drain";
 /// `POST` sends a message to a component and waits for the reply. `GET` lists the durable messages in the
 /// component's queue.
 pub const COMPONENT_MESSAGES: &str = "/api/v1/components/{id}/messages";
 /// `POST` sends a message to all connected components.
 pub const COMPONENTS_BROADCAST: &str = "/api/v1/components/broadcast";
-/// `POST` sends the reply of a polling component to a message.
+/// `POST` replies to a message. Polling components use this path.
 pub const MESSAGE_REPLY: &str = "/api/v1/messages/{id}/reply";
 /// `GET` reads a durable message.
 pub const MESSAGE: &str = "/api/v1/messages/{id}";
@@ -163,11 +163,11 @@ pub const MESSAGES_DEAD_DROP: &str = "/api/v1/messages/dead/drop";
 
 /// `GET` lists state keys.
 pub const STATE_KEYS: &str = "/api/v1/state/keys";
-/// `GET` reads a key, `PUT` writes it, `DELETE` deletes it.
+/// `GET` reads a key. `PUT` writes it. `DELETE` deletes it.
 pub const STATE_KEY: &str = "/api/v1/state/keys/{key}";
 /// `GET` lists the stored versions of a key.
 pub const STATE_VERSIONS: &str = "/api/v1/state/keys/{key}/versions";
-/// `GET` reads changes of keys as an event stream.
+/// `GET` streams key changes as events.
 pub const STATE_WATCH: &str = "/api/v1/state/watch";
 /// `POST` writes several keys in one transaction.
 pub const STATE_TXN: &str = "/api/v1/state/txn";
@@ -177,9 +177,9 @@ pub const STATE_EXPORT: &str = "/api/v1/state/export";
 pub const STATE_RESTORE: &str = "/api/v1/state/keys/{key}/versions/{version}/restore";
 /// `GET` compares two versions of a key.
 pub const STATE_DIFF: &str = "/api/v1/state/keys/{key}/diff";
-/// `GET` lists the snapshots of the state keys, `POST` creates one.
+/// `GET` lists the snapshots of the state keys. `POST` creates one.
 pub const SNAPSHOTS: &str = "/api/v1/state/snapshots";
-/// `GET` reads a snapshot, `DELETE` deletes it. `{id}` is the id or the name of the snapshot.
+/// `GET` reads a snapshot. `DELETE` deletes it. `{id}` is the id or the name of the snapshot.
 pub const SNAPSHOT: &str = "/api/v1/state/snapshots/{id}";
 /// `GET` lists the keys of a snapshot.
 pub const SNAPSHOT_KEYS: &str = "/api/v1/state/snapshots/{id}/keys";
@@ -188,7 +188,7 @@ pub const SNAPSHOT_DIFF: &str = "/api/v1/state/snapshots/{id}/diff";
 /// `POST` restores the keys of a snapshot.
 pub const SNAPSHOT_RESTORE: &str = "/api/v1/state/snapshots/{id}/restore";
 
-/// `GET` reads a page of events, `POST` publishes a custom event.
+/// `GET` reads a page of events. `POST` publishes a custom event.
 pub const EVENTS: &str = "/api/v1/events";
 /// `GET` reads events as an event stream.
 pub const EVENTS_STREAM: &str = "/api/v1/events/stream";
@@ -203,9 +203,9 @@ pub const CLUSTER: &str = "/api/v1/cluster";
 pub const CLUSTER_NODES: &str = "/api/v1/cluster/nodes";
 /// `DELETE` removes a node.
 pub const CLUSTER_NODE: &str = "/api/v1/cluster/nodes/{id}";
-/// `POST` makes a learner a voter.
+/// `POST` promotes a learner to a voter.
 pub const CLUSTER_PROMOTE: &str = "/api/v1/cluster/nodes/{id}/promote";
-/// `GET` reads the configuration of the cluster, `PUT` changes it.
+/// `GET` reads the configuration of the cluster. `PUT` changes it.
 pub const CLUSTER_CONFIG: &str = "/api/v1/cluster/config";
 /// `POST` transfers the leadership to another node.
 pub const CLUSTER_TRANSFER: &str = "/api/v1/cluster/transfer-leadership";
@@ -218,17 +218,17 @@ pub const CLUSTER_BACKUP: &str = "/api/v1/cluster/backup";
 /// `GET` reads the status of the system.
 pub const STATUS: &str = "/api/v1/status";
 
-/// `GET` answers if the process is alive.
+/// `GET` succeeds as long as the process is alive.
 pub const HEALTHZ: &str = "/healthz";
 /// `GET` answers with status 200 if the node can serve requests.
 pub const READYZ: &str = "/readyz";
-/// `GET` reads the metrics of a node in the text format of Prometheus.
+/// `GET` reads the metrics of a node in the Prometheus text format.
 pub const METRICS: &str = "/metrics";
 
 const SEGMENT: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'*').remove(b':');
 
-/// Replaces the first parameter (`{...}`) of a template with `value`, percent-encoded.
+/// Replaces the first parameter (`{...}`) of a template with the percent-encoded `value`.
 #[must_use]
 pub fn fill(template: &str, value: &str) -> String {
     let encoded = utf8_percent_encode(value, SEGMENT).to_string();

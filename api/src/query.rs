@@ -11,7 +11,7 @@ pub fn write_query<Q: Serialize>(query: &Q) -> String {
     if text.is_empty() { text } else { format!("?{text}") }
 }
 
-/// Reads a query string without its `?`.
+/// Parses a query string. The string must not include the leading `?`.
 ///
 /// # Errors
 /// Returns a message that names the unknown or invalid parameter.
@@ -25,8 +25,8 @@ pub fn parse_query<Q: DeserializeOwned>(text: &str) -> Result<Q, String> {
     serde_urlencoded::from_str(&merged).map_err(|error| error.to_string())
 }
 
-/// The filters that may be repeated in a query string, and the separator that joins the values of each
-/// filter. Repeated `label` filters must all match. For the other filters, one matching value is enough.
+/// The filters that may be repeated in a query string, each with the separator that joins its values.
+/// Repeated `label` filters must all match. For the other filters, one matching value is enough.
 const REPEATABLE: [(&str, char); 5] =
     [("status", ','), ("workflow", ','), ("action", ','), ("fields", ','), ("label", ';')];
 
@@ -53,10 +53,10 @@ fn merge(pairs: &mut Vec<(String, String)>) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RunsQuery {
-    /// Only runs with one of these statuses, separated by commas.
+    /// Selects the runs whose status is in this comma-separated list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
-    /// Only runs of these workflows, separated by commas.
+    /// Selects the runs whose workflow is in this comma-separated list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
@@ -65,17 +65,17 @@ pub struct RunsQuery {
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
-    /// Only runs that have at least one label from this comma-separated list of `name:value` pairs. If
+    /// Selects the runs that have at least one label from this comma-separated list of `name:value` pairs. If
     /// several lists are separated by `;`, a run must match every list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Only runs created at or after this time. The value is a timestamp or an age such as `24h`.
+    /// Selects the runs created at or after this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// Only runs created before this time. The value is a timestamp or an age such as `24h`.
+    /// Selects the runs created before this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Only runs whose id or workflow contains this text, ignoring case.
+    /// Selects the runs whose id or workflow contains this text, ignoring case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
     /// The order: `-createdAt` (newest first, the default), `createdAt`, `-endedAt` or `endedAt`.
@@ -126,7 +126,7 @@ pub struct PageQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ItemsQuery {
-    /// Only items with one of these statuses, separated by commas.
+    /// Selects the items whose status is in this comma-separated list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
@@ -165,7 +165,7 @@ pub struct GraphQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct SchedulesQuery {
-    /// Only schedules of this workflow.
+    /// Selects the schedules of this workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
@@ -189,13 +189,13 @@ pub struct NextQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct TasksQuery {
-    /// Only tasks with one of these statuses, separated by commas.
+    /// Selects the tasks whose status is in this comma-separated list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
-    /// Only tasks of these actions, separated by commas.
+    /// Selects the tasks whose action is in this comma-separated list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<String>,
-    /// Only tasks of this run. The parameter may also be called `run`.
+    /// Selects the tasks of this run. `run` is an alias for this parameter.
     #[serde(default, alias = "run", skip_serializing_if = "Option::is_none")]
     pub run_id: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
@@ -204,17 +204,17 @@ pub struct TasksQuery {
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
-    /// Only tasks that have at least one label from this comma-separated list of `name:value` pairs. If
-    /// several lists are separated by `;`, a task must match every list.
+    /// Selects the tasks that have at least one label from this comma-separated list of `name:value` pairs.
+    /// If several lists are separated by `;`, a task must match every list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Only tasks created at or after this time. The value is a timestamp or an age such as `24h`.
+    /// Selects the tasks created at or after this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// Only tasks created before this time. The value is a timestamp or an age such as `24h`.
+    /// Selects the tasks created before this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Only tasks whose id, name or action contains this text, ignoring case.
+    /// Selects the tasks whose id, name or action contains this text, ignoring case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
     /// The order: `-createdAt` (newest first, the default), `createdAt`, `-endedAt` or `endedAt`.
@@ -229,7 +229,7 @@ pub struct TasksQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeadQuery {
-    /// Only tasks of this action.
+    /// Selects the tasks of this action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
@@ -244,7 +244,7 @@ pub struct DeadQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct KeysQuery {
-    /// Only keys that begin with this text.
+    /// Selects the keys that begin with this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
@@ -260,7 +260,7 @@ pub struct KeysQuery {
 #[serde(deny_unknown_fields)]
 pub struct StartQuery {
     /// How long to wait for the run to end, in milliseconds. If this is set, the answer is the state of the
-    /// run instead of [`super::RunStarted`]. By default the request does not wait.
+    /// run instead of [`super::RunStarted`]. By default, the request does not wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<u64>,
 }
@@ -279,21 +279,21 @@ pub struct WaitQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EventsQuery {
-    /// Only events whose `seq` is greater than this value. By default, a page starts at the oldest stored
-    /// event and a stream delivers only new events. The `Last-Event-ID` header takes precedence over this
-    /// parameter.
+    /// Selects the events whose `seq` is greater than this value. By default, a page starts at the oldest
+    /// stored event and a stream delivers only new events. The `Last-Event-ID` header takes precedence over
+    /// this parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
-    /// Only events of these types, separated by commas. Globs such as `workflow.*` are allowed.
+    /// Selects the events whose type is in this comma-separated list. Globs such as `workflow.*` are allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub types: Option<String>,
-    /// Only events of this run.
+    /// Selects the events of this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
-    /// Only changes of these state keys: an exact name or a glob.
+    /// Selects the changes to state keys that match this exact name or glob.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// Only events of this component.
+    /// Selects the events of this component.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub component: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50. Does not apply to streams.
@@ -308,14 +308,14 @@ pub struct EventsQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ComponentsQuery {
-    /// Only components that offer this action.
+    /// Selects the components that offer this action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capability: Option<String>,
-    /// Only components of this kind, such as `worker`.
+    /// Selects the components of this kind, such as `worker`.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// Only components with one of these statuses, separated by commas: `connected`, `lost`, `draining`,
-    /// `disconnected`.
+    /// Selects the components whose status is in this comma-separated list. The statuses are `connected`,
+    /// `lost`, `draining` and `disconnected`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
 }
@@ -326,11 +326,11 @@ pub struct ComponentsQuery {
 pub struct WatchQuery {
     /// An exact key or a glob, such as `app.*` or `**`.
     pub pattern: String,
-    /// Only changes whose `seq` is greater than this value. Cannot be combined with `rev`.
+    /// Selects the changes whose `seq` is greater than this value. Cannot be combined with `rev`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
-    /// Only changes whose `rev` is greater than this value. The request fails with 410 `EVENTS_COMPACTED` if
-    /// some of these changes are no longer stored.
+    /// Selects the changes whose `rev` is greater than this value. The request fails with 410
+    /// `EVENTS_COMPACTED` if some of these changes are no longer stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rev: Option<u64>,
 }

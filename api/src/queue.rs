@@ -1,4 +1,4 @@
-//! Backlogs, the dead-letter list, and explanations of why a task or a run waits.
+//! Backlogs, the dead-letter list, and explanations of why a task or a run is waiting.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,21 +12,21 @@ pub struct ChangeTask {
     pub priority: Priority,
 }
 
-/// The numbers of waiting and running tasks of one action.
+/// The backlog of one action: how many of its tasks are waiting and how many are running.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ActionBacklog {
     /// The name of the action.
     pub action: String,
-    /// Tasks that wait for a worker.
+    /// The number of tasks that are waiting for a worker.
     pub queued: u32,
-    /// Queued tasks whose run is paused. They are also counted in `queued`.
+    /// The number of queued tasks whose run is paused. These tasks are also counted in `queued`.
     pub held: u32,
-    /// Attempts that are being executed.
+    /// The number of attempts that are being executed.
     pub running: u32,
-    /// Tasks that wait for other tasks or for their start time.
+    /// The number of tasks that are waiting for other tasks or for their start time.
     pub blocked: u32,
-    /// Tasks that are waiting to be retried after a failed attempt.
+    /// The number of tasks that are waiting to be retried after a failed attempt.
     pub retrying: u32,
     /// Whether the action is paused. Tasks of a paused action are not assigned to workers.
     pub paused: bool,
@@ -36,7 +36,7 @@ pub struct ActionBacklog {
     /// The age of the oldest queued task in milliseconds.
     #[serde(default)]
     pub oldest_age_ms: Option<u64>,
-    /// Free slots of the connected workers that offer the action.
+    /// The number of free slots on the connected workers that offer the action.
     pub free_slots: u32,
 }
 
@@ -94,7 +94,7 @@ pub struct TasksDropped {
     pub dropped: u64,
 }
 
-/// The reason why a task or run waits, or how it ended, as returned by `GET /tasks/{id}/explain` and
+/// Explains why a task or a run is waiting, or how it ended. Returned by `GET /tasks/{id}/explain` and
 /// `GET /runs/{id}/explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -1,4 +1,5 @@
-//! Requests and answers for related runs: parents, children, `foreach` items, handlers, retries and reruns.
+//! Request and answer types for related runs: parents, children, `foreach` items, handlers, retries and
+//! reruns.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,11 +20,11 @@ pub struct ParentView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleView {
-    /// The id of the step in the parent run that started this run. For a `compensate` handler, it is the step
-    /// being undone. Absent for other handlers.
+    /// The id of the parent's step that started this run. For a `compensate` handler, this field names the
+    /// step being undone. Absent for other handlers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// The position of the item that the run works on, starting at 0. Absent unless the step is a `foreach`.
+    /// The zero-based position of the item that the run processes. Present only if the step is a `foreach`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u32>,
     /// The kind of handler: `onFailure`, `onCancel`, `finally` or `compensate`. Absent if the run is not a
@@ -32,7 +33,7 @@ pub struct RoleView {
     pub handler: Option<String>,
 }
 
-/// The run that a retry, a rerun or a detached run originates from.
+/// The origin of a retry, a rerun or a detached run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OriginView {
@@ -56,18 +57,18 @@ pub struct HandlerView {
     pub run_id: String,
 }
 
-/// The progress of a `foreach` step, as numbers of items.
+/// The progress of a `foreach` step, measured in items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ItemCounts {
-    /// All items.
+    /// The total number of items.
     pub total: u32,
-    /// Items that are being worked on.
+    /// The number of items that are being processed.
     pub running: u32,
-    /// Items that have ended, with any result.
+    /// The number of items that have ended, regardless of their result.
     pub ended: u32,
-    /// Items that failed. Cancelled items are not included.
+    /// The number of items that failed. Cancelled items are not included.
     pub failed: u32,
-    /// Items that were cancelled, for example because another item failed.
+    /// The number of items that were cancelled, for example because another item failed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub cancelled: u32,
 }
@@ -127,15 +128,15 @@ pub struct RetryRun {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RerunRun {
-    /// The step to start from, or one item of a `foreach` step, such as `evaluate[7]`. The results of earlier
-    /// completed steps are reused. By default all steps are executed again.
+    /// The step or `foreach` item (such as `evaluate[7]`) to start from. The results of earlier completed
+    /// steps are reused. By default, all steps are executed again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_step: Option<String>,
-    /// Inputs that override the earlier run's inputs with the same names.
+    /// Inputs for the new run. Each one overrides the earlier run's input of the same name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inputs: Option<Raw>,
-    /// Replaces the `config` of the step named by `fromStep` as the input for the worker. That step must be a
-    /// task.
+    /// A new input for the step named by `fromStep`, which must be a task. The worker receives this value
+    /// instead of the step's `config`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_input: Option<Raw>,
 }

@@ -1,4 +1,4 @@
-//! Requests and answers for runs and their steps.
+//! Request and answer types for runs and their steps.
 
 use std::collections::BTreeMap;
 
@@ -78,7 +78,7 @@ impl StepStatus {
     }
 }
 
-/// The body of `POST /runs`: either `definition` or `workflow` says what to run.
+/// The body of `POST /runs`. Either `definition` or `workflow` specifies what to run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct StartRun {
@@ -229,7 +229,7 @@ pub struct RunView {
     /// The earlier run that this run originates from, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginView>,
-    /// The handlers that the run has started, in the order of their start.
+    /// The handlers that the run has started, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub handlers: Vec<HandlerView>,
     /// The number of received signals that no step has consumed yet.
@@ -267,7 +267,7 @@ pub struct StepView {
     /// The number of attempts that have started.
     #[serde(default)]
     pub attempts: u32,
-    /// The component that works on the step, if any.
+    /// The component that is executing the step, if any.
     #[serde(default)]
     pub component: Option<String>,
     /// The time at which the first attempt started.
@@ -294,7 +294,7 @@ pub struct StepView {
     /// The child run, if the step calls another workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_run_id: Option<String>,
-    /// The earlier run whose cached output the step reused because of its `cache` setting.
+    /// The earlier run whose output the step reused. The step's `cache` setting enables such reuse.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cached_from: Option<String>,
     /// The name of the signal that the step waits for.
@@ -306,7 +306,7 @@ pub struct StepView {
     /// The id of the approval that the step waits for, as used in `POST /approvals/{id}/approve`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval_id: Option<String>,
-    /// The question that the approvers are asked, with its form.
+    /// The question for the approvers, including the form to fill in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<Raw>,
     /// The latest attempts that have ended, oldest first.

@@ -1,4 +1,4 @@
-//! Scalar values with a text form of their own: times (always in UTC), durations and priorities.
+//! Scalar values that have their own text format: times (always in UTC), durations and priorities.
 
 use std::fmt;
 use std::time::Duration;
@@ -59,8 +59,8 @@ fn numbers(text: &str, separator: char) -> Option<[u64; 3]> {
     numbers?.try_into().ok()
 }
 
-/// Converts days since 1970 to (year, month, day). The calendar is split into eras of 400 years that begin on
-/// 1 March, which puts the leap day at the end of a year.
+/// Converts days since 1970 to (year, month, day). The calendar is split into eras of 400 years. Years begin
+/// on 1 March, so the leap day falls at the end of a year.
 fn civil_from_days(days: u64) -> (u64, u64, u64) {
     let days = days + 719_468;
     let (era, day_of_era) = (days / 146_097, days % 146_097);

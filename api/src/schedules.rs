@@ -1,4 +1,4 @@
-//! Requests and answers for schedules and webhooks.
+//! Request and answer types for schedules and webhooks.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ pub struct SetSchedule {
     /// The name of the schedule. Required for `POST`. `PUT` takes the name from the path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// The name of the workflow whose latest version the schedule starts.
+    /// The name of the workflow to start. The schedule always uses the workflow's latest version.
     pub workflow: String,
     /// The cron expression with five fields: minute, hour, day of month, month, day of week.
     pub cron: String,
@@ -62,9 +62,9 @@ pub struct ScheduleView {
     /// The inputs that were given for the runs.
     #[serde(default)]
     pub inputs: Option<Raw>,
-    /// Whether the schedule is paused and starts no runs.
+    /// Whether the schedule is paused. A paused schedule does not start runs.
     pub paused: bool,
-    /// The version of the schedule. Every change increments it, including a pause.
+    /// The version of the schedule. Every change, including a pause, increments the version.
     pub version: u64,
     /// The time at which the schedule was created.
     pub created_at: Timestamp,
@@ -77,7 +77,7 @@ pub struct ScheduleView {
     /// The ids of the schedule's active runs.
     #[serde(default)]
     pub running: Vec<String>,
-    /// The number of due runs that are waiting for the schedule's active runs to end.
+    /// The number of runs that are due but must wait until the schedule's active runs have ended.
     #[serde(default)]
     pub waiting: u64,
     /// The number of runs that the schedule has started.
@@ -97,7 +97,7 @@ pub struct ScheduleView {
 pub struct ScheduledRun {
     /// The id of the run.
     pub run_id: String,
-    /// The scheduled time that the run belongs to.
+    /// The time for which the run was scheduled.
     pub instant: Timestamp,
     /// The time at which the run was started.
     pub at: Timestamp,

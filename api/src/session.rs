@@ -1,6 +1,6 @@
-//! The messages of a component session, see `docs/reference/worker-protocol.md`. A frame has one JSON message
-//! per line, and `type` names its kind. Payloads and outputs are not parsed. Field names are camelCase, and
-//! times are milliseconds since 1970.
+//! The messages of a component session (see `docs/reference/worker-protocol.md`). A frame contains one JSON
+//! message per line, and the `type` field identifies the kind of each message. Payloads and outputs are not
+//! parsed. Field names are camelCase, and times are milliseconds since 1970.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -26,7 +26,8 @@ macro_rules! tagged_messages {
             /// Reads one line of a frame.
             ///
             /// # Errors
-            /// If the line is not a JSON object with a `type`, or if a required field is missing.
+            /// Returns an error if the line is not a JSON object with a `type`, or if a required field is
+            /// missing.
             pub fn from_line(line: &str) -> Result<Self, serde_json::Error> {
                 match tag(line)?.as_ref() {
                     $($tag => serde_json::from_str(line).map(Self::$variant),)+
@@ -81,7 +82,7 @@ fn tag(line: &str) -> Result<Cow<'_, str>, serde_json::Error> {
 tagged_messages! {
     /// A message from a node to a component.
     NodeMessage {
-        /// The session has been recorded, and tasks can follow.
+        /// The cluster has recorded the session, and the node may now send tasks.
         "welcome" => Welcome(Welcome),
         /// Start an attempt.
         "task" => Task(TaskOrder),
@@ -99,7 +100,7 @@ tagged_messages! {
         "refused" => Refused(Refused),
         /// The node does not know whether a result was recorded. The component must send the result again.
         "retry" => Retry(RetryResult),
-        /// The node closes the session.
+        /// The node is closing the session.
         "bye" => Bye(Bye),
     }
 }
@@ -107,7 +108,7 @@ tagged_messages! {
 tagged_messages! {
     /// A message from a component to a node.
     ComponentMessage {
-        /// The first message of a session, which describes the component.
+        /// Describes the component. This is the first message of a session.
         "hello" => Hello(Hello),
         /// An attempt succeeded.
         "complete" => Complete(Complete),
@@ -121,7 +122,7 @@ tagged_messages! {
         "ack" => Ack(Ack),
         /// A durable message could not be handled.
         "nack" => Nack(Nack),
-        /// The component wants no new tasks.
+        /// The component asks the node to stop assigning tasks to it.
         "drain" => Drain(Drain),
         /// Lines that an attempt has logged.
         "log" => Log(Log),
@@ -141,7 +142,7 @@ pub fn encode_frame<'a, M: Serialize + 'a>(messages: impl IntoIterator<Item = &'
     String::from_utf8(frame).expect("JSON is UTF-8")
 }
 
-/// The lines of a frame that are not empty.
+/// Returns the non-empty lines of a frame.
 pub fn frame_lines(frame: &str) -> impl Iterator<Item = &str> {
     frame.split('\n').map(str::trim).filter(|line| !line.is_empty())
 }
@@ -156,7 +157,7 @@ pub struct AttemptRef {
     pub token: u64,
 }
 
-/// The first message of a session, which describes the component.
+/// Describes the component. This is the first message of a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Hello {
@@ -183,7 +184,7 @@ pub struct Hello {
     /// attempt of the component as lost.
     #[serde(default)]
     pub held: Vec<AttemptRef>,
-    /// How long the component stays registered after its last session ends. By default it stays registered
+    /// How long the component stays registered after its last session ends. By default, it stays registered
     /// until it is removed explicitly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Millis>,
@@ -259,18 +260,18 @@ pub struct CancelOrder {
     pub reason: String,
 }
 
-/// A message that the sender expects a reply to.
+/// A message that requires a reply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MessageOrder {
-    /// The id of the message, which the reply must contain.
+    /// The id of the message. The reply must contain this id.
     pub message_id: String,
     /// The type of the message. The component uses the type to select a handler.
     pub message_type: String,
     /// The content of the message.
     #[serde(default = "raw_null")]
     pub payload: Raw,
-    /// The time until which the sender waits for the reply, in milliseconds since 1970.
+    /// The time at which the sender stops waiting for the reply, in milliseconds since 1970.
     #[serde(default)]
     pub reply_before: u64,
 }
@@ -289,7 +290,7 @@ pub struct DurableOrder {
     pub payload: Raw,
     /// The sequence number of the message. A component receives its messages in ascending order.
     pub number: u64,
-    /// The token of this delivery, which the acknowledgement must contain.
+    /// The token of this delivery. The acknowledgement must contain this token.
     pub token: u64,
     /// The delivery round. If a message is not acknowledged, all later deliveries in the same round become
     /// invalid. Those messages are redelivered in a later round.
@@ -300,7 +301,7 @@ pub struct DurableOrder {
     pub delivery: u32,
 }
 
-/// The acknowledgement of a durable message that was handled.
+/// Acknowledges that a durable message was handled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Ack {
@@ -310,7 +311,7 @@ pub struct Ack {
     pub token: u64,
 }
 
-/// The negative acknowledgement of a durable message, which is then delivered again.
+/// Reports that a durable message could not be handled. The cluster then delivers the message again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Nack {
@@ -378,7 +379,7 @@ pub struct RetryResult {
     pub retry_after: u64,
 }
 
-/// The last message of a node before it closes the session.
+/// The last message that a node sends before it closes the session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bye {
     /// The reason why the session ends.
@@ -391,7 +392,7 @@ open_enum! {
         /// A newer session with the same component id has replaced this one. The component must not
         /// reconnect.
         Superseded => "superseded",
-        /// The node shuts down. The component should connect to another node.
+        /// The node is shutting down. The component should connect to another node.
         Shutdown => "shutdown",
         /// The last attempt of a draining component has ended.
         Drained => "drained",
@@ -423,7 +424,8 @@ pub struct Fail {
     pub token: u64,
     /// The reason why the attempt failed.
     pub error: ErrorBody,
-    /// The delay before the next attempt, in milliseconds. By default the task's retry policy decides.
+    /// The delay before the next attempt, in milliseconds. By default, the task's retry policy determines the
+    /// delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<u64>,
     /// The output of the failed attempt. The output of the last attempt becomes the output of the step.
@@ -444,7 +446,7 @@ impl Eq for Fail {}
 /// A sign that the component is alive.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// Attempts that are alive. Only attempts with a `heartbeatTimeout` need to be named.
+    /// The attempts that are still alive. Only attempts with a `heartbeatTimeout` need to be listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attempts: Vec<AttemptRef>,
 }
@@ -494,7 +496,7 @@ pub struct Logged {
 mod tests {
     use super::*;
 
-    /// Reads `line`, writes it again and expects `written`.
+    /// Parses `line`, serializes the message again, and asserts that the result equals `written`.
     fn check_node(line: &str, written: &str) {
         let message = NodeMessage::from_line(line).expect("reads");
         assert_eq!(encode_frame([&message]), written);

@@ -1,4 +1,4 @@
-//! Requests and answers for named snapshots of the state keys.
+//! Request and answer types for named snapshots of the state keys.
 
 use serde::{Deserialize, Serialize};
 
@@ -30,8 +30,8 @@ pub struct SnapshotView {
     pub name: Option<String>,
     /// The JSON object that was given when the snapshot was created.
     pub metadata: Raw,
-    /// Whether the cluster created the snapshot automatically, as it does every `state.snapshotInterval`.
-    /// Older automatic snapshots are deleted.
+    /// Whether this is one of the automatic snapshots that the cluster creates every
+    /// `state.snapshotInterval`. Older automatic snapshots are deleted.
     #[serde(default)]
     pub automatic: bool,
     /// The number of keys that had a value.
@@ -53,10 +53,10 @@ pub struct RestoreSnapshot {
     /// Restores only keys that begin with this text. Defaults to all keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// Whether to keep keys that have no value in the snapshot. By default the restore deletes such keys.
+    /// Whether to keep keys that have no value in the snapshot. By default, the restore deletes such keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_new: bool,
-    /// Whether to report only what would change, without changing anything.
+    /// If `true`, the node only reports what would change and does not restore anything.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }
@@ -111,7 +111,7 @@ pub struct SnapshotQuery {
     /// The newer snapshot to compare with. Defaults to the current state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Only keys that begin with this text.
+    /// Selects the keys that begin with this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
@@ -126,10 +126,10 @@ pub struct SnapshotQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExportQuery {
-    /// Only keys that begin with this text.
+    /// Selects the keys that begin with this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// Exports the keys as they are in this snapshot, given by id or name. Defaults to the current state.
+    /// The id or name of the snapshot to export. By default, the current state is exported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
 }

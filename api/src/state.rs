@@ -1,4 +1,4 @@
-//! Requests and answers for state keys and their versions.
+//! Request and answer types for state keys and their versions.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,14 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Millis, Raw, Timestamp};
 
-/// The body of `PUT /state/keys/{key}`. With the header `If-Match: "n"` the key must be at version `n`. With
-/// `If-None-Match: *` it must not exist.
+/// The body of `PUT /state/keys/{key}`. With the header `If-Match: "n"`, the key must be at version `n`. With
+/// `If-None-Match: *`, the key must not exist.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetState {
     /// The new value, which can be any JSON value including `null`.
     pub value: Raw,
-    /// How long the key lives before it is deleted automatically. By default the key does not expire.
+    /// How long the key lives before it is deleted automatically. By default, the key does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Millis>,
 }
@@ -62,7 +62,8 @@ pub struct StateVersion {
     pub rev: u64,
     /// The time of the write.
     pub at: Timestamp,
-    /// The version or snapshot from which the value was restored. Absent for other writes.
+    /// The version or snapshot from which the value was restored. Present only if a restore created this
+    /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<String>,
 }
@@ -80,10 +81,10 @@ pub struct StateVersions {
 pub struct StateChanged {
     /// The name of the key.
     pub key: String,
-    /// The value before the change, which may be `null`. Absent if the key had none.
+    /// The value before the change. It may be `null`. Absent if the key had no value.
     #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     pub old_value: Option<Raw>,
-    /// The value after the change, which may be `null`. Absent after a deletion.
+    /// The value after the change. It may be `null`. Absent after a deletion.
     #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     pub new_value: Option<Raw>,
     /// The version of the key after the change.
@@ -91,19 +92,20 @@ pub struct StateChanged {
     /// The time at which the key is deleted automatically. Absent if the key does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<String>,
-    /// Whether the key was deleted because its time to live ended.
+    /// Whether the key was deleted because its TTL expired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expired: bool,
 }
 
-/// The body of `POST /state/txn`. Either all operations are executed, at the same log index, or none.
+/// The body of `POST /state/txn`. The transaction is atomic: either all operations are applied at the same
+/// log index, or none is applied.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StateTransaction {
     /// The preconditions of the transaction. If any condition is false, nothing is written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compare: Vec<StateCondition>,
-    /// The writes. Each key may occur once.
+    /// The writes to apply. Each key may occur at most once.
     pub ops: Vec<StateOperation>,
 }
 

@@ -1,4 +1,4 @@
-//! Requests and answers for tasks and the results of their attempts.
+//! Request and answer types for tasks and the results of their attempts.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -62,7 +62,7 @@ pub struct ScheduleTask {
     /// The time limit of one attempt. Defaults to the cluster's `tasks.taskTimeout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Millis>,
-    /// How long the task may wait for a worker. By default there is no limit.
+    /// How long the task may wait for a worker. By default, there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_timeout: Option<Millis>,
     /// The retry policy. Defaults to the cluster's policy.
@@ -74,15 +74,15 @@ pub struct ScheduleTask {
     /// A name that other tasks in the same batch can use to depend on this task.
     #[serde(default, rename = "ref", skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
-    /// The earliest start, as a timestamp or a delay from now. By default the task starts as soon as
-    /// possible.
+    /// The earliest start time, given as a timestamp or as a delay from now. By default, the task starts as
+    /// soon as possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_at: Option<When>,
-    /// The time limit from the creation of the task to its end, over all attempts. By default there is no
-    /// limit.
+    /// The time limit for the whole task, measured from its creation and covering all attempts. By default,
+    /// there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_timeout: Option<Millis>,
-    /// The maximum interval between two heartbeats of an attempt. By default no heartbeats are required.
+    /// The maximum interval between two heartbeats of an attempt. By default, no heartbeats are required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat_timeout: Option<Millis>,
 }
@@ -248,7 +248,7 @@ pub struct TaskView {
     /// Labels that a worker must have to receive the task.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// The earliest start of the task. Absent if none was given.
+    /// The earliest start time of the task. Absent if none was given.
     #[serde(default)]
     pub run_at: Option<Timestamp>,
     /// The latest attempts that have ended, oldest first. Empty in lists.

@@ -1,4 +1,4 @@
-//! Requests and answers for stored workflows.
+//! Request and answer types for stored workflows.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::{ProblemError, Raw, Timestamp};
 pub struct WorkflowApplied {
     /// The name under which the workflow is stored.
     pub name: String,
-    /// The version that has this content.
+    /// The version whose content matches the submitted definition.
     pub version: u64,
     /// Whether the request created the version.
     pub created: bool,
@@ -36,7 +36,8 @@ pub struct WorkflowValidated {
     /// Hints about parts of the definition that are valid but may not do what the author wants.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// Declared secrets that no node has. A run of the workflow cannot start without them.
+    /// The secrets that the workflow declares but that are missing on every node. The workflow cannot start
+    /// without these secrets.
     #[serde(default)]
     pub missing_secrets: Vec<String>,
 }
@@ -70,7 +71,7 @@ pub struct WorkflowView {
     /// The paths of the workflow's webhooks. Absent in lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hooks: Vec<String>,
-    /// The definition in its latest version. Absent in lists.
+    /// The latest version of the definition. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<Raw>,
 }
@@ -107,7 +108,8 @@ pub struct WorkflowDiff {
     pub to: u64,
     /// Whether both versions have the same content.
     pub same: bool,
-    /// A unified diff of the definitions as YAML with sorted fields. Empty if they are the same.
+    /// A unified diff of the two definitions, formatted as YAML with sorted fields. Empty if the definitions
+    /// are identical.
     pub diff: String,
 }
 
@@ -121,12 +123,12 @@ pub struct WorkflowGraph {
     pub version: u64,
     /// The steps, in the order of the definition.
     pub nodes: Vec<WorkflowStep>,
-    /// The steps of the handlers, by the kind of handler: `onFailure`, `onCancel` or `finally`.
+    /// The steps of the handlers, keyed by the kind of handler: `onFailure`, `onCancel` or `finally`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub handlers: BTreeMap<String, Vec<WorkflowStep>>,
 }
 
-/// A step of a [`WorkflowGraph`], with the steps inside it.
+/// A step of a [`WorkflowGraph`], including its nested steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkflowStep {
     /// The id of the step.

@@ -2,8 +2,8 @@
 //! for approval. If the accuracy is too low, the run stops before the deployment. If the approval is
 //! rejected, the deployment is rolled back.
 //!
-//! Run it with `cargo run -p orc-client --example advanced_workflow`. `ORC_ADDR` names the nodes. The default
-//! is the node on this machine.
+//! Run it with `cargo run -p orc-client --example advanced_workflow`. Set `ORC_ADDR` to the addresses of the
+//! nodes. The default is the node on this machine.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Quick start: checks the health of the cluster, runs a workflow with three steps and a task with a high
-//! priority, and reads their results.
+//! Quick start: checks the health of the cluster, runs a three-step workflow and a high-priority task, and
+//! reads their results.
 //!
-//! Run it with `cargo run -p orc-client --example basic_usage`. `ORC_ADDR` names the nodes. The default is
-//! the node on this machine.
+//! Run it with `cargo run -p orc-client --example basic_usage`. Set `ORC_ADDR` to the addresses of the nodes.
+//! The default is the node on this machine.
 
 use std::time::Duration;
 
@@ -21,12 +21,12 @@ async fn main() -> Result<()> {
     ensure!(status.initialized, "the node that answered has started");
 
     // Workers execute the tasks. Here the worker runs inside the example. In production, any number of
-    // workers run as separate programs and connect to any node. A step or task that names no action uses
+    // workers run as separate programs and connect to any node. The default action of a step or task is
     // `echo`.
     let worker = Worker::new(orc.clone()).name("Quick start").slots(2).task_fn("echo", echo);
     let worker = worker.start().connected().await?;
 
-    // A workflow starts at once, and the call returns the id of its run.
+    // The workflow starts immediately, and the call returns the id of the new run.
     let pipeline = json!({
         "name": "Data Processing Pipeline",
         "steps": [

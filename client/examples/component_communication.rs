@@ -1,8 +1,8 @@
 //! Shows direct messages, broadcasts and durable messages between components. A disconnected component
 //! receives its durable messages in order when it reconnects.
 //!
-//! Run it with `cargo run -p orc-client --example component_communication`. `ORC_ADDR` names the nodes. The
-//! default is the node on this machine.
+//! Run it with `cargo run -p orc-client --example component_communication`. Set `ORC_ADDR` to the addresses
+//! of the nodes. The default is the node on this machine.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 async fn main() -> Result<()> {
     let orc = Client::from_env()?;
 
-    // A registration describes a component. The component is connected once its program has a session.
+    // Registering a component only describes it. The component counts as connected once its program opens a
+    // session.
     let registration = RegisterComponent {
         name: Some("Data Processing Service".into()),
         kind: Some("processor".into()),
@@ -43,7 +44,7 @@ async fn main() -> Result<()> {
     println!("{PROCESSOR} answers {answer}");
     ensure!(answer == json!([1, 2, 3]), "normalized");
 
-    // An error in the reply reaches the sender with the component's own code.
+    // If the component replies with an error, the sender receives the component's own error code.
     let refused = orc.components().send(PROCESSOR, "process", json!({ "operation": "divide" })).await;
     let refused = refused.err().context("the operation is unknown")?;
     println!("{PROCESSOR} refuses: {refused}");
@@ -62,7 +63,7 @@ async fn main() -> Result<()> {
         ensure!(own.is_some_and(|reply| reply.payload.is_some()), "{id} replies");
     }
 
-    // Durable messages are stored in the cluster, and wait until their component is connected.
+    // The cluster stores durable messages until the receiving component is connected.
     notifier.stop().await?;
     for number in 1..=3 {
         orc.components().send_durable(NOTIFIER, "note", number).await?;

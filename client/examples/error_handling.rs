@@ -2,8 +2,8 @@
 //! and runs that are retried from the failed step. Every failure is also published as an event that any
 //! client can subscribe to.
 //!
-//! Run it with `cargo run -p orc-client --example error_handling`. `ORC_ADDR` names the nodes. The default is
-//! the node on this machine.
+//! Run it with `cargo run -p orc-client --example error_handling`. Set `ORC_ADDR` to the addresses of the
+//! nodes. The default is the node on this machine.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,7 +36,8 @@ async fn main() -> Result<()> {
     let recovered = wait_for_event(&mut error_events, "error.recovered", task.id()).await?;
     println!("Recovered from: {}", recovered["message"]);
 
-    // All attempts fail: the task fails, an event reports it, and the task is on the dead-letter list.
+    // When all attempts fail, the task fails too. The cluster publishes an event and puts the task on the
+    // dead-letter list.
     let task =
         orc.tasks().schedule("Hopeless").action("example.hopeless").retry(retry_policy(2)).send().await?;
     let result = task.wait().timeout(TIMEOUT).await?;

@@ -1,8 +1,8 @@
-//! Monitoring: measures how long it takes to create workflows and to get replies from components, counts
-//! recovered errors, and reads the status, the backlog and the metrics of the system.
+//! Monitoring: measures how long it takes to create workflows and to get replies from components. The example
+//! also counts the errors that tasks recover from, and reads the system's status, backlog and metrics.
 //!
-//! Run it with `cargo run -p orc-client --example performance_monitoring`. `ORC_ADDR` names the nodes. The
-//! default is the node on this machine.
+//! Run it with `cargo run -p orc-client --example performance_monitoring`. Set `ORC_ADDR` to the addresses of
+//! the nodes. The default is the node on this machine.
 
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ async fn main() -> Result<()> {
         .slots(16)
         .task_fn("example.work", |_: TaskCtx, _: Value| async { Ok("done") })
         .task_fn("example.unlucky", |ctx: TaskCtx, _: Value| async move {
-            // Every first attempt fails, so that there is an error to recover from.
+            // The first attempt always fails, so that there is an error to recover from.
             if ctx.attempt() == 1 { Err(TaskError::new("BAD_LUCK", "not this time")) } else { Ok("done") }
         })
         .on_message("ask", |question: Value| async move { Ok(question) })
@@ -111,7 +111,7 @@ async fn recoveries(orc: &Client) -> Result<usize> {
 struct Latencies(Vec<Duration>);
 
 impl Latencies {
-    /// The latency at a quantile: `at(0.9)` is the time within which 90 % of the samples were done.
+    /// Returns the latency at a quantile. For example, 90 % of the samples finished within `at(0.9)`.
     fn at(&self, part: f64) -> Duration {
         let mut sorted = self.0.clone();
         sorted.sort_unstable();
@@ -124,7 +124,7 @@ impl Latencies {
     }
 }
 
-/// The value of a metric without labels.
+/// Returns the value of a metric that has no labels.
 fn metric(text: &str, name: &str) -> Result<f64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     Ok(line.with_context(|| format!("there is a metric {name}"))?.trim().parse()?)

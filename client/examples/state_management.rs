@@ -1,7 +1,7 @@
 //! Shows how to write, watch and restore state keys, and how to use transactions, expiry and snapshots.
 //!
-//! Run it with `cargo run -p orc-client --example state_management`. `ORC_ADDR` names the nodes. The default
-//! is the node on this machine.
+//! Run it with `cargo run -p orc-client --example state_management`. Set `ORC_ADDR` to the addresses of the
+//! nodes. The default is the node on this machine.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ async fn main() -> Result<()> {
     let state = orc.state();
     let mut changes = state.watch(&format!("{PREFIX}*")).await?;
 
-    // Write and read. A client reads its own writes, whichever node answers.
+    // Write a key and read it back. A client sees its own writes, no matter which node answers.
     let first = state.set(VERSION, "1.0.0").await?;
     ensure!(read(&orc, VERSION).await? == json!("1.0.0"), "the key has the value");
     println!("{VERSION} is 1.0.0, its version {}", first.version);
@@ -57,7 +57,7 @@ async fn main() -> Result<()> {
     println!("A write with the old version fails: {conflict}");
     ensure!(conflict.code() == "STATE_VERSION_CONFLICT", "the write is rejected");
 
-    // A transaction compares and writes several keys at once.
+    // A transaction compares and writes several keys atomically.
     let set = |key: &str, value: Value| -> Result<StateOperation> {
         Ok(StateOperation { op: StateOp::Set, key: key.into(), value: Some(raw(&value)?), ttl: None })
     };
@@ -68,7 +68,7 @@ async fn main() -> Result<()> {
     println!("{} keys were written at rev {}", written.versions.len(), written.rev);
     ensure!(both.iter().all(|change| change.event.rev == written.rev), "both changes have the same rev");
 
-    // A key is deleted when its time to live expires, and the watch reports the deletion.
+    // A key is deleted when its TTL expires, and the watch reports the deletion.
     let lock = format!("{PREFIX}lock");
     state.set(&lock, "me").ttl(Duration::from_millis(200)).await?;
     next(&mut changes).await?;
@@ -76,7 +76,7 @@ async fn main() -> Result<()> {
     println!("{} is gone: expired {}", gone.change.key, gone.change.expired);
     ensure!(gone.change.expired && state.get(&lock).await?.is_none(), "the key has expired");
 
-    // A snapshot contains all keys. A restore brings some or all of them back in one transaction.
+    // A snapshot contains all keys. Some or all of the keys can be restored in one transaction.
     let description = Some("Before major update".to_owned());
     let snapshot =
         state.snapshots().create(&CreateSnapshot { description, ..CreateSnapshot::default() }).await?;

@@ -1,10 +1,10 @@
-//! Calls for approvals.
+//! API methods that manage approvals.
 
 use crate::http::Call;
 use crate::wire::{ApprovalView, Decide, Decided, Page, PageQuery, paths};
 use crate::{Client, Error};
 
-/// Calls for approvals, see [`Client::approvals`].
+/// API methods that manage approvals. See [`Client::approvals`].
 #[derive(Clone, Debug)]
 pub struct Approvals {
     client: Client,
@@ -15,7 +15,7 @@ impl Approvals {
         Self { client }
     }
 
-    /// Lists the pending approvals, starting with the oldest run.
+    /// Lists the pending approvals. The approvals of the oldest run come first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -1,11 +1,11 @@
-//! Calls for batches.
+//! API methods that manage batches.
 
 use crate::http::Call;
 use crate::wire::{BatchStarted, BatchView, Page, Reason, StartBatch, paths};
 use crate::{Client, Error};
 
-/// Calls for batches, see [`Client::batches`]. A batch exists only on the node that executes it. To track a
-/// batch, use a client that has only that node's address.
+/// API methods that manage batches. See [`Client::batches`]. A batch exists only on the node that executes
+/// it. To track a batch, use a client that has only that node's address.
 #[derive(Clone, Debug)]
 pub struct Batches {
     client: Client,
@@ -16,7 +16,7 @@ impl Batches {
         Self { client }
     }
 
-    /// Starts a batch. A dry run only counts the runs that match its filter.
+    /// Starts a batch. With `dry_run` set, the node only counts the runs that match the filter.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

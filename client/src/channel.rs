@@ -34,11 +34,11 @@ const PING_AFTER: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_millis(3_500);
 /// How long a write may take before the connection is considered lost.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an idle channel stays open. This is much shorter than the node's idle timeout, so a call never
-/// races with the node closing the channel.
+/// How long an idle channel stays open. This is much shorter than the node's idle timeout, so the node never
+/// closes an idle channel just as the client sends a call.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// A call as it is written to a channel.
+/// A call in the form in which it is written to a channel.
 pub(crate) struct Request {
     pub(crate) method: Method,
     pub(crate) target: String,
@@ -64,11 +64,11 @@ pub(crate) enum NoAnswer {
         /// Whether the error indicates that no server is listening at the address.
         is_refused: bool,
     },
-    /// The node refused to open a channel at this time.
+    /// The node temporarily refused to open a channel.
     Refused(Box<Problem>, Option<Duration>),
     /// The node, or a proxy in front of it, does not support channels.
     ChannelsUnsupported,
-    /// The connection broke before the answer. The node may have executed the call.
+    /// The connection broke before the answer arrived. The node may have executed the call.
     Lost,
 }
 
@@ -161,7 +161,7 @@ fn unreachable(reason: &str) -> NoAnswer {
 
 type Socket = WebSocketStream<TcpStream>;
 
-/// The state that the reading task and the writing task share.
+/// The state shared by the reader task and the writer task.
 struct Shared {
     pending: Mutex<HashMap<u64, Reply>>,
     last_received: Mutex<Instant>,
@@ -218,8 +218,9 @@ impl OpenChannel {
         }
     }
 
-    /// Writes a batch of calls and skips calls whose callers have given up. Answers often wake several
-    /// callers at once, so the writer yields first to let those callers add their next calls to the batch.
+    /// Writes a batch of calls, skipping any call whose caller has stopped waiting. Answers often wake
+    /// several callers at the same time. The writer therefore yields first, so that those callers can add
+    /// their next calls to the batch.
     async fn write(
         &mut self,
         batch: &mut Vec<QueuedCall>,
@@ -244,7 +245,8 @@ impl OpenChannel {
     }
 
     /// Checks the connection, and sends a ping if the node is silent. Returns `None` if the connection must
-    /// be closed because the node does not respond or because no call has used it for too long.
+    /// be closed, either because the node is unresponsive or because the connection has been idle for too
+    /// long.
     async fn check_connection(&mut self) -> Option<()> {
         let quiet = {
             let mut pending = self.shared.pending.lock();

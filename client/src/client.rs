@@ -1,4 +1,5 @@
-//! The client: the addresses of the nodes, the settings, and access to each group of calls.
+//! The client, which holds the node addresses and the settings and provides access to each group of API
+//! methods.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -45,8 +46,8 @@ struct Inner {
     channels: Vec<Channel>,
     /// The index of the node that answered most recently.
     preferred: AtomicUsize,
-    /// The highest log index in an answer to a write. Reads ask for at least this index, so that a client
-    /// reads its own writes.
+    /// The highest log index that any write has returned. Each read request requires at least this index, so
+    /// that the client sees its own writes.
     index_seen: AtomicU64,
     timeout: Duration,
     attempt_timeout: Duration,
@@ -56,7 +57,7 @@ struct Inner {
     answered: AtomicBool,
 }
 
-/// The settings of a new [`Client`], see [`Client::builder`].
+/// The settings of a new [`Client`]. See [`Client::builder`].
 #[derive(Clone, Debug)]
 pub struct ClientBuilder {
     nodes: Vec<String>,
@@ -75,7 +76,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the time limit of a call, over all its attempts (default 30 s).
+    /// Sets the total time limit of a call, including all retries (default 30 s).
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
@@ -106,9 +107,9 @@ impl ClientBuilder {
         self
     }
 
-    /// Makes a call fail immediately if all nodes refuse the connection and no node has ever answered this
-    /// client. Use this in programs whose user may have mistyped an address. By default, refused calls are
-    /// retried until their deadline.
+    /// Makes a call fail immediately if all nodes refuse the connection. This setting applies only until the
+    /// client receives its first answer. Use it in programs whose user may have mistyped an address. By
+    /// default, refused calls are retried until their deadline.
     #[must_use]
     pub fn give_up_when_refused(mut self) -> Self {
         self.fails_when_refused = true;
@@ -118,7 +119,7 @@ impl ClientBuilder {
     /// Creates the client. No connection is opened until the first call.
     ///
     /// # Errors
-    /// [`Error::Usage`] if there is no address, or if an address is not valid.
+    /// Returns [`Error::Usage`] if there is no address, or if an address is not valid.
     pub fn build(self) -> Result<Client, Error> {
         let nodes: Vec<String> = self.nodes.iter().map(|node| base_url(node)).collect::<Result<_, _>>()?;
         if nodes.is_empty() {
@@ -175,7 +176,7 @@ impl Client {
     /// variable is unset or empty, the client uses `http://127.0.0.1:7420`.
     ///
     /// # Errors
-    /// [`Error::Usage`] if an address is not valid.
+    /// Returns [`Error::Usage`] if an address is not valid.
     pub fn from_env() -> Result<Self, Error> {
         let named = std::env::var("ORC_ADDR").unwrap_or_default();
         Self::builder().nodes(addresses(&named)).build().map_err(|error| match error {
@@ -197,67 +198,69 @@ impl Client {
         }
     }
 
-    /// Calls for the runs of workflows.
+    /// Returns the API methods that manage workflow runs.
     #[must_use]
     pub fn runs(&self) -> Runs {
         Runs::new(self.clone())
     }
 
-    /// Calls for batches, which apply one action to many runs.
+    /// Returns the API methods that manage batches. A batch applies one action to many runs.
     #[must_use]
     pub fn batches(&self) -> Batches {
         Batches::new(self.clone())
     }
 
-    /// Calls for approvals, which wait for the decision of a person.
+    /// Returns the API methods that manage approvals. An approval is a step that waits for a person's
+    /// decision.
     #[must_use]
     pub fn approvals(&self) -> Approvals {
         Approvals::new(self.clone())
     }
 
-    /// Calls for standalone tasks and for reporting the results of attempts.
+    /// Returns the API methods that manage standalone tasks and report the results of attempts.
     #[must_use]
     pub fn tasks(&self) -> Tasks {
         Tasks::new(self.clone())
     }
 
-    /// Calls for managing components and sending messages to them.
+    /// Returns the API methods that manage components and send messages to them.
     #[must_use]
     pub fn components(&self) -> Components {
         Components::new(self.clone())
     }
 
-    /// Calls for stored workflows.
+    /// Returns the API methods that manage stored workflows.
     #[must_use]
     pub fn workflows(&self) -> Workflows {
         Workflows::new(self.clone())
     }
 
-    /// Calls for schedules, which start runs at given times.
+    /// Returns the API methods that manage schedules. A schedule starts a workflow at given times.
     #[must_use]
     pub fn schedules(&self) -> Schedules {
         Schedules::new(self.clone())
     }
 
-    /// Calls for state keys.
+    /// Returns the API methods that read, write and watch state keys.
     #[must_use]
     pub fn state(&self) -> State {
         State::new(self.clone())
     }
 
-    /// Calls for events.
+    /// Returns the API methods that read, stream and publish events.
     #[must_use]
     pub fn events(&self) -> Events {
         Events::new(self.clone())
     }
 
-    /// Calls for the nodes and the configuration of the cluster.
+    /// Returns the API methods that manage the cluster's nodes and configuration.
     #[must_use]
     pub fn cluster(&self) -> Cluster {
         Cluster::new(self.clone())
     }
 
-    /// Reads the status of the system: its health, and counts of runs, tasks, components and state keys.
+    /// Reads the status of the system, including its health and the number of runs, tasks, components and
+    /// state keys.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -265,7 +268,7 @@ impl Client {
         self.call(Call::get(paths::STATUS)).await
     }
 
-    /// Reads the metrics of the responding node, in the text format of Prometheus.
+    /// Reads the metrics of the responding node in the Prometheus text format.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -295,8 +298,8 @@ impl Client {
         self.inner.retries
     }
 
-    /// Whether a call fails as soon as every node has refused the connection. Once a node has answered, calls
-    /// wait for the cluster to come back.
+    /// Whether a call fails as soon as every node has refused the connection. After the first answer from any
+    /// node, the client instead waits for the cluster to become reachable again.
     pub(crate) fn fails_when_refused(&self) -> bool {
         self.inner.fails_when_refused && !self.inner.answered.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! Calls for the nodes of the cluster, its configuration, upgrades and backups.
+//! API methods that manage the cluster's nodes, configuration, upgrades and backups.
 
 use reqwest::Method;
 use serde::Serialize;
@@ -11,8 +11,8 @@ use crate::wire::{
 };
 use crate::{Client, Download, Error};
 
-/// Calls for the cluster, see [`Client::cluster`]. To query a particular node, use a client that has only
-/// that node's address.
+/// API methods that manage the cluster. See [`Client::cluster`]. To query a particular node, use a client
+/// that has only that node's address.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     client: Client,
@@ -39,7 +39,7 @@ impl Cluster {
         self.client.call(Call::post(paths::CLUSTER_NODES, node)?).await
     }
 
-    /// Makes a learner a voter.
+    /// Promotes a learner to a voter.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -100,7 +100,7 @@ impl Cluster {
     }
 
     /// Starts downloading a backup over a separate connection. The backup contains every write that was
-    /// acknowledged before the call. Restore it with `orc cluster restore`.
+    /// acknowledged before the call. Use `orc cluster restore` to restore the backup.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

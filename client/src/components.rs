@@ -1,4 +1,4 @@
-//! Calls for managing components, sending messages and long polling. [`crate::worker`] uses WebSocket
+//! API methods for managing components, sending messages and long polling. [`crate::worker`] uses WebSocket
 //! sessions instead of long polls.
 
 use std::future::IntoFuture;
@@ -19,7 +19,7 @@ use crate::{Client, Error};
 /// The default time to wait for the reply to a message.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Calls for components, see [`Client::components`].
+/// API methods that manage components. See [`Client::components`].
 #[derive(Clone, Debug)]
 pub struct Components {
     client: Client,
@@ -47,7 +47,7 @@ impl Components {
         self.client.call(Call::get(paths::fill(paths::COMPONENT, id))).await
     }
 
-    /// Lists the components that match the query. [`ComponentsQuery::default`] matches all.
+    /// Lists the components that match the query. [`ComponentsQuery::default`] matches all components.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -81,9 +81,9 @@ impl Components {
         self.client.call_unit(Call::mutation(Method::POST, paths::fill(paths::COMPONENT_HEARTBEAT, id))).await
     }
 
-    /// Fetches messages and at most `max` tasks for a polling component. If there is no work, the node waits
-    /// for up to `wait`. The client does not retry a failed poll that may have been executed. In that case,
-    /// call this method again.
+    /// Fetches messages and at most `max` tasks for a polling component. If there is no work, the node holds
+    /// the request for up to `wait`. If a poll fails but may have been executed, the client does not retry it
+    /// automatically. In that case, call this method again.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -189,7 +189,8 @@ impl Components {
         self.client.call_unit(Call::mutation(Method::POST, path).json(&AckMessage { token })?).await
     }
 
-    /// Reports that a durable message from a poll could not be handled. The cluster delivers it again.
+    /// Reports that a durable message from a poll could not be handled. The cluster then redelivers the
+    /// message.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails. The error code is `STALE_ATTEMPT` if the message has been
@@ -202,8 +203,8 @@ impl Components {
     /// Sends a message to all connected components and waits for their replies.
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails. For a component that does not reply, the list has an entry
-    /// with an `error`.
+    /// Returns an [`Error`] if the call fails. If a component does not reply, its entry in the returned list
+    /// contains an `error`.
     pub async fn broadcast<P: Serialize>(
         &self,
         kind: &str,
@@ -226,7 +227,7 @@ impl Components {
 }
 
 /// A message that has not been sent yet. The cluster does not store this kind of message. The client
-/// therefore retries only if the failed attempt is known not to have reached the component.
+/// therefore retries only if it is certain that the component did not receive the message.
 #[derive(Debug)]
 #[must_use = "the request is only sent when it is awaited"]
 pub struct Send {

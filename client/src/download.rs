@@ -15,7 +15,8 @@ use crate::http::{number, read_problem};
 use crate::wire::headers;
 use crate::{Client, Error, backoff};
 
-/// Extra time for the node to copy its state before answering. It is added to the attempt timeout.
+/// Extra time for the node to copy its state before answering. This time is added to the timeout of each
+/// attempt.
 const PREPARATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The download fails if the node sends nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
@@ -30,7 +31,7 @@ pub struct Download {
 }
 
 impl Download {
-    /// Asks one node after another until one starts to send the file.
+    /// Tries each node in turn until a node starts sending the file.
     pub(crate) async fn begin(client: &Client, target: &str) -> Result<Self, Error> {
         let deadline = Instant::now() + client.timeout();
         let nodes = u32::try_from(client.nodes().len()).unwrap_or(u32::MAX);
@@ -91,8 +92,8 @@ impl Download {
     /// Receives the next part of the file. Returns `None` at the end of the file.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] if the connection breaks or the node stops sending. The file is then incomplete
-    /// and must be discarded.
+    /// Returns [`Error::Unreachable`] if the connection breaks or the node stops sending. The file is then
+    /// incomplete and must be discarded.
     pub async fn next_piece(&mut self) -> Result<Option<Bytes>, Error> {
         let last = match timeout(SILENCE_MAX, self.body.next()).await {
             Ok(Some(Ok(piece))) => {
@@ -107,10 +108,11 @@ impl Download {
         Err(Error::Unreachable { attempts: 1, executed: Some(false), last })
     }
 
-    /// Writes the rest of the file to `writer`. Returns the number of bytes of the whole download.
+    /// Writes the rest of the file to `writer`. Returns the total size of the download in bytes.
     ///
     /// # Errors
-    /// The same as [`Download::next_piece`], and [`Error::Usage`] if the writer fails.
+    /// Returns the same errors as [`Download::next_piece`]. Also returns [`Error::Usage`] if the writer
+    /// fails.
     pub async fn write_to(&mut self, writer: &mut (impl AsyncWrite + Unpin)) -> Result<u64, Error> {
         let failed = |error: std::io::Error| Error::Usage(format!("the file cannot be written: {error}"));
         while let Some(piece) = self.next_piece().await? {

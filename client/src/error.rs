@@ -1,4 +1,4 @@
-//! The error type of the client's calls.
+//! The error type that the client's API methods return.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub enum Error {
         attempts: u32,
         /// `Some(false)` if the call had no effect, or `None` if the outcome is unknown.
         executed: Option<bool>,
-        /// The failure of the last attempt. `None` if a wait simply timed out.
+        /// The failure of the last attempt. `None` if the call simply timed out while waiting.
         #[source]
         last: Option<Box<Error>>,
     },
@@ -79,7 +79,7 @@ pub enum TransportError {
         /// The reason for the failure.
         reason: String,
     },
-    /// The connection broke before the answer. The node may have executed the call.
+    /// The connection broke before the answer arrived. The node may have executed the call.
     #[error("the connection to {node} broke before the answer came")]
     Lost {
         /// The address of the node.
@@ -174,8 +174,8 @@ impl Error {
     }
 }
 
-/// Whether the same request may succeed later. Overload and a missing leader are temporary. A component
-/// timeout is not retried, because the caller's time limit is already used up.
+/// Whether the same request may succeed later. Errors caused by overload or by a missing leader are
+/// temporary. A component timeout is not retried, because the caller's time limit is already used up.
 pub(crate) fn is_retryable(problem: &Problem) -> bool {
     let is_transient =
         matches!(problem.status, 429 | 502..=504) && problem.code != crate::wire::codes::COMPONENT_TIMEOUT;

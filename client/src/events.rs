@@ -1,5 +1,5 @@
-//! Calls for events and event streams. A stream reconnects automatically to any node and delivers each event
-//! exactly once.
+//! API methods that read, stream and publish events. A stream reconnects automatically to any node and
+//! delivers each event exactly once.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -18,7 +18,7 @@ use crate::wire::{
 };
 use crate::{Client, Error};
 
-/// Calls for events, see [`Client::events`].
+/// API methods that read, stream and publish events. See [`Client::events`].
 ///
 /// ```no_run
 /// # async fn example(orc: orc_client::Client) -> Result<(), orc_client::Error> {
@@ -58,7 +58,7 @@ impl Events {
         self
     }
 
-    /// Selects the events of a component: its sessions, its tasks and its durable messages.
+    /// Selects the events about a component's sessions, tasks and durable messages.
     #[must_use]
     pub fn component(mut self, id: impl Into<String>) -> Self {
         self.filter.component = Some(id.into());
@@ -72,7 +72,7 @@ impl Events {
         self
     }
 
-    /// Selects events from now on. This is the default of a stream.
+    /// Selects only the events that occur from now on. This is the default for streams.
     #[must_use]
     pub fn since_now(mut self) -> Self {
         self.filter.since = None;
@@ -88,7 +88,7 @@ impl Events {
         self.client.call(Call::get(paths::EVENTS).query(&query)).await
     }
 
-    /// Reads the newest events, at most `limit`, newest first.
+    /// Reads up to `limit` of the most recent events, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

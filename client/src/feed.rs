@@ -22,7 +22,7 @@ pub(crate) struct Feed {
     client: Client,
     target: String,
     position: usize,
-    /// The number of connections in a row that delivered nothing.
+    /// The number of consecutive connections that delivered nothing.
     failures: u32,
     connection: Option<Connection>,
 }
@@ -33,7 +33,8 @@ struct Connection {
 }
 
 impl Feed {
-    /// Creates a stream for `target`, which is a path with a query. The first read opens the connection.
+    /// Creates a stream for `target`, which is a path with a query. The connection is opened when the stream
+    /// is first read.
     pub(crate) fn new(client: Client, target: String) -> Self {
         let position = client.preferred();
         Self { client, target, position, failures: 0, connection: None }
@@ -61,7 +62,7 @@ impl Feed {
         Ok(events)
     }
 
-    /// Tries to connect to one node, after a pause if earlier attempts failed.
+    /// Tries to connect to one node. If earlier attempts failed, this method backs off first.
     async fn connect(&mut self, last: &str) -> Result<(), Error> {
         if self.failures > 0 {
             tokio::time::sleep(backoff::pause(self.failures - 1)).await;

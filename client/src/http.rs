@@ -31,8 +31,8 @@ pub(crate) struct Call {
     target: String,
     body: Option<Bytes>,
     headers: Vec<(&'static str, String)>,
-    /// How long the node may hold the request before answering. This time is added to the timeouts of the
-    /// attempt and of the call.
+    /// How long the node may hold the request before answering. This time is added to both the per-attempt
+    /// timeout and the overall timeout.
     server_wait: Duration,
     /// If set, the call is retried only when the failed attempt is known to have had no effect.
     once: bool,
@@ -142,7 +142,7 @@ impl Failure {
     }
 
     /// Returns the delay before the next attempt. The next node is tried immediately unless the failed node
-    /// sent `Retry-After`. Each time all nodes have failed, the client backs off for longer.
+    /// sent `Retry-After`. The backoff grows after every round in which all nodes have failed.
     fn pause(&self, attempts: u32, nodes: u32) -> Duration {
         match self {
             Self::Problem { retry_after: Some(retry_after), .. } => (*retry_after).min(backoff::PAUSE_MAX),
@@ -285,7 +285,8 @@ impl Client {
         Ok(Answer { status: response.status().as_u16(), index, retry_after, body: response.bytes().await? })
     }
 
-    /// The headers of a call. A read also asks for a state that includes this client's writes.
+    /// Returns the headers of a call. For a read request, an extra header requires the node to have applied
+    /// this client's writes.
     fn headers_of(&self, call: &Call) -> Vec<(&'static str, String)> {
         let mut headers = call.headers.clone();
         if !call.is_mutation() && self.index_seen() > 0 {
@@ -295,7 +296,7 @@ impl Client {
     }
 }
 
-/// Whether a request failed because nothing listens at the address.
+/// Whether a request failed because no server is listening at the address.
 pub(crate) fn is_refused(error: &reqwest::Error) -> bool {
     if !error.is_connect() {
         return false;
@@ -310,7 +311,7 @@ pub(crate) fn is_refused(error: &reqwest::Error) -> bool {
     false
 }
 
-/// The value of a header that contains a number.
+/// Parses the value of a header as a number.
 pub(crate) fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
     headers.get(name)?.to_str().ok()?.trim().parse().ok()
 }

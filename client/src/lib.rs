@@ -48,7 +48,7 @@ pub use wire::{ErrorBody, Priority, Problem, RunStatus, StepStatus, TaskStatus};
 pub use worker::{RunningWorker, TaskCtx, TaskError, TaskHandler, Worker, WorkerError};
 pub use workflows::Workflows;
 
-// Compiles the Rust programs that the guides show.
+// Compiles the Rust examples in the guides.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guides/workers.md")]
 #[doc = include_str!("../../docs/guides/messages.md")]

@@ -1,5 +1,5 @@
-//! Reads the logs of runs and tasks, as pages or as streams. A stream reconnects to any node automatically
-//! and ends with the run or task.
+//! Reads the logs of runs and tasks, as pages or as streams. A stream reconnects automatically to any node,
+//! and closes when the run or task ends.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -12,7 +12,7 @@ use crate::http::Call;
 use crate::wire::{self, LogPage, LogsQuery, paths};
 use crate::{Client, Error};
 
-/// Reads one page of the log of a run or task. `template` is the route to call.
+/// Reads one page of log lines from a run or a task. `template` is the route to call.
 pub(crate) async fn page(
     client: &Client,
     template: &str,
@@ -22,7 +22,7 @@ pub(crate) async fn page(
     client.call(Call::get(paths::fill(template, id)).query(query)).await
 }
 
-/// Opens a stream of the log of a run or task. `template` is the route to call.
+/// Streams the log lines of a run or a task. `template` is the route to call.
 pub(crate) fn follow(client: Client, template: &str, id: &str, query: &LogsQuery) -> LogFollower {
     let target = format!("{}{}", paths::fill(template, id), wire::write_query(query));
     let subscription = LogSubscription {
@@ -49,7 +49,7 @@ impl Stream for LogFollower {
 
 struct LogSubscription {
     feed: Feed,
-    /// The `next` of the last page that the caller has received.
+    /// The `next` cursor of the last page that the caller has received.
     last: String,
     ready: std::vec::IntoIter<crate::sse::SseEvent>,
 }

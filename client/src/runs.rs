@@ -1,4 +1,4 @@
-//! Calls for starting, inspecting, controlling and retrying runs.
+//! API methods for starting, inspecting, controlling and retrying runs.
 
 use std::collections::BTreeMap;
 use std::future::IntoFuture;
@@ -32,7 +32,8 @@ enum WorkflowSource {
 }
 
 impl Workflow {
-    /// A definition that is sent with the request: an object with the workflow's name and steps.
+    /// A workflow whose definition is sent with the request. The definition is an object with the workflow's
+    /// name and steps.
     #[must_use]
     pub fn definition<D: Serialize>(definition: D) -> Self {
         Self { source: WorkflowSource::Definition(wire::raw(&definition)) }
@@ -51,7 +52,7 @@ impl Workflow {
     }
 }
 
-/// Calls for runs, see [`Client::runs`].
+/// API methods that manage runs. See [`Client::runs`].
 #[derive(Clone, Debug)]
 pub struct Runs {
     client: Client,
@@ -92,7 +93,7 @@ impl Runs {
         self.client.call(Call::get(paths::fill(paths::RUN, id))).await
     }
 
-    /// Explains why a run waits, or how it ended.
+    /// Explains why a run is waiting or how it ended.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -150,8 +151,8 @@ impl Start {
         self
     }
 
-    /// Sets an idempotency key. Requests with the same key and content start one run, however often they are
-    /// sent.
+    /// Sets an idempotency key. Repeating a request with the same key and content does not start a second
+    /// run.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.key = Some(key.into());
         self
@@ -260,7 +261,7 @@ impl RunHandle {
         self.client.runs().get(&self.id).await
     }
 
-    /// Reads a page of the lines that the run's tasks have logged, from all nodes.
+    /// Reads one page of the run's log lines, collected from all nodes.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -268,18 +269,18 @@ impl RunHandle {
         logs::page(&self.client, paths::RUN_LOGS, &self.id, query).await
     }
 
-    /// Follows the lines that the run's tasks log, until the run ends.
+    /// Streams the log lines of the run's tasks until the run ends.
     #[must_use]
     pub fn follow_logs(&self, query: &LogsQuery) -> LogFollower {
         logs::follow(self.client.clone(), paths::RUN_LOGS_STREAM, &self.id, query)
     }
 
-    /// Waits for the end of the run: `run.wait().timeout(limit).await?`.
+    /// Waits for the run to end: `run.wait().timeout(limit).await?`.
     pub fn wait(&self) -> RunWait {
         RunWait { client: self.client.clone(), target: WaitTarget::Run(self.id.clone()), timeout: None }
     }
 
-    /// Cancels the run. Running attempts get time to stop, and the workflow's handlers are executed.
+    /// Cancels the run. Active attempts are given time to stop, and the workflow's handlers are executed.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -287,7 +288,7 @@ impl RunHandle {
         self.change_status(paths::RUN_CANCEL, reason).await
     }
 
-    /// Pauses the run. Running attempts may finish, but no further steps start.
+    /// Pauses the run. Active attempts are allowed to finish, but no further steps start.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -311,7 +312,7 @@ impl RunHandle {
         self.client.call_unit(Call::mutation(Method::DELETE, paths::fill(paths::RUN, &self.id))).await
     }
 
-    /// Ends the run and its children at once. Running attempts get no time to stop, and no handlers are
+    /// Ends the run and its children immediately. Active attempts get no grace period, and no handlers are
     /// executed.
     ///
     /// # Errors
@@ -337,8 +338,8 @@ impl RunHandle {
         Ok(changed.status)
     }
 
-    /// Starts a new run that continues from the failed steps of this run. This run must have ended
-    /// unsuccessfully.
+    /// Retries this run, which must have ended unsuccessfully. The retry is a new run that starts from the
+    /// failed steps.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -346,7 +347,7 @@ impl RunHandle {
         self.client.call(Call::post(paths::fill(paths::RUN_RETRY, &self.id), asked)?).await
     }
 
-    /// Starts a new run that repeats this one, from its start or from a given step. This run must have ended.
+    /// Repeats this run, which must have ended. The new run starts from the beginning or from a given step.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -362,7 +363,7 @@ impl RunHandle {
         self.client.call(Call::get(self.step_path(paths::RUN_STEP, step))).await
     }
 
-    /// Lists the items of a `foreach` step in their order.
+    /// Lists the items of a `foreach` step, ordered by position.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -370,7 +371,7 @@ impl RunHandle {
         self.client.call(Call::get(self.step_path(paths::RUN_ITEMS, step)).query(query)).await
     }
 
-    /// Lists the runs that this run has started, newest first.
+    /// Lists the children of this run, newest first.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -472,8 +473,8 @@ impl RunResult {
     /// Deserializes the outputs of the run. Missing outputs are treated as `null`.
     ///
     /// # Errors
-    /// [`Error::NotCompleted`] if the run did not complete, [`Error::Decode`] if its outputs do not have the
-    /// shape of `T`.
+    /// Returns [`Error::NotCompleted`] if the run did not complete. Returns [`Error::Decode`] if the outputs
+    /// do not have the shape of `T`.
     pub fn output<T: DeserializeOwned>(&self) -> Result<T, Error> {
         let view = &self.view;
         if view.status != RunStatus::Completed {

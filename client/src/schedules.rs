@@ -1,4 +1,4 @@
-//! Calls for schedules.
+//! API methods that manage schedules.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::wire::{
 };
 use crate::{Client, Error, RunHandle};
 
-/// Calls for schedules, see [`Client::schedules`].
+/// API methods that manage schedules. See [`Client::schedules`].
 #[derive(Clone, Debug)]
 pub struct Schedules {
     client: Client,
@@ -53,7 +53,8 @@ impl Schedules {
         self.client.call(Call::get(paths::SCHEDULES).query(query)).await
     }
 
-    /// Lists the next `count` times (1 to 100) at which the schedule starts runs, without jitter.
+    /// Lists the schedule's upcoming start times, without jitter. `count` is the number of entries to return,
+    /// from 1 to 100.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -63,7 +64,7 @@ impl Schedules {
         Ok(next.items)
     }
 
-    /// Pauses a schedule: it starts no runs until it is resumed.
+    /// Pauses a schedule. The schedule does not start runs until it is resumed.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -71,7 +72,7 @@ impl Schedules {
         self.client.call(Call::mutation(Method::POST, paths::fill(paths::SCHEDULE_PAUSE, id))).await
     }
 
-    /// Resumes a paused schedule. Runs that it would have started in the meantime are skipped.
+    /// Resumes a paused schedule. Any runs that were due during the pause are skipped.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -1,4 +1,4 @@
-//! Calls for named snapshots of the state keys.
+//! API methods that manage named snapshots of the state keys.
 
 use reqwest::Method;
 
@@ -9,8 +9,8 @@ use crate::wire::{
 };
 use crate::{Client, Error};
 
-/// Calls for snapshots, see [`State::snapshots`](crate::State::snapshots). Each `name` argument can be the
-/// name of a snapshot or its id.
+/// API methods that manage snapshots. See [`State::snapshots`](crate::State::snapshots). Each `name` argument
+/// can be the name of a snapshot or its id.
 #[derive(Clone, Debug)]
 pub struct Snapshots {
     client: Client,
@@ -53,7 +53,7 @@ impl Snapshots {
         self.client.call_unit(Call::mutation(Method::DELETE, paths::fill(paths::SNAPSHOT, name))).await
     }
 
-    /// Lists the keys in a snapshot with their values.
+    /// Lists the keys and values in a snapshot.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -24,7 +24,7 @@ pub(crate) enum OpenError {
 }
 
 impl OpenError {
-    /// The HTTP answer of the node, if it refused the upgrade.
+    /// The node's HTTP answer, if the node refused the upgrade.
     pub(crate) fn answer(&self) -> Option<&Response<Option<Vec<u8>>>> {
         match self {
             Self::Socket(error) => match &**error {
@@ -43,7 +43,7 @@ impl OpenError {
 
 /// Whether an I/O error means that the connection was refused or that the host name is unknown.
 pub(crate) fn is_refused(error: &std::io::Error) -> bool {
-    // Only failed DNS lookups and timeouts have no OS error code.
+    // An error without an OS error code is either a failed DNS lookup or a timeout.
     let unknown_name = error.raw_os_error().is_none() && error.kind() != ErrorKind::TimedOut;
     error.kind() == ErrorKind::ConnectionRefused || unknown_name
 }

@@ -1,13 +1,14 @@
 //! A parser for event streams (`text/event-stream`, WHATWG HTML 9.2). Its input may be split at any byte.
 
-/// The maximum size of a line or event in bytes. Exceeding it closes the connection.
+/// The maximum size of a line or event in bytes. The client closes the connection if this limit is exceeded.
 const BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// One event of a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SseEvent {
     pub(crate) event: String,
-    /// The content. If it is empty, the event only reports that all events up to `id` have been sent.
+    /// The content of the event. An event with empty content only reports that all events up to `id` have
+    /// been sent.
     pub(crate) data: String,
     pub(crate) id: String,
 }
@@ -16,7 +17,7 @@ pub(crate) struct SseEvent {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct TooLong;
 
-/// The state of the parser between two chunks. It ignores `retry` lines.
+/// The state that the parser keeps between chunks. The parser ignores `retry` lines.
 #[derive(Debug, Default)]
 pub(crate) struct SseParser {
     line: Vec<u8>,
@@ -27,7 +28,7 @@ pub(crate) struct SseParser {
 }
 
 impl SseParser {
-    /// Parses a chunk and appends the events that it completes to `events`.
+    /// Parses a chunk and appends each completed event to `events`.
     pub(crate) fn push(&mut self, chunk: &[u8], events: &mut Vec<SseEvent>) -> Result<(), TooLong> {
         for &byte in chunk {
             match byte {

@@ -1,4 +1,4 @@
-//! Calls for state keys.
+//! API methods that read, write and watch state keys.
 
 use std::future::IntoFuture;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::wire::{
 };
 use crate::{Client, Download, Error};
 
-/// Calls for state keys, see [`Client::state`].
+/// API methods that read, write and watch state keys. See [`Client::state`].
 #[derive(Clone, Debug)]
 pub struct State {
     client: Client,
@@ -76,7 +76,7 @@ impl State {
         Download::begin(&self.client, &format!("{}{}", paths::STATE_EXPORT, wire::write_query(query))).await
     }
 
-    /// Calls for named snapshots of all keys.
+    /// Returns the API methods that manage named snapshots of all keys.
     #[must_use]
     pub fn snapshots(&self) -> Snapshots {
         Snapshots::new(self.client.clone())
@@ -112,7 +112,7 @@ impl State {
         Ok(versions.items)
     }
 
-    /// Deletes a key. If `version` is given, the call fails unless the key has that version.
+    /// Deletes a key. If `version` is given, the call succeeds only if the key is at that version.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -124,7 +124,8 @@ impl State {
         self.client.call(call).await
     }
 
-    /// Follows the changes of keys from now on. The pattern is an exact name or a glob (`app.*`, `**`).
+    /// Streams all future changes to the keys that match `pattern`. The pattern is an exact name or a glob
+    /// (`app.*`, `**`).
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -133,16 +134,17 @@ impl State {
         Ok(self.watch_since(pattern, since))
     }
 
-    /// Follows the changes whose event sequence number is greater than `since`.
+    /// Streams the changes whose event sequence number is greater than `since`.
     #[must_use]
     pub fn watch_since(&self, pattern: &str, since: u64) -> Changes {
         self.changes(pattern, None, Some(since))
     }
 
-    /// Follows the changes after a log index, such as the `rev` in the answer to a read or write. The index
-    /// may be in the future. The stream ends with the error `EVENTS_COMPACTED` if some of the changes are no
-    /// longer stored. To start again, call [`crate::Events::last_seq`], then read the keys, then pass that
-    /// number to [`State::watch_since`].
+    /// Streams the changes made after a log index, such as the `rev` that a read or a write returned. The
+    /// cluster need not have reached that index yet. The stream ends with the error `EVENTS_COMPACTED` if
+    /// some of the changes are no longer stored. To recover, first get a sequence number from
+    /// [`crate::Events::last_seq`]. Then read the keys, and pass the sequence number to
+    /// [`State::watch_since`].
     #[must_use]
     pub fn watch_from_rev(&self, pattern: &str, rev: u64) -> Changes {
         self.changes(pattern, Some(rev), None)
@@ -187,8 +189,8 @@ impl Set {
         self
     }
 
-    /// Sets an idempotency key. Requests with the same key and content write once, however often they are
-    /// sent.
+    /// Sets an idempotency key. Repeating a request with the same idempotency key and content does not write
+    /// the value a second time.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.idempotency_key = Some(key.into());
         self

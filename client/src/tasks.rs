@@ -1,5 +1,5 @@
-//! Calls for standalone tasks, task queues and the dead-letter list. Polling components also use these calls
-//! to report results. [`crate::worker`] reports results automatically.
+//! API methods that manage standalone tasks, task queues and the dead-letter list. Polling components also
+//! use these methods to report results. [`crate::worker`] reports results automatically.
 
 use std::future::IntoFuture;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::wire::{
 };
 use crate::{Client, Error};
 
-/// Calls for tasks, see [`Client::tasks`].
+/// API methods that manage tasks. See [`Client::tasks`].
 #[derive(Clone, Debug)]
 pub struct Tasks {
     client: Client,
@@ -32,7 +32,7 @@ impl Tasks {
         Self { client }
     }
 
-    /// Prepares a task. [`Schedule::send`] schedules it.
+    /// Prepares a task. Call [`Schedule::send`] to schedule it.
     ///
     /// ```no_run
     /// # async fn example(orc: orc_client::Client) -> Result<(), orc_client::Error> {
@@ -49,8 +49,8 @@ impl Tasks {
         Schedule { client: self.client.clone(), task, payload_error: None, key: None }
     }
 
-    /// Schedules several tasks atomically. A task can depend on another task in the list by naming its `ref`.
-    /// The handles are returned in the order of `tasks`.
+    /// Schedules several tasks atomically. To make a task depend on another task in the list, use the other
+    /// task's `ref`. The handles are returned in the order of `tasks`.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -111,8 +111,8 @@ impl Tasks {
     /// output of the step.
     ///
     /// # Errors
-    /// The same as [`Tasks::fail`]. Nodes that run the first release of `orc` reject a failure with an
-    /// output.
+    /// Returns the same errors as [`Tasks::fail`]. Nodes that run the first release of `orc` reject a failure
+    /// report that includes an output.
     pub async fn fail_leaving<O: Serialize>(
         &self,
         id: &str,
@@ -144,7 +144,7 @@ impl Tasks {
         self.client.call_unit(call.query(&LogToken { token })).await
     }
 
-    /// Explains why a task waits, or how it ended.
+    /// Explains why a task is waiting or how it ended.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -172,7 +172,8 @@ impl Tasks {
         self.client.call(Call::get(paths::TASKS_BACKLOG)).await
     }
 
-    /// Pauses an action: its tasks are not assigned to workers. Running attempts continue.
+    /// Pauses an action, so that its tasks are no longer assigned to workers. Attempts that are already
+    /// running continue.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -258,7 +259,7 @@ impl Schedule {
         self
     }
 
-    /// Adds a task that must complete before this one starts.
+    /// Adds a dependency. The task with the given id must complete before the new task starts.
     pub fn depends_on(mut self, id: impl Into<String>) -> Self {
         self.task.dependencies.push(id.into());
         self
@@ -276,19 +277,19 @@ impl Schedule {
         self
     }
 
-    /// Sets the earliest start.
+    /// Sets the earliest time at which the task may start.
     pub fn run_at(mut self, when: When) -> Self {
         self.task.run_at = Some(when);
         self
     }
 
-    /// Sets the time limit from the creation of the task to its end, over all attempts.
+    /// Sets the time limit for the whole task, measured from its creation and covering all attempts.
     pub fn total_timeout(mut self, timeout: Duration) -> Self {
         self.task.total_timeout = Some(Millis::from(timeout));
         self
     }
 
-    /// Sets the maximum time between two heartbeats of an attempt, see
+    /// Sets the maximum time between two heartbeats of an attempt. See
     /// [`TaskCtx::heartbeat`](crate::TaskCtx::heartbeat).
     pub fn heartbeat_timeout(mut self, timeout: Duration) -> Self {
         self.task.heartbeat_timeout = Some(Millis::from(timeout));
@@ -307,8 +308,8 @@ impl Schedule {
         self
     }
 
-    /// Sets an idempotency key. Requests with the same key and content create one task, however often they
-    /// are sent.
+    /// Sets an idempotency key. Repeating a request with the same key and content does not create a second
+    /// task.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.key = Some(key.into());
         self
@@ -350,7 +351,7 @@ impl TaskHandle {
         self.client.tasks().get(&self.id).await
     }
 
-    /// Reads a page of the lines that the task has logged, from all nodes.
+    /// Reads one page of the task's log lines, collected from all nodes.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -358,13 +359,13 @@ impl TaskHandle {
         logs::page(&self.client, paths::TASK_LOGS, &self.id, query).await
     }
 
-    /// Follows the lines that the task logs, until the task ends.
+    /// Streams the task's log lines until the task ends.
     #[must_use]
     pub fn follow_logs(&self, query: &LogsQuery) -> LogFollower {
         logs::follow(self.client.clone(), paths::TASK_LOGS_STREAM, &self.id, query)
     }
 
-    /// Waits for the end of the task: `task.wait().timeout(limit).await?`.
+    /// Waits for the task to end: `task.wait().timeout(limit).await?`.
     pub fn wait(&self) -> TaskWait {
         TaskWait { client: self.client.clone(), id: self.id.clone(), timeout: None }
     }
@@ -436,8 +437,8 @@ impl TaskResult {
     /// Deserializes the output of the task. A missing output is treated as `null`.
     ///
     /// # Errors
-    /// [`Error::NotCompleted`] if the task did not complete, [`Error::Decode`] if its output does not have
-    /// the shape of `T`.
+    /// Returns [`Error::NotCompleted`] if the task did not complete. Returns [`Error::Decode`] if the output
+    /// does not have the shape of `T`.
     pub fn output<T: DeserializeOwned>(&self) -> Result<T, Error> {
         let view = &self.view;
         if view.status != TaskStatus::Completed {

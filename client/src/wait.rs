@@ -1,4 +1,4 @@
-//! Long polling for the end of a run or task.
+//! Uses long polling to wait for a run or a task to end.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Repeats a request to `path` until `ended` accepts the answer, or until `timeout` has passed since `begun`.
+/// Repeats a request to `path` until the predicate `ended` is true for the answer, or until `timeout`
+/// expires. The timeout is measured from the instant `begun`.
 pub(crate) async fn wait_until<T: DeserializeOwned>(
     client: &Client,
     path: &str,

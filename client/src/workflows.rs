@@ -1,4 +1,4 @@
-//! Calls for stored workflows.
+//! API methods that manage stored workflows.
 
 use reqwest::Method;
 use serde::Serialize;
@@ -10,7 +10,7 @@ use crate::wire::{
 };
 use crate::{Client, Error};
 
-/// Calls for stored workflows, see [`Client::workflows`].
+/// API methods that manage stored workflows. See [`Client::workflows`].
 #[derive(Clone, Debug)]
 pub struct Workflows {
     client: Client,
@@ -21,8 +21,8 @@ impl Workflows {
         Self { client }
     }
 
-    /// Stores a new workflow or a new version of a workflow. If `version` is given, the call fails unless it
-    /// matches the latest stored version. `Some(0)` requires that the workflow does not exist yet. `None`
+    /// Stores a new workflow or a new version of a workflow. If `version` is given, it must match the latest
+    /// stored version, or the call fails. `Some(0)` requires that the workflow does not exist yet. `None`
     /// skips the check.
     ///
     /// # Errors
@@ -42,8 +42,8 @@ impl Workflows {
             .await
     }
 
-    /// Validates a workflow without storing it. Unlike a local check, this also finds secrets that no node
-    /// has.
+    /// Validates a workflow without storing it. Unlike a local check, this method also reports secrets that
+    /// are missing on every node.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

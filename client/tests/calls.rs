@@ -137,7 +137,7 @@ async fn a_deadline_error_contains_the_last_failure() {
     assert_eq!((error.code(), error.executed()), ("UNREACHABLE", Some(false)));
 }
 
-/// Returns an address with no server behind it.
+/// Returns an address at which no server is listening.
 async fn unused_address() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     format!("http://{}", listener.local_addr().expect("bound"))

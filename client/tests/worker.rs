@@ -19,11 +19,11 @@ struct Fixture {
     other: FakeNode,
     run: JoinHandle<Result<(), WorkerError>>,
     shutdown: oneshot::Sender<()>,
-    /// Each permit lets one `gated` attempt end.
+    /// Each permit allows one `gated` attempt to finish.
     gate: Arc<Semaphore>,
-    /// Gets a permit when a `gated` or `stubborn` attempt starts.
+    /// A permit is added whenever a `gated` or `stubborn` attempt starts.
     begun: Arc<Semaphore>,
-    /// Gets a permit when a `stubborn` attempt is dropped.
+    /// A permit is added whenever a `stubborn` attempt is dropped.
     dropped: Arc<Semaphore>,
 }
 

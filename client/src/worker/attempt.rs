@@ -17,7 +17,7 @@ use crate::wire::{Raw, codes};
 /// The maximum size of a result that the cluster stores, in bytes.
 const RESULT_MAX: usize = 256 * 1024;
 
-/// Runs an attempt to its end and returns the message for the node.
+/// Runs an attempt until it ends. Returns the message that reports the result to the node.
 pub(super) async fn run(
     handler: Option<Arc<dyn TaskHandler>>,
     ctx: TaskCtx,
@@ -85,7 +85,7 @@ async fn supervise(
     }
 }
 
-/// Converts a panic of a handler into an error.
+/// Converts a panic in a handler into an error.
 pub(super) fn panicked(panic: &(dyn Any + Send)) -> TaskError {
     let text =
         panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
@@ -111,8 +111,8 @@ mod tests {
         order
     }
 
-    /// Runs `handler` and returns its output or error code. The payload `99` cancels the attempt at its
-    /// start.
+    /// Runs `handler` and returns its output or error code. If the payload is `99`, the attempt is cancelled
+    /// as soon as it starts.
     async fn outcome<F, Work>(payload: &str, deadline: Option<u64>, handler: F) -> String
     where
         F: Fn(TaskCtx, u64) -> Work + Send + Sync + 'static,

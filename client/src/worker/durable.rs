@@ -60,12 +60,12 @@ impl Durable {
         self.failed_round = None;
     }
 
-    /// Whether a message is being handled or waiting.
+    /// Whether any message is queued or being handled.
     pub(super) fn is_busy(&self) -> bool {
         self.busy || !self.waiting.is_empty()
     }
 
-    /// Adds a message. Returns the acknowledgements that can be sent at once.
+    /// Adds a message. Returns the acknowledgements that can be sent immediately.
     pub(super) fn receive(&mut self, order: DurableOrder) -> Vec<ComponentMessage> {
         if self.failed_round.is_some_and(|failed_round| order.round <= failed_round) {
             return Vec::new();
@@ -84,8 +84,8 @@ impl Durable {
         }
     }
 
-    /// Waits until the current message has been handled. Returns the messages for the node. This method is
-    /// cancel safe.
+    /// Waits until the current message has been handled. Returns the protocol messages to send to the node.
+    /// This method is cancel safe.
     pub(super) async fn next(&mut self) -> Vec<ComponentMessage> {
         let handled = self.handled.1.recv().await.expect("the worker itself keeps a sender");
         self.busy = false;

@@ -39,7 +39,7 @@ pub struct TaskError {
     pub message: String,
     /// Whether another attempt may succeed.
     pub retryable: bool,
-    /// The delay before the next attempt. If this is `None`, the task's retry policy decides.
+    /// The delay before the next attempt. If this is `None`, the task's retry policy determines the delay.
     pub retry_after: Option<Duration>,
 }
 
@@ -75,7 +75,7 @@ impl TaskError {
 /// The reason why an attempt should stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum StopReason {
-    /// The node cancelled the attempt, with this reason.
+    /// The node cancelled the attempt for the given reason.
     Cancelled(String),
     /// The attempt has exceeded its deadline.
     Deadline,
@@ -116,7 +116,8 @@ async fn stopped(mut receiver: watch::Receiver<Option<StopReason>>) -> StopReaso
     reason.unwrap_or_else(|| StopReason::Cancelled("the worker is gone".to_owned()))
 }
 
-/// The context of an attempt: the task's data, cancellation, heartbeats and the log.
+/// The context of an attempt. It gives the handler access to the task's data, cancellation, heartbeats and
+/// logging.
 #[derive(Clone, Debug)]
 pub struct TaskCtx {
     order: Arc<TaskOrder>,
@@ -130,8 +131,8 @@ pub struct TaskCtx {
 }
 
 impl TaskCtx {
-    /// Creates a context that is not connected to a cluster, for testing a handler. The returned handle
-    /// cancels the attempt.
+    /// Creates a context for testing a handler without a cluster. Use the returned handle to cancel the
+    /// attempt.
     #[must_use]
     pub fn detached(order: TaskOrder) -> (Self, StopHandle) {
         Self::attached(order, ClusterTime::new(None), Logs::default(), None)
@@ -175,7 +176,8 @@ impl TaskCtx {
         heartbeats.try_send(AttemptRef { task_id: self.order.task_id.clone(), token: self.order.token }).ok();
     }
 
-    /// Runs `work` and sends heartbeats until it ends. This is for work that cannot report its own progress.
+    /// Runs `work` and sends heartbeats until the work ends. Use this method for work that cannot report its
+    /// own progress.
     pub async fn alive_while<T>(&self, work: impl Future<Output = T>) -> T {
         let Some(limit) = self.order.heartbeat_timeout else { return work.await };
         let heartbeats = async {
@@ -256,7 +258,7 @@ impl TaskCtx {
         self.log_to(&LogStream::Stdout, line);
     }
 
-    /// Logs a line to a stream. Lines longer than [`wire::LOG_LINE_BYTES_MAX`] are cut.
+    /// Logs a line to a stream. Lines longer than [`wire::LOG_LINE_BYTES_MAX`] are truncated.
     pub fn log_to(&self, stream: &LogStream, line: impl AsRef<str>) {
         self.logs.add(&self.order, stream, line.as_ref());
     }
@@ -276,15 +278,15 @@ impl TaskCtx {
         self.log_to(stream, line);
     }
 
-    /// Returns the logged lines that have not been sent yet. A detached context sends nothing, so it returns
-    /// the most recent lines.
+    /// Returns the logged lines that have not been sent yet. A detached context never sends its lines, so in
+    /// that case the result contains the most recent lines.
     #[must_use]
     pub fn logged(&self) -> Vec<Logged> {
         self.logs.waiting(self.order.token)
     }
 
-    /// Returns once the attempt should stop, because it was cancelled or has exceeded its deadline. If the
-    /// handler does not end within the grace period of the worker, it is dropped.
+    /// Waits until the attempt is cancelled or exceeds its deadline. The handler must then finish within the
+    /// worker's grace period. Otherwise, the handler's future is dropped.
     pub async fn cancelled(&self) {
         stopped(self.stop.clone()).await;
     }
@@ -296,7 +298,8 @@ impl TaskCtx {
     }
 }
 
-/// A handler made from a function. Its input and output are converted from and to JSON.
+/// A handler that wraps a function. The function's input is deserialized from JSON, and its output is
+/// serialized to JSON.
 pub(super) struct FnHandler<F, In> {
     function: F,
     input: PhantomData<fn(In)>,

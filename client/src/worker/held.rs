@@ -52,7 +52,7 @@ impl HeldAttempts {
         self.attempts.get(task).is_none_or(|attempt| attempt.token < token)
     }
 
-    /// Adds an attempt that has started, and aborts an older one of the same task.
+    /// Adds an attempt that has started, and aborts any older attempt of the same task.
     pub(super) fn begin(&mut self, task: String, token: u64, stop: StopHandle, work: AbortHandle) {
         let attempt = Attempt { token, stage: Stage::Running { stop, work } };
         if let Some(older) = self.attempts.insert(task, attempt) {

@@ -19,7 +19,8 @@ use crate::wire::Problem;
 use crate::wire::session::{ByeReason, NodeMessage, Welcome, frame_lines};
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The node answers with `welcome` after the session has been committed to the log.
+/// How long to wait for `welcome`. The node sends that message after the session has been committed to the
+/// log.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a batched frame in bytes. A frame with a single message may be larger.
 const FRAME_BYTES_MAX: usize = 256 * 1024;
@@ -60,10 +61,10 @@ pub(super) struct Link {
     pub(super) outgoing: Outgoing,
 }
 
-/// Receives the messages of the node.
+/// Receives messages from the node.
 pub(super) struct Incoming(SplitStream<WebSocketStream<TcpStream>>);
 
-/// Sends messages to the node. Dropping it closes the connection.
+/// Sends messages to the node. Dropping this value closes the connection.
 pub(super) struct Outgoing {
     frames: mpsc::Sender<Message>,
     ping: Arc<Notify>,
@@ -71,8 +72,8 @@ pub(super) struct Outgoing {
 }
 
 impl Link {
-    /// Connects, sends `hello` and waits for `welcome`. Also returns the messages that followed in the same
-    /// frame.
+    /// Connects, sends `hello` and waits for `welcome`. Also returns any messages that followed `welcome` in
+    /// the same frame.
     pub(super) async fn open(
         base: &str,
         path: &str,
@@ -136,7 +137,7 @@ impl Outgoing {
         Some(())
     }
 
-    /// Sends a ping after the frame that is being written.
+    /// Sends a ping as soon as the current frame has been written.
     pub(super) fn ping(&self) {
         self.ping.notify_one();
     }

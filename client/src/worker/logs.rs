@@ -41,15 +41,15 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Buffer {
-    /// The attempts by their fencing token, which is unique.
+    /// The attempts, keyed by their unique fencing tokens.
     attempts: BTreeMap<u64, Attempt>,
-    /// The bytes of the lines that are waiting.
+    /// The total size of the buffered lines, in bytes.
     bytes: usize,
-    /// The bytes of the lines that are being written.
+    /// The total size of the lines that are being written, in bytes.
     taken: usize,
     /// The time at which the first line of the current batch was added.
     since: Option<Instant>,
-    /// The time at which the buffer became full. A successful write clears it.
+    /// The time at which the buffer became full. A successful write resets this field.
     full_since: Option<Instant>,
 }
 
@@ -100,7 +100,7 @@ impl Logs {
         }
     }
 
-    /// Returns once lines should be sent. This method is cancel safe.
+    /// Waits until it is time to send the buffered lines. This method is cancel safe.
     pub(super) async fn due(&self) {
         loop {
             let at = match &*self.0.waiting.lock() {
@@ -121,7 +121,7 @@ impl Logs {
         self.0.waiting.lock().is_due()
     }
 
-    /// Takes all waiting lines, as messages for the node.
+    /// Removes all buffered lines and returns them as messages for the node.
     pub(super) fn take(&self) -> Vec<Arc<str>> {
         let mut waiting = self.0.waiting.lock();
         waiting.taken += std::mem::take(&mut waiting.bytes);
@@ -158,7 +158,7 @@ impl Logs {
         self.0.room.notify_waiters();
     }
 
-    /// The waiting lines of an attempt.
+    /// Returns the buffered lines of an attempt.
     pub(super) fn waiting(&self, token: u64) -> Vec<Logged> {
         let waiting = self.0.waiting.lock();
         waiting
@@ -188,7 +188,8 @@ impl Buffer {
         attempt.lines.push_back(line);
     }
 
-    /// Returns the deadline for waiting for buffer space, or `None` if `text` fits now.
+    /// Returns the time at which the caller should stop waiting for buffer space, or `None` if `text` fits
+    /// now.
     fn room_deadline(&mut self, text: &str) -> Option<Instant> {
         let used = self.bytes + self.taken;
         let most = LOG_LINE_BYTES_MAX + '…'.len_utf8();
@@ -210,8 +211,8 @@ impl Buffer {
 }
 
 impl Attempt {
-    /// Moves all lines of the attempt into messages. If lines were dropped, a notice with their count comes
-    /// first.
+    /// Moves all lines of the attempt into messages. If any lines were dropped, the first line is a notice
+    /// that says how many.
     fn messages(&mut self, token: u64) -> Vec<Log> {
         let dropped = std::mem::take(&mut self.dropped);
         if dropped > 0 {

@@ -25,7 +25,8 @@ const REPLY_MAX: usize = (1 << 20) - 4096;
 
 type Handler = Arc<dyn Fn(Raw) -> BoxFuture<'static, Result<Raw, TaskError>> + Send + Sync>;
 
-/// The message handlers of a worker by message type. `ping` is built in and returns its payload.
+/// A worker's message handlers, keyed by message type. The `ping` handler is built in and returns its
+/// payload.
 #[derive(Clone)]
 pub(super) struct MessageHandlers {
     handlers: BTreeMap<String, Handler>,
@@ -60,7 +61,7 @@ impl MessageHandlers {
         self.slots.available_permits() < HANDLING_MAX
     }
 
-    /// Runs the handler of a message. An unknown type and a panic become errors.
+    /// Runs the handler for a message. Returns an error if the message type is unknown or the handler panics.
     pub(super) fn work(&self, kind: &str, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
         let Some(handler) = self.handlers.get(kind).cloned() else {
             let text = format!("this component has no handler for {kind}");
@@ -85,7 +86,7 @@ impl MessageHandlers {
         let (work, replies) = (self.work(&message.message_type, message.payload), replies.clone());
         let deadline = time.instant(message.reply_before);
         tokio::spawn(async move {
-            // After `replyBefore` the sender no longer waits for a reply.
+            // After `replyBefore`, the sender no longer waits for a reply.
             if let Ok(result) = timeout_at(deadline, work).await {
                 replies.send(reply(message.message_id, result)).await.ok();
             }

@@ -44,13 +44,13 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WorkerError {
-    /// A newer session with the same component id has replaced this one.
+    /// A newer session with the same component id has replaced this worker's session.
     #[error("another worker with the same id took over")]
     Superseded,
     /// The node refused the session, for example because the component id is not valid.
     #[error("the node refuses the session: {0}")]
     Refused(Box<Problem>),
-    /// When the drain timeout ended, attempts were still running or results were not yet accepted.
+    /// The drain timeout expired before all attempts had finished and all results had been accepted.
     #[error("{held} attempts were not done when the drain time was over")]
     DrainTimeout {
         /// The number of unfinished attempts.
@@ -99,7 +99,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Creates a worker with a generated id, without handlers, and with one slot per processor.
+    /// Creates a worker that has a generated id, one slot per processor, and no handlers yet.
     pub fn new(client: Client) -> Self {
         let slots = std::thread::available_parallelism()
             .map_or(1, |count| u32::try_from(count.get()).unwrap_or(u32::MAX));
@@ -133,7 +133,7 @@ impl Worker {
     }
 
     /// Sets how long the worker stays registered after its last session. For a generated id, the default is
-    /// one hour. A worker with an explicit id stays registered by default until it is removed.
+    /// one hour. For an explicit id, the default is to stay registered until the worker is removed.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = Some(ttl);
         self
@@ -163,13 +163,13 @@ impl Worker {
         self
     }
 
-    /// Adds a label, which tasks can require.
+    /// Adds a label. A task can require its worker to have certain labels.
     pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.labels.insert(name.into(), value.into());
         self
     }
 
-    /// Adds labels, which tasks can require.
+    /// Adds several labels. A task can require its worker to have certain labels.
     pub fn labels<N: Into<String>, V: Into<String>>(
         mut self,
         labels: impl IntoIterator<Item = (N, V)>,
@@ -184,7 +184,7 @@ impl Worker {
         self
     }
 
-    /// Sets how long running attempts may take once the worker is asked to stop (default 30 s).
+    /// Sets how long active attempts may continue after the worker is asked to stop (default 30 s).
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.drain_timeout = timeout;
         self
@@ -221,8 +221,8 @@ impl Worker {
         self
     }
 
-    /// Executes tasks until `shutdown` completes, then drains: the worker accepts no new tasks and waits for
-    /// the running attempts.
+    /// Executes tasks until `shutdown` completes, then drains the worker. A draining worker accepts no new
+    /// tasks and waits for its active attempts to finish.
     ///
     /// # Errors
     /// Returns a [`WorkerError`]. Lost nodes and broken connections are not errors: the worker reconnects.
@@ -230,12 +230,13 @@ impl Worker {
         Runtime::new(self).run(pin!(shutdown)).await
     }
 
-    /// Starts the worker as a background task of this program. [`RunningWorker::stop`] stops it.
+    /// Starts the worker as a background task of this program. Call [`RunningWorker::stop`] to stop the
+    /// worker.
     pub fn start(self) -> RunningWorker {
         RunningWorker::start(self)
     }
 
-    /// Executes tasks until the process receives SIGINT or SIGTERM, then drains.
+    /// Executes tasks until the process receives SIGINT or SIGTERM, then drains the worker.
     ///
     /// # Errors
     /// Returns a [`WorkerError`]. Lost nodes and broken connections are not errors: the worker reconnects.

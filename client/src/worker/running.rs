@@ -8,7 +8,7 @@ use tokio::task::JoinHandle;
 use super::runtime::Runtime;
 use super::{Worker, WorkerError};
 
-/// A handle to a background worker, see [`Worker::start`]. Dropping the handle drains the worker and discards
+/// A handle to a background worker. See [`Worker::start`]. Dropping the handle drains the worker and discards
 /// any [`WorkerError`].
 #[derive(Debug)]
 #[must_use = "a dropped worker drains and stops"]
@@ -41,12 +41,13 @@ impl RunningWorker {
         Err(joined(self.task).await.expect_err("a worker without a session can only end with an error"))
     }
 
-    /// Drains the worker: it accepts no new tasks and waits for the running attempts.
+    /// Drains the worker. The worker stops accepting tasks and waits for its active attempts to finish.
     ///
     /// # Errors
-    /// The same as [`Worker::run`].
+    /// Returns the same errors as [`Worker::run`].
     pub async fn stop(self) -> Result<(), WorkerError> {
-        // Sending fails if the worker has already stopped. The result of its task then contains the reason.
+        // Sending fails if the worker has already stopped. In that case, the background task returns the
+        // reason.
         self.stop.send(()).ok();
         joined(self.task).await
     }

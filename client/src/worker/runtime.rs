@@ -25,8 +25,8 @@ use crate::wire::session::{
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A session that ends sooner than this counts as a failure. This prevents a busy loop if a node closes every
-/// session.
+/// If a session is shorter than this duration, the worker treats it as a failure. This prevents a busy loop
+/// if a node closes every session.
 const SESSION_MIN: Duration = Duration::from_secs(1);
 /// The lower bound of the silence timeout. Normally, a connection is considered lost when the node has sent
 /// nothing, not even a pong, for 1.5 heartbeat intervals.
@@ -64,7 +64,7 @@ pub(super) struct Runtime {
     time: ClusterTime,
     /// Whether the worker has ever opened a session.
     connected: watch::Sender<bool>,
-    /// The deadline for running attempts to finish. It is set when the worker is asked to stop.
+    /// The time by which active attempts must finish. This deadline is set when the worker is asked to stop.
     drain_until: Option<Instant>,
 }
 
@@ -90,7 +90,7 @@ impl Runtime {
         }
     }
 
-    /// Whether no attempt or message is being handled.
+    /// Whether the worker has finished handling all attempts and messages.
     fn is_idle(&self) -> bool {
         self.held.is_empty() && !self.durable.is_busy() && !self.worker.messages.is_busy()
     }
@@ -110,7 +110,7 @@ impl Runtime {
             if self.drain_until.is_some() && self.is_idle() {
                 return Ok(());
             }
-            // Back off each time all nodes have been tried without success.
+            // Back off after every round in which all nodes have failed.
             let rounds = (failures > 0 && failures.is_multiple_of(nodes)).then_some(failures / nodes);
             let opened = tokio::select! {
                 opened = self.open(position, rounds) => opened,
@@ -236,8 +236,8 @@ impl Runtime {
         }
     }
 
-    /// Moves due results and log lines to the outbox. Buffered log lines always precede the results. If no
-    /// result is due, log lines wait until the outbox is empty.
+    /// Moves the results and log lines that are due into the outbox. Buffered log lines always precede the
+    /// results. If no result is due, the log lines stay buffered until the outbox is empty.
     fn fill_outbox(&mut self) {
         let results = self.held.take_due_results();
         if self.outbox.is_empty() {
@@ -327,8 +327,8 @@ impl Runtime {
     }
 }
 
-/// An open session: its socket, the interval of heartbeats, the time of the cluster, and the messages that
-/// came with the welcome.
+/// An open session. It holds the socket, the heartbeat interval, the cluster time, and the messages that
+/// arrived together with `welcome`.
 struct Session {
     link: Link,
     heartbeat_interval: Duration,

@@ -1,5 +1,6 @@
 //! The worker's estimate of the cluster time. The node sends the time when a session starts, and the worker
-//! advances it with a monotonic clock. A wrong wall clock on either side therefore does not affect deadlines.
+//! advances that time with a monotonic clock. Deadlines are therefore unaffected if the wall clock on either
+//! side is wrong.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,8 +14,8 @@ pub(super) struct ClusterTime {
 }
 
 impl ClusterTime {
-    /// Starts from the time that the node has just sent. Falls back to the local wall clock if the node sent
-    /// no time.
+    /// Initializes the estimate with the time that the node has just sent. Falls back to the local wall clock
+    /// if the node did not send a time.
     pub(super) fn new(cluster_ms: Option<u64>) -> Self {
         let local_ms = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64);
         Self { cluster_ms: cluster_ms.unwrap_or_else(local_ms), at: Instant::now() }

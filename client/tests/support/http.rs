@@ -1,4 +1,4 @@
-//! A fake node that answers HTTP requests from a script and records them.
+//! A fake node that records HTTP requests and answers them from a script.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -59,7 +59,7 @@ impl FakeHttp {
         self.requests.lock().expect("no panic").clone()
     }
 
-    /// The value of one header in each request.
+    /// Returns the value of the header `name` for each recorded request.
     pub fn header(&self, name: &str) -> Vec<Option<String>> {
         self.requests().iter().map(|request| request.headers.get(name).cloned()).collect()
     }

@@ -1,4 +1,4 @@
-//! Fake nodes for the tests of the client. Each test states how the node answers.
+//! Fake nodes for the client's tests. Each test specifies how the node answers.
 #![allow(dead_code, reason = "each test binary uses a part of it")]
 
 pub mod http;
@@ -6,7 +6,7 @@ pub mod session;
 
 use std::time::Duration;
 
-/// Awaits `work`, and fails the test if it takes longer than 20 s.
+/// Awaits `work`, and fails the test if `work` takes longer than 20 s.
 pub async fn with_timeout<T>(what: &str, work: impl Future<Output = T>) -> T {
     match tokio::time::timeout(Duration::from_secs(20), work).await {
         Ok(value) => value,
