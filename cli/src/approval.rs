@@ -72,7 +72,7 @@ pub struct DecisionArgs {
 pub struct RunDecisionArgs {
     /// Run id, a unique prefix of one, or @last
     pub(crate) run: String,
-    /// Step that waits for the decision; required only if several steps are waiting
+    /// Step to approve or reject; required only if several steps are waiting
     step: Option<String>,
     #[command(flatten)]
     decision: DecisionArgs,
@@ -93,7 +93,7 @@ const COLUMNS: [Column<ApprovalView>; 7] = [
     wide("RUN", |approval, _| approval.run_id.clone()),
 ];
 
-/// The prompt of the request. A request without a prompt is shown as JSON.
+/// Returns the prompt of an approval request. If there is no prompt, returns the whole request as JSON.
 fn request(approval: &ApprovalView) -> String {
     let request: Value = serde_json::from_str(approval.request.get()).unwrap_or_default();
     match request["prompt"].as_str() {

@@ -1,5 +1,5 @@
-//! `orc batch` and `--all-matching`. A batch applies one action to all runs that match a filter. It is
-//! executed by the node that received the request.
+//! `orc batch` and `--all-matching`. A batch applies one action to all runs that match a filter. The node
+//! that receives the request executes the batch.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Creates the client that commands use, and limits the time of a command.
+//! Creates the client that commands use, and enforces the command timeout.
 
 use std::{future::Future, time::Duration};
 
@@ -9,18 +9,18 @@ use crate::{Failure, Global};
 /// The time limit of a call, including all retries. It is long enough to outlast a leader election.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A client for interactive commands. It fails immediately if all nodes refuse the connection.
+/// Creates a client for interactive commands. A request fails immediately if all nodes refuse the connection.
 pub(super) fn client(global: &Global) -> Result<Client, Failure> {
     build(global, builder(global).give_up_when_refused())
 }
 
-/// A client that keeps trying, for programs that may start before the cluster does.
+/// Creates a client that retries connecting. Use it for programs that may start before the cluster does.
 pub(super) fn retrying_client(global: &Global) -> Result<Client, Failure> {
     build(global, builder(global))
 }
 
 fn builder(global: &Global) -> ClientBuilder {
-    // Calls give up slightly before `--timeout` expires. The user then learns that the cluster is
+    // API requests give up slightly before `--timeout` expires. The user then learns that the cluster is
     // unreachable, instead of seeing a generic timeout.
     let timeout = global.timeout.map_or(CALL_TIMEOUT, |timeout| timeout.mul_f64(0.9).min(CALL_TIMEOUT));
     Client::builder().nodes(global.addr.iter().cloned()).timeout(timeout)

@@ -26,8 +26,8 @@ pub enum EventCommand {
         after_help = "Examples:\n  orc event tail --type 'workflow.*,task.*'\n  orc event tail --since 1h -o jsonl\n  orc event tail --since 4711"
     )]
     Tail(TailArgs),
-    /// Lists events, newest first. With --since and a machine-readable format, lists the oldest first, so
-    /// that scripts can page through them
+    /// Lists events, newest first. With --since, machine-readable output is oldest first, for paging in
+    /// scripts
     #[command(
         visible_alias = "ls",
         after_help = "Examples:\n  orc event list --type 'error.*' --limit 20\n  orc event list --oldest\n  orc event list --since 4711 -o json"
@@ -123,7 +123,7 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
     page.items.iter().try_for_each(|event| out.item_line(event, &event.seq.to_string(), || line(event)))
 }
 
-/// Follows the events of a component.
+/// Streams the events of a component.
 pub(super) async fn tail_component(
     global: &Global,
     out: &Out,

@@ -1,4 +1,4 @@
-//! The errors of commands: their exit codes, and how they are printed on stderr.
+//! Command errors, their exit codes, and how they are printed on stderr.
 
 use std::{process::ExitCode, time::Duration};
 
@@ -47,7 +47,7 @@ pub enum Failure {
     Interrupted,
     #[error("{0}")]
     NotReady(String),
-    /// A worker stopped before it was asked to.
+    /// A worker stopped unexpectedly.
     #[error(transparent)]
     Worker(#[from] WorkerError),
     /// A node stopped with an error, or a backup cannot be used.
@@ -139,7 +139,7 @@ impl Failure {
         })
     }
 
-    /// Prints the error on stderr. With `-o json`, an error response of a node is printed unchanged.
+    /// Prints the error on stderr. With `-o json`, a node's error response is printed unchanged.
     pub fn print(&self, format: Format) {
         match self {
             Failure::Definition
@@ -200,8 +200,8 @@ fn code_of_problem(problem: &Problem) -> u8 {
 const REQUEST_FIELDS: [&str; 6] =
     ["/reason", "/comment", "/dedupe", "/concurrencyKey", "/startedBy", "/labels"];
 
-/// Whether a node rejected a workflow or its inputs. Other validation errors, such as an invalid setting or
-/// event type, have a different exit code.
+/// Whether the problem concerns a workflow definition or its inputs. Other validation errors, such as an
+/// invalid setting or event type, have a different exit code.
 fn is_about_a_definition(problem: &Problem) -> bool {
     let is_about_request =
         problem.errors.iter().any(|error| REQUEST_FIELDS.contains(&error.pointer.as_str()));

@@ -1,5 +1,5 @@
-//! The command line: the tree of commands, the flags that they share, and their dispatch. Commands reach the
-//! cluster only through `orc_client`, except `orc server` and `orc dev`.
+//! Defines the command tree and the shared flags, and dispatches commands. Except for `orc server` and
+//! `orc dev`, commands reach the cluster only through `orc_client`.
 
 mod approval;
 mod args;
@@ -61,8 +61,8 @@ pub struct Cli {
     pub command: Command,
 }
 
-/// Ignores `ORC_OUTPUT` if it contains a path. Inside a workflow step, this variable names the step's output
-/// file instead of an output format.
+/// Ignores `ORC_OUTPUT` if it contains a path. Inside a workflow step, this variable holds the path of the
+/// step's output file instead of an output format.
 fn with_variables(command: clap::Command, output: Option<&str>) -> clap::Command {
     match output {
         Some(path) if path.contains('/') => command.mut_arg("output", |output| output.env(Resettable::Reset)),
@@ -97,7 +97,7 @@ pub struct Global {
     /// Writes more logs to stderr (-vv for even more)
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub verbose: u8,
-    /// Gives up after this time, with exit code 124 (30s, 5m, or a number of milliseconds)
+    /// Time limit (30s, 5m, or milliseconds); exits with code 124 when it expires
     #[arg(long, global = true, env = "ORC_TIMEOUT", value_parser = args::values::duration)]
     pub timeout: Option<std::time::Duration>,
     /// Skips the confirmation of destructive actions
@@ -117,7 +117,7 @@ pub enum Command {
     Dev(dev::command::DevArgs),
     /// Runs one node of a cluster
     Server(Box<server::ServerArgs>),
-    /// Starts a run of a workflow, from a file or by the name of a stored workflow
+    /// Starts a run from a workflow file or a stored workflow
     Run(Box<runs::start::RunArgs>),
     /// Lists, watches and controls runs
     #[command(subcommand)]

@@ -17,7 +17,8 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
     let wanted = ["ORC_LOG", "RUST_LOG"]
         .iter()
         .find_map(|name| std::env::var(name).ok().filter(|text| !text.is_empty()));
-    // `openraft` would log an unreachable peer on every heartbeat. The node already logs this once.
+    // `openraft` would log an unreachable peer on every heartbeat. The node itself already logs the problem
+    // once.
     let quiet = |level: &str| format!("{level},openraft=error,openraft::replication=off,openraft::core=off");
     let directives = match verbose {
         0 => quiet(default),

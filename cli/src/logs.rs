@@ -144,7 +144,7 @@ async fn follow(out: &Out, mut pages: LogFollower) -> Result<(), Failure> {
     }
 }
 
-/// Warns about each node whose log lines are missing, except for the nodes that were already `reported`.
+/// Warns about each node whose log lines are missing. Skips the nodes listed in `reported`.
 fn note_missing_nodes(page: &LogPage, reported: &[String]) {
     for node in page.missing.iter().filter(|node| !reported.contains(node)) {
         note(&format!("{node} does not answer: its log lines are missing"));

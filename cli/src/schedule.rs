@@ -50,13 +50,13 @@ pub enum ScheduleCommand {
         after_help = "Examples:\n  orc schedule create nightly --workflow nightly-eval --cron '0 3 * * *' --timezone Europe/Berlin\n  orc schedule create hourly --workflow report --cron '0 * * * *' --overlap queue -i depth=2 --replace"
     )]
     Create(Box<CreateArgs>),
-    /// Pauses a schedule, so that it starts no runs
+    /// Pauses a schedule, which keeps it from starting runs
     #[command(after_help = "Example:\n  orc schedule pause nightly")]
     Pause {
         /// The schedule's name
         id: String,
     },
-    /// Resumes a paused schedule; starts that were missed during the pause are skipped
+    /// Resumes a paused schedule, skipping any runs missed during the pause
     #[command(after_help = "Example:\n  orc schedule resume nightly")]
     Resume {
         /// The schedule's name
@@ -68,12 +68,12 @@ pub enum ScheduleCommand {
         /// The schedule's name
         id: String,
     },
-    /// Shows the next times at which a schedule starts a run
+    /// Shows a schedule's upcoming start times
     #[command(after_help = "Example:\n  orc schedule next nightly -n 10")]
     Next {
         /// The schedule's name
         id: String,
-        /// Number of times to show
+        /// Number of start times to show
         #[arg(short, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
         n: u32,
     },
@@ -101,7 +101,7 @@ pub struct CreateArgs {
     /// What happens if an earlier run is still active: skip, queue, allow or cancelRunning
     #[arg(long, default_value = "skip")]
     overlap: String,
-    /// Maximum delay after which a missed run is still started [default: 10m]
+    /// How late a missed run may still start [default: 10m]
     #[arg(long, value_parser = values::duration, value_name = "DURATION")]
     catch_up: Option<Duration>,
     /// Delays each start by up to this duration

@@ -12,7 +12,7 @@ use clap::Args;
     after_help = "Examples:\n  orc server --node-id 1 --data-dir /var/lib/orc --listen 10.0.0.1:7420 --peer-listen 10.0.0.1:7520 --bootstrap\n  orc server --node-id 2 --data-dir /var/lib/orc --listen 10.0.0.2:7420 --peer-listen 10.0.0.2:7520 --join 10.0.0.1:7520\n  orc server --config orc.toml --set raft.heartbeat=200ms --set cluster.maxConcurrentTasks=200"
 )]
 pub struct ServerArgs {
-    /// Number of this node, unique in the cluster and permanent
+    /// This node's number, which is permanent and unique in the cluster
     #[arg(long)]
     pub node_id: Option<String>,
     /// Folder for the node's data
@@ -55,7 +55,7 @@ pub struct ServerArgs {
     /// Sets any setting of the configuration file
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
-    /// Stops when stdin is closed, so that the node ends with its parent process
+    /// Stops when stdin is closed, so that the node exits with its parent process
     #[arg(long, hide = true)]
     pub exit_with_stdin: bool,
 }

@@ -27,8 +27,8 @@ pub struct WorkerArgs {
         env = "ORC_WORKER_ALLOW"
     )]
     allow: Vec<String>,
-    /// Offers an action that a program executes. The program reads its JSON config from stdin, prints its
-    /// JSON output as the last line of stdout, and logs to stderr
+    /// Offers a program as an action. The program reads its JSON config from stdin, prints its JSON output as
+    /// the last line of stdout, and logs to stderr
     #[arg(long, value_name = "ACTION=COMMAND", value_parser = values::pair)]
     exec: Vec<(String, String)>,
     /// Adds a provider for the `agent` action. The command reads the prompt from stdin and the request from
@@ -39,7 +39,7 @@ pub struct WorkerArgs {
     /// each]
     #[arg(long, env = "ORC_WORKER_WORKDIR", value_name = "FOLDER")]
     workdir: Option<String>,
-    /// How long the folder of a run is kept after its last use, if --workdir contains {run}
+    /// How long to keep a run's folder after its last use, if --workdir contains {run}
     #[arg(long, env = "ORC_WORKER_KEEP_WORKDIR", value_name = "DURATION", value_parser = values::duration, default_value = "7d")]
     keep_workdir: std::time::Duration,
     /// Maximum number of concurrent tasks [default: the number of processors]
@@ -52,7 +52,7 @@ pub struct WorkerArgs {
     /// Label that tasks can require
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::label)]
     label: Vec<(String, String)>,
-    /// How long running tasks may take to finish after SIGTERM
+    /// Time allowed for active tasks to finish after SIGTERM
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "30s")]
     drain_timeout: std::time::Duration,
 }
@@ -102,8 +102,8 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     if !global.quiet {
         note(&format!("Worker {id} offers {} · ends on Ctrl-C", actions.join(", ")));
     }
-    // Spawn the worker on the runtime's threads, where its tasks also run. Running it on the main thread
-    // would cost one system call per task to wake that thread.
+    // Spawn the worker on the runtime's threads, where its tasks also run. If the worker ran on the main
+    // thread, each task would need a system call to wake that thread.
     match tokio::spawn(worker.run(interrupted())).await {
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),

@@ -1,7 +1,7 @@
-//! Computes the times of a cron pattern in a time zone, with the semantics of crontab(5).
-//! Daylight saving time is handled as follows. A fixed time that is skipped fires right after the clock
-//! change. A fixed time that occurs twice fires once. Patterns with `*` or a step in the minute or hour field
-//! follow local time.
+//! Computes when a cron pattern fires in a given time zone, following crontab(5). Daylight saving time is
+//! handled as follows. If a clock change skips a fixed time, the pattern fires right after the change. If a
+//! fixed time occurs twice, the pattern fires only once. A pattern follows the local clock if its minute or
+//! hour field contains `*` or a step value.
 
 use std::str::FromStr;
 
@@ -21,19 +21,19 @@ pub struct Calendar {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CalendarError {
-    /// The pattern does not have five fields, or one of them is invalid.
+    /// The pattern has an invalid field or does not have exactly five fields.
     #[error("`{pattern}` is not a cron pattern: {reason}")]
     Pattern { pattern: String, reason: String },
     /// The zone is not in the IANA database.
     #[error("`{zone}` is not a time zone: write one such as Europe/Berlin or UTC")]
     Zone { zone: String },
-    /// The pattern names only dates that do not exist, such as the 30th of February.
+    /// The pattern matches only impossible dates, such as the 30th of February.
     #[error("`{pattern}` never occurs")]
     Never { pattern: String },
 }
 
 impl Calendar {
-    /// Accepts a pattern of five fields and a zone of the IANA database.
+    /// Creates a calendar from a five-field cron pattern and an IANA time zone.
     pub fn new(pattern: &str, zone: &str) -> Result<Calendar, CalendarError> {
         let named = |text: &str| text.chars().take(80).collect::<String>();
         let wrong = |reason: String| CalendarError::Pattern { pattern: named(pattern), reason };
@@ -56,7 +56,7 @@ impl Calendar {
         }
     }
 
-    /// Returns the first time of the pattern that is later than `time`.
+    /// Returns the pattern's first occurrence after `time`.
     pub fn after(&self, time: Timestamp) -> Option<Timestamp> {
         let from = DateTime::<Utc>::from_timestamp_millis(i64::try_from(time.0).ok()?)?;
         let next = self.cron.find_next_occurrence(&from.with_timezone(&self.zone), false).ok()?;
@@ -71,8 +71,8 @@ fn both_days_match(pattern: &str) -> bool {
     [2, 4].iter().any(|place| fields.get(*place).is_some_and(|field| field.starts_with('*')))
 }
 
-/// Replaces `@midnight` with `@daily`, which nodes of every version accept. Schedules are stored in this
-/// form.
+/// Replaces `@midnight` with `@daily`, because all node versions accept `@daily`. Schedules are stored in
+/// this form.
 pub fn standard(pattern: &str) -> &str {
     if pattern.trim().eq_ignore_ascii_case("@midnight") { "@daily" } else { pattern }
 }

@@ -36,7 +36,7 @@ enum Encoding {
     Utf32(fn([u8; 4]) -> u32),
 }
 
-/// Decodes a text and removes its byte-order mark.
+/// Decodes bytes as text and removes any byte-order mark.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let (encoding, mark) = encoding_of(bytes);
     let bytes = &bytes[mark..];

@@ -20,18 +20,18 @@ use crate::{
 const LAST: &str = "@last";
 /// The length of an id without `run_` or `task_`.
 const ID_LENGTH: usize = 26;
-/// Maximum number of runs that are searched for a prefix.
+/// The maximum number of runs to search when resolving an id prefix.
 const SEARCHED_IDS_MAX: u32 = 500;
 /// The last timestamp whose year has four digits, in milliseconds.
 const TIME_MAX: u64 = 253_402_300_799_999;
 /// The maximum number of clusters whose last run is remembered.
 const REMEMBERED_RUNS_MAX: usize = 20;
 
-/// Whether the command reads or changes the run. A command that only reads may guess which run `@last` means.
+/// Whether the command reads or changes the run. A read-only command may guess which run `@last` refers to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Access<'a> {
     Read,
-    /// The user must confirm a guessed run, because another user may have started it.
+    /// If `@last` is a guess, the command asks for confirmation, because the run may belong to another user.
     Change(&'a Global),
 }
 
@@ -123,7 +123,7 @@ fn describe(run: &RunSummary) -> String {
     format!("{} of {}, started by {}, {status}", run.id, run.workflow, run.started_by)
 }
 
-/// Stores the run for `@last`.
+/// Remembers the run, so that `@last` refers to it.
 pub(crate) fn remember(client: &Client, run: &str) {
     let mut remembered = LastRuns::read();
     remembered.add(client.nodes(), run);
@@ -164,7 +164,7 @@ impl LastRuns {
         std::fs::rename(&part, file).inspect_err(|_| drop(std::fs::remove_file(&part)))
     }
 
-    /// Returns the last run of the cluster that shares at least one address with `nodes`.
+    /// Returns the last run started on a cluster. A cluster matches if any of its addresses is in `nodes`.
     fn run_at(&self, nodes: &[String]) -> Option<String> {
         self.runs.iter().find(|started| started.is_at(nodes)).map(|started| started.run.clone())
     }

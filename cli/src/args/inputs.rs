@@ -52,7 +52,7 @@ impl InputArgs {
     }
 }
 
-/// The types of the inputs, as far as they are known.
+/// The available information about the input types.
 #[derive(Debug, Default)]
 pub(crate) enum Types {
     #[default]
@@ -75,8 +75,8 @@ impl Types {
         }
         let (name, version) = name_and_version(workflow)?;
         let text = client.workflows().definition(name, version).await?;
-        // A newer node may store workflows that this version cannot compile. The node validates the inputs
-        // anyway.
+        // A newer node may store workflows that this version of the CLI cannot compile. That is harmless,
+        // because the node also validates the inputs.
         let compiled = Compiler::new(&ClusterConfig::default()).text(&text);
         Ok(compiled.map_or(Types::Unknown, |compiled| Types::Declared(compiled.inputs)))
     }

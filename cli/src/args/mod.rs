@@ -16,7 +16,7 @@ use crate::{Cli, Failure, Global, Out, failure::EXIT_CODES, with_variables};
 /// The last line of every help text.
 const HELP_FOOTER: &str = "Options of all commands, such as --addr, -o json and --timeout: orc options";
 
-/// Parses the arguments of this process. Exits after an error or a help text.
+/// Parses the arguments of this process. Exits after printing an error or a help text.
 pub fn parse() -> Cli {
     let words: Vec<OsString> = std::env::args_os().collect();
     read(&words).unwrap_or_else(|error| {

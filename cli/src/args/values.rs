@@ -19,14 +19,13 @@ use orc_workflow::{
 /// Filters shared by `orc runs list` and `orc task list`.
 #[derive(Debug, Default, PartialEq, Eq, Args)]
 pub struct SearchArgs {
-    /// Only results with any of these comma-separated labels; if the option is repeated, each occurrence must
-    /// match
+    /// Only results with any of these comma-separated labels; if repeated, every --label must match
     #[arg(short, long, value_name = "NAME=VALUE")]
     label: Vec<String>,
-    /// Only results created since this time; a duration such as 24h counts back from now
+    /// Only results created since this time; 24h means 24 hours ago
     #[arg(long, value_name = "WHEN")]
     pub since: Option<String>,
-    /// Only results created before this time; a duration such as 24h counts back from now
+    /// Only results created before this time; 24h means 24 hours ago
     #[arg(long, value_name = "WHEN")]
     pub until: Option<String>,
     /// Only results with this text in their id, title, workflow, name or action
@@ -70,7 +69,7 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Parses a label: `name=value`, or `name:value` as in queries of the API.
+/// Parses a label written as `name=value` or in the API's query syntax, `name:value`.
 pub(crate) fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=').or_else(|| text.split_once(':')) {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
@@ -78,8 +77,8 @@ pub(crate) fn label(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Parses an untyped value as JSON, and falls back to plain text. A number also stays text if JSON would
-/// reformat it. For example, `3.10` may be a version, and `1234e56` may be a commit id.
+/// Parses an untyped value as JSON, and falls back to plain text. A number is also kept as text if parsing
+/// would change how it is written. For example, `3.10` may be a version, and `1234e56` may be a commit id.
 pub(crate) fn json_or_text(text: &str) -> Value {
     let is_whole = |value: &Value| match value {
         Value::Number(number) => number.to_string() == text.trim(),
@@ -143,12 +142,12 @@ pub(crate) fn now_ms() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Formats JSON on one line and truncates it. `null` becomes an empty text.
+/// Formats JSON on one line and truncates it. `null` becomes an empty string.
 pub(crate) fn short_json(raw: Option<&Raw>, chars_max: usize) -> String {
     raw.filter(|raw| raw.get() != "null").map_or_else(String::new, |raw| cut(raw.get(), chars_max))
 }
 
-/// Puts a text on one line and truncates it.
+/// Collapses text into one line and truncates it.
 pub(crate) fn cut(text: &str, chars_max: usize) -> String {
     let text = text.replace('\n', " ");
     let cut: String = text.chars().take(chars_max).collect();

@@ -1,5 +1,5 @@
 //! The temporary cluster of a benchmark. This module starts, kills, restarts and measures the node processes.
-//! It starts them in the same way as `orc dev`.
+//! The nodes are started in the same way as in `orc dev`.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,8 +15,8 @@ use orc_runtime::proc_bytes;
 
 /// Interval at which the processes are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The timeout for each attempt at the first write. A short timeout keeps the client's retry delay out of the
-/// measured startup time.
+/// The first write is retried until it succeeds, with this timeout per attempt. A short timeout keeps the
+/// client's retry delay out of the measured startup time.
 const FIRST_WRITE: Duration = Duration::from_millis(200);
 /// The first port of the range that benchmarks use. Each benchmark picks a block of ports by its process id,
 /// so that concurrent benchmarks do not collide.

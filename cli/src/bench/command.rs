@@ -14,7 +14,7 @@ use crate::{
 };
 use orc_workflow::definition::duration::format_duration;
 
-/// Measures throughput and latency of a cluster under load. Without --addr (or ORC_ADDR) it starts a
+/// Measures throughput and latency of a cluster under load. Without --addr (or ORC_ADDR), it starts a
 /// temporary cluster and stops it afterwards.
 #[derive(Debug, Args)]
 #[command(
@@ -30,7 +30,7 @@ pub struct BenchArgs {
     /// Duration of the measurement in seconds
     #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=86_400))]
     seconds: u32,
-    /// Duration of the load before the measurement starts
+    /// Warm-up time before the measurement starts
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "1s")]
     warm_up: Duration,
     /// Starts N operations per second without waiting for responses; replaces --in-flight. Latency is
@@ -70,16 +70,16 @@ pub struct BenchArgs {
 /// The workloads by their command-line names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum WorkloadName {
-    /// Runs of sequential steps, timed from the request to the result
+    /// Workflow runs with sequential steps, timed from request to result
     W1,
-    /// Standalone tasks. Latency is the time to enqueue a task or, with --rate, the time until the task
+    /// Standalone tasks. Latency is the time to enqueue a task. With --rate, it is the time until the task
     /// starts
     W2,
-    /// Writes, reads or watches of state keys
+    /// Operations on state keys: put, get or watch
     W3,
-    /// Messages to a component at another node, and their replies
+    /// Messages to a component on another node, and their replies
     W4,
-    /// State writes while the leader of the temporary cluster is killed
+    /// Writing state keys while the leader of the temporary cluster is killed
     W5,
 }
 
@@ -89,7 +89,7 @@ pub(crate) async fn run(global: &Global, out: &Out, args: BenchArgs) -> Result<(
     let begun = Instant::now();
     let stop = async {
         match global.timeout {
-            // Both a timeout and an interruption end the benchmark.
+            // The benchmark ends on either a timeout or an interruption.
             Some(timeout) => drop(tokio::time::timeout(timeout, interrupted()).await),
             None => interrupted().await,
         }

@@ -96,7 +96,7 @@ async fn write(
     acknowledged
 }
 
-/// Returns the number of acknowledged writes that are lost.
+/// Reads the acknowledged writes back and returns how many were lost.
 async fn read_back(client: &Client, acknowledged: &[Acknowledged]) -> Result<u64, BenchError> {
     let mut by_key: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for write in acknowledged {

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::dev::tail;
 
-/// Limits for active runs and tasks, higher than any workload needs.
+/// The limits on active runs and tasks. They are high enough for every workload.
 const LIMITS: [(&str, u64); 2] = [("maxConcurrentWorkflows", 10_000), ("maxConcurrentTasks", 20_000)];
 /// How long to wait for an existing cluster to respond.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,8 +62,8 @@ impl Environment {
         let urls = temporary.as_ref().map_or_else(|| options.addresses.clone(), TemporaryCluster::urls);
         let client = |index| {
             let builder = Client::builder().nodes(rotated(&urls, index));
-            // At a fixed rate, rejections are counted instead of retried, because retries would add to the
-            // load.
+            // In a fixed-rate benchmark, rejected requests are counted but not retried, because retries would
+            // add load.
             if options.rate.is_some() { builder.without_retries() } else { builder }.build()
         };
         let clients = (0..urls.len()).map(client);
@@ -152,24 +152,24 @@ impl Environment {
         id
     }
 
-    /// The temporary cluster, or an error if an existing cluster is measured.
+    /// Returns the temporary cluster. Fails if the benchmark uses an existing cluster.
     pub(super) fn temporary(&mut self) -> Result<&mut TemporaryCluster, BenchError> {
         let missing =
             || BenchError::Missing("only the leader of a temporary cluster may be killed".to_owned());
         self.temporary.as_mut().ok_or_else(missing)
     }
 
-    /// Whether a temporary cluster is measured.
+    /// Whether the benchmark uses a temporary cluster.
     pub(super) fn is_temporary(&self) -> bool {
         self.temporary.is_some()
     }
 
-    /// Resident memory of the nodes of the temporary cluster.
+    /// The resident memory of each node in the temporary cluster.
     pub(super) fn memory(&self) -> Vec<f64> {
         self.temporary.as_ref().map(TemporaryCluster::memory).unwrap_or_default()
     }
 
-    /// Restarts killed nodes of the temporary cluster.
+    /// Restarts any nodes that were killed in the temporary cluster.
     pub(super) async fn restart_killed_nodes(&mut self) -> Result<(), BenchError> {
         match &mut self.temporary {
             Some(temporary) => temporary.restart_killed_nodes().await,

@@ -19,7 +19,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(10);
 /// The maximum number of concurrent operations in an open loop. Beyond this limit, operations start late, and
 /// the delay counts towards their latency.
 const IN_FLIGHT_MAX: usize = 50_000;
-/// A duration that no benchmark exceeds.
+/// A duration longer than any benchmark.
 pub(super) const FOREVER: Duration = Duration::from_secs(86_400);
 /// The maximum number of start times that the timer thread may queue.
 const AHEAD_MAX: usize = 1_000;
@@ -84,7 +84,7 @@ where
     W: Future<Output = ()> + Send + 'static,
 {
     let (sender, mut starts) = mpsc::channel(AHEAD_MAX);
-    // The timer of the runtime has a resolution of milliseconds; a separate thread sleeps more precisely.
+    // The runtime's timer has only millisecond resolution. A separate thread can sleep more precisely.
     let clock = tokio::task::spawn_blocking(move || send_scheduled_starts(rate, until, &sender));
     let mut pending = JoinSet::new();
     let mut number = 0;
@@ -100,7 +100,7 @@ where
     all_ended(pending).await;
 }
 
-/// Sends the scheduled start of each operation when it is due.
+/// Waits until each operation is due, then sends its scheduled start time.
 fn send_scheduled_starts(rate: u32, until: Instant, starts: &mpsc::Sender<Instant>) {
     let begun = Instant::now();
     for number in 0_u64.. {
@@ -165,7 +165,7 @@ mod tests {
             async { tokio::time::sleep(Duration::from_millis(50)).await }
         })
         .await;
-        // If the operations ran one after another, there would have been only two.
+        // If the operations had run sequentially, only two would have started.
         assert!(begun.load(Ordering::Relaxed) > 2);
     }
 }

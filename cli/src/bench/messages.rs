@@ -15,8 +15,8 @@ use super::{
 const KIND: &str = "bench";
 /// Including its quotes, the payload is 100 bytes of JSON.
 const TEXT_LENGTH: usize = 98;
-/// The number of callers per component. It stays well below 64, because a component rejects messages with
-/// `BUSY` while it is handling 64 others.
+/// The number of callers per component. This is well below 64, because a component that is already handling
+/// 64 messages rejects new ones with `BUSY`.
 const CALLERS_PER_COMPONENT: usize = 48;
 
 pub(super) async fn measure(

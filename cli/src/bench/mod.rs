@@ -42,7 +42,7 @@ pub struct Options {
     pub in_flight: usize,
     /// Duration of the measurement.
     pub length: Duration,
-    /// Duration of the load before the measurement starts.
+    /// How long to apply load before the measurement starts.
     pub warm_up: Duration,
     /// The fixed number of operations to start per second. `None` selects a closed loop.
     pub rate: Option<u32>,
@@ -59,7 +59,7 @@ pub struct Options {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Workload {
-    /// Runs of sequential steps, timed from the request to the result.
+    /// Workflow runs with sequential steps, timed from request to result.
     Runs {
         steps: usize,
     },
@@ -69,9 +69,9 @@ pub enum Workload {
         count: Option<u64>,
     },
     State(StateOp),
-    /// Messages to a component at another node, and their replies.
+    /// Messages to a component on another node, and their replies.
     Messages,
-    /// State writes while the leader is killed.
+    /// Writing state keys while the leader is killed.
     Crash {
         /// When the leader is killed, counted from the end of the warm-up.
         kill_at: Duration,
@@ -80,7 +80,7 @@ pub enum Workload {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum StateOp {
-    /// Writes of 256 bytes to 10,000 keys
+    /// 256-byte writes across 10,000 keys
     Put,
     /// Linearizable reads of 10,000 keys
     Get,
@@ -115,7 +115,7 @@ impl Workload {
 
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
-    /// A request failed that is not part of the measured load.
+    /// A request outside the measured load failed.
     #[error(transparent)]
     Call(#[from] orc_client::Error),
     /// A node could not be started.
@@ -132,7 +132,7 @@ pub enum BenchError {
     /// An expected node, worker or leader is missing.
     #[error("{0}")]
     Missing(String),
-    /// No operation ended while the measurement ran.
+    /// No operation finished within the measurement window.
     #[error("no operation ended in the time measured: {0}")]
     NoSamples(String),
     #[error("interrupted")]
@@ -154,7 +154,8 @@ impl BenchError {
     }
 }
 
-/// Runs a benchmark until it ends or `stop` completes. In both cases, its processes and files are cleaned up.
+/// Runs a benchmark until it ends or `stop` completes. In both cases, the benchmark's processes and files are
+/// cleaned up.
 pub async fn run(options: &Options, stop: impl Future<Output = ()>) -> Result<Report, BenchError> {
     let mut environment = Environment::new(options)?;
     let done = tokio::select! {

@@ -1,4 +1,4 @@
-//! Shows the progress of a benchmark on stderr if that is a terminal.
+//! Shows the progress of a benchmark on stderr, provided that stderr is a terminal.
 
 use std::{
     future::Future,
@@ -10,7 +10,7 @@ use std::{
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::interval;
 
-/// The benchmark shares the machine with the nodes, so the bar is rarely redrawn.
+/// The progress bar is redrawn infrequently, because it competes with the nodes for CPU time.
 const REDRAW: Duration = Duration::from_millis(250);
 
 pub(super) struct Progress {
@@ -18,7 +18,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Creates a bar if `wanted` and stderr is a terminal.
+    /// Creates a progress bar if `wanted` is true and stderr is a terminal.
     pub(super) fn new(wanted: bool) -> Progress {
         let bar = (wanted && std::io::stderr().is_terminal()).then(|| {
             let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr_with_hz(10));
@@ -40,7 +40,7 @@ impl Progress {
         }
     }
 
-    /// Awaits `work` and advances the bar, assuming that the work takes `length`.
+    /// Awaits `work` while advancing the progress bar. `length` is the expected duration of the work.
     pub(super) async fn during<T>(&self, length: Duration, work: impl Future<Output = T>) -> T {
         let Some(bar) = &self.bar else { return work.await };
         let begun = Instant::now();

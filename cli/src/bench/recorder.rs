@@ -54,7 +54,8 @@ impl Recorder {
         self.until
     }
 
-    /// Records an operation that started at `start` and has just ended. Errors count even outside the window.
+    /// Records an operation that started at `start` and has just ended. Errors are counted even outside the
+    /// measurement window.
     pub(super) fn ended<T, E: Display>(&self, start: Instant, result: &Result<T, E>) {
         match result {
             Ok(_) => self.within(start, Instant::now(), |samples| &mut samples.latencies),

@@ -20,9 +20,9 @@ pub struct RoundResult {
     /// Failed operations, including those during the warm-up.
     pub errors: u64,
     pub first_error: Option<String>,
-    /// The number of operations that were rejected without effect. They are counted only at a fixed rate.
+    /// The number of operations that were rejected and had no effect. Only fixed-rate benchmarks count them.
     pub refused: u64,
-    /// 99th percentile of the latency of rejected operations.
+    /// The 99th-percentile latency of rejected operations.
     pub refused_p99_ms: f64,
     pub crash: Option<Crash>,
 }
@@ -31,15 +31,15 @@ pub struct RoundResult {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Crash {
-    /// The longest gap between acknowledged writes after the kill.
+    /// The longest gap between acknowledged writes after the leader was killed.
     pub no_write_ms: f64,
-    /// The time from the kill until the write rate was back at 80 % of its earlier value. Null if the rate
-    /// never recovered.
+    /// How long the write rate took to return to 80 % of its earlier value after the leader was killed. Null
+    /// if the rate never recovered.
     pub back_to_80_ms: Option<f64>,
     /// Acknowledged writes that were missing at the end.
     pub lost: u64,
     pub acknowledged: u64,
-    /// Writes per second before the kill.
+    /// The number of writes per second before the leader was killed.
     pub rate_before: f64,
 }
 
@@ -98,11 +98,11 @@ pub struct Report {
     /// The requested fixed rate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_rate: Option<u32>,
-    /// The number of operations that were rejected without effect, summed over all rounds. Present only at a
-    /// fixed rate.
+    /// The number of operations that were rejected and had no effect, summed over all rounds. Present only in
+    /// fixed-rate benchmarks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused: Option<u64>,
-    /// 99th percentile of the latency of rejected operations.
+    /// The 99th-percentile latency of rejected operations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused_p99_ms: Option<f64>,
     /// The rate of each round.
@@ -171,8 +171,8 @@ pub(super) fn report(options: &Options, rounds: &[RoundResult], cluster: Option<
     }
 }
 
-/// Combines the crash results of all rounds. Write counts are summed, and the other figures are medians. The
-/// recovery time is `None` unless the rate recovered in every round.
+/// Combines the crash results of all rounds, using sums for the numbers of writes and medians for the other
+/// figures. A recovery time is reported only if the rate recovered in every round.
 fn median_crash(rounds: &[RoundResult]) -> Option<Crash> {
     let crashes: Vec<&Crash> = rounds.iter().filter_map(|round| round.crash.as_ref()).collect();
     if crashes.is_empty() {

@@ -1,5 +1,5 @@
-//! Workload W1: worker processes execute runs of sequential no-op steps. Each run is timed from the request
-//! to the final result.
+//! Workload W1: worker processes execute a workflow of sequential no-op steps. Each run is timed from the
+//! request to the final result.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Workload W3: 256-byte values in 10,000 keys. Measures writes, linearizable reads, or the time until a
-//! write's event arrives at another node.
+//! Workload W3 stores 256-byte values under 10,000 keys. It measures writes, linearizable reads, or the time
+//! until a watcher on another node sees a write.
 
 use std::{
     sync::{
@@ -99,7 +99,7 @@ pub(super) async fn fill(environment: &Environment) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// Measures the time from the scheduled start of a write until its event arrives at another node.
+/// Measures the time from the scheduled start of a write until the resulting event arrives at another node.
 pub(super) async fn measure_watch(
     environment: &Environment,
     options: &Options,

@@ -30,7 +30,7 @@ use super::{
 const TEXT_LENGTH: usize = 81;
 /// How long to wait for the remaining tasks to end after the last enqueue.
 const DONE_WITHIN: Duration = Duration::from_secs(120);
-/// Maximum age of the task counts that a node reports.
+/// How stale the task counts reported by a node can be.
 const COUNT_AGE_MAX: Duration = Duration::from_millis(120);
 
 /// Measures `count` tasks, or as many as can be enqueued in the given time.

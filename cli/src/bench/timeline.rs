@@ -1,5 +1,5 @@
-//! Calculates the effects of a leader crash: the time without writes, the time until the rate recovers, and
-//! lost writes.
+//! Calculates the effects of a leader crash: the length of the write outage, the time until the write rate
+//! recovers, and the number of lost writes.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ const RATE_WINDOWS: usize = 3;
 /// The rate counts as recovered once it reaches this fraction of the rate before the crash.
 const RECOVERED_FRACTION: f64 = 0.8;
 
-/// Acknowledged writes around a crash. All times are relative to the same start.
+/// The writes that were acknowledged before and after a crash. All times share the same origin.
 pub(super) struct Timeline<'a> {
     /// The times at which writes were acknowledged, in ascending order.
     pub(super) acknowledged: &'a [Duration],
@@ -21,7 +21,7 @@ pub(super) struct Timeline<'a> {
 }
 
 impl Timeline<'_> {
-    /// Writes per second before the crash.
+    /// Returns the number of writes per second before the crash.
     pub(super) fn rate_before(&self) -> f64 {
         let before = self.acknowledged.iter().take_while(|at| **at < self.killed).count();
         if self.killed.is_zero() { 0.0 } else { before as f64 / self.killed.as_secs_f64() }
@@ -41,14 +41,14 @@ impl Timeline<'_> {
         longest
     }
 
-    /// Returns the time from the crash until the moving average of the write rate has recovered. A recovery
-    /// counts only after the end of the outage.
+    /// Returns the time from the crash until the write rate, taken as a moving average, has recovered. The
+    /// rate cannot count as recovered until the outage has ended.
     pub(super) fn recovery_time(&self) -> Option<Duration> {
         let whole = self.ended.saturating_sub(self.killed).as_nanos() / WINDOW.as_nanos();
         let mut windows = vec![0_u32; usize::try_from(whole).unwrap_or_default()];
         for at in self.after() {
             let window = (at - self.killed).as_nanos() / WINDOW.as_nanos();
-            // Writes in the incomplete last window are ignored.
+            // The last window is incomplete, so its writes are ignored.
             if let Some(count) = usize::try_from(window).ok().and_then(|window| windows.get_mut(window)) {
                 *count += 1;
             }
@@ -68,9 +68,9 @@ impl Timeline<'_> {
     }
 }
 
-/// Counts the acknowledged writes of one key that were lost. Both lists contain pairs of a version and the
-/// number that was written. `stored` has the versions that the cluster still stores. The cluster prunes the
-/// oldest versions, so their absence is not a loss.
+/// Counts how many acknowledged writes to one key were lost. Each list entry pairs a version with the number
+/// that was written. `stored` contains the versions that are still in the cluster. The cluster prunes the
+/// oldest versions, and pruned versions do not count as lost.
 pub(super) fn lost(acknowledged: &[(u64, u64)], stored: &[(u64, Option<u64>)]) -> usize {
     let oldest = stored.iter().map(|(version, _)| *version).min().unwrap_or(u64::MAX);
     let newest = stored.iter().map(|(version, _)| *version).max().unwrap_or(0);
@@ -91,8 +91,8 @@ mod tests {
         times.into_iter().map(Duration::from_millis).collect()
     }
 
-    /// Returns the length of the outage and the recovery time in milliseconds. The simulated load starts with
-    /// 100 writes per second, loses its leader at 1 s, and ends at 3 s.
+    /// Returns the length of the outage and the recovery time in milliseconds. The simulated load starts at
+    /// 100 writes per second. The leader crashes at 1 s, and the load ends at 3 s.
     fn crash(after: impl IntoIterator<Item = u64>) -> (u128, Option<u128>) {
         let acknowledged = millis((0..1_000).step_by(10).chain(after));
         let (killed, ended) = (Duration::from_secs(1), Duration::from_secs(3));
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn recovery_is_averaged_over_three_windows() {
         assert_eq!(crash((1_500..3_000).step_by(10)), (500, Some(800)));
-        // The window in which the outage ends also counts, if the rate is high enough.
+        // The rate can recover in the same window in which the outage ends.
         assert_eq!(crash((1_520..3_000).step_by(10)), (520, Some(800)));
         // A single late write just after the crash does not end the outage.
         assert_eq!(crash([1_003].into_iter().chain((1_700..3_000).step_by(10))), (697, Some(1_000)));

@@ -99,7 +99,7 @@ impl LocalComponents {
         let mut ids = Vec::new();
         for (id, worker) in workers {
             let mut stopped = stopped.clone();
-            // A closed channel also requests a stop.
+            // A closed channel also counts as a stop request.
             let stop_requested = async move { drop(stopped.wait_for(|stop| *stop).await) };
             tasks.spawn(worker.id(&id).drain_timeout(END_WITHIN).run(stop_requested));
             ids.push(id);

@@ -182,8 +182,8 @@ async fn execute(
     }
 }
 
-/// Prints the command that starts a new node. Only the new node can request to join, because the request must
-/// contain the identity stored in its data folder.
+/// Prints the command that starts a new node. The new node must send the join request itself, because the
+/// request contains the identity stored in the node's data folder.
 async fn add(out: &Out, cluster: &Cluster, args: AddArgs) -> Result<(), Failure> {
     let status = cluster.status().await?;
     let id = match &args.id {
@@ -218,7 +218,7 @@ async fn add(out: &Out, cluster: &Cluster, args: AddArgs) -> Result<(), Failure>
     Ok(())
 }
 
-/// Merges the settings of the file and the flags; flags win.
+/// Merges the settings from the file and the flags. The flags take precedence.
 fn changes(file: Option<&Path>, settings: &[(String, String)]) -> Result<Value, Failure> {
     let mut changes = match file {
         None => json!({}),
@@ -264,7 +264,8 @@ fn text(out: &Out, status: &ClusterStatus) -> String {
     format!("{}\n{table}\n{last}\n{}", headline(status), rules(status))
 }
 
-/// Describes the active version of the rules. If a newer version is available, the text says how to upgrade.
+/// Describes the cluster's active rules version. If a newer version is available, the text says how to
+/// upgrade.
 fn rules(status: &ClusterStatus) -> String {
     let decides = format!("Rules of version {} decide", status.rules);
     if status.rules_known <= status.rules {

@@ -67,7 +67,7 @@ pub enum ComponentCommand {
         #[command(flatten)]
         args: TailArgs,
     },
-    /// Lists the durable messages that wait for a component
+    /// Lists the durable messages queued for a component
     #[command(after_help = "Example:\n  orc component queue mailer")]
     Queue(QueueArgs),
     /// Lists, requeues and drops undeliverable durable messages

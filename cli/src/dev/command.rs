@@ -35,8 +35,7 @@ pub struct DevArgs {
     /// Does not start the built-in worker
     #[arg(long)]
     no_worker: bool,
-    /// Delay before a crashed node is restarted. To see a failover, choose a delay that is longer than an
-    /// election
+    /// Delay before a crashed node is restarted; make it longer than an election to see a failover
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "2s")]
     restart_delay: std::time::Duration,
     /// Preset of settings: development, production or testing

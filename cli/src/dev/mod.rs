@@ -30,11 +30,11 @@ pub struct DevOptions {
     pub data_dir: Option<PathBuf>,
     /// Working directory of scripts. `None` uses a new folder for each script.
     pub workdir: Option<PathBuf>,
-    /// The number of slots of the built-in worker. With 0, no worker is started.
+    /// The built-in worker's slot count. If it is 0, no worker is started.
     pub worker_slots: u32,
     /// Additional flags for `orc server`.
     pub server_flags: Vec<String>,
-    /// Delay before a node that died is restarted.
+    /// The delay before a crashed node is restarted.
     pub restart_delay: Duration,
     /// Whether the nodes write their logs to stderr.
     pub verbose: bool,
@@ -102,7 +102,7 @@ pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Res
         failed = first_failure(&mut nodes) => failed,
         () = announce => Ok(()),
     };
-    // Stop the worker first, while the nodes can still receive its results.
+    // Stop the worker first, while the nodes can still receive task results.
     drain.send(true).ok();
     tokio::time::timeout(Duration::from_secs(3), worker).await.ok();
     // An error means that all supervisors have ended already.
@@ -112,7 +112,7 @@ pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Res
     ended
 }
 
-/// Waits until a node fails permanently. A crash does not count if the node can be restarted.
+/// Waits until a node fails permanently. Crashes are ignored as long as the node can be restarted.
 async fn first_failure(nodes: &mut JoinSet<Result<(), DevError>>) -> Result<(), DevError> {
     while let Some(ended) = nodes.join_next().await {
         if let Ok(Err(error)) = ended {

@@ -18,7 +18,7 @@ use super::{DevError, banner, plan::NodePlan};
 
 /// The longest delay between restarts of a node that keeps failing.
 const RESTART_MAX: Duration = Duration::from_secs(15);
-/// A node that ran longer than this counts as started successfully.
+/// A start is considered successful once the node has run for this long.
 const STARTED_AFTER: Duration = Duration::from_secs(5);
 /// The supervisor gives up after this many failed starts in a row.
 const FAILED_STARTS_MAX: u32 = 5;
@@ -71,8 +71,8 @@ impl SupervisedNode {
         }
     }
 
-    /// Returns the delay before the next restart. It starts at the configured delay and grows with each
-    /// consecutive failed start.
+    /// Returns the delay before the next restart. The delay has the configured value at first, and grows with
+    /// each consecutive failure to start.
     fn pause(&self, failed_starts: u32) -> Duration {
         let longest = RESTART_MAX.max(self.restart_delay);
         self.restart_delay.saturating_mul(1 << failed_starts.min(4)).min(longest)
@@ -107,7 +107,7 @@ impl SupervisedNode {
         Ok(())
     }
 
-    /// The exit status and the end of the log.
+    /// Describes why the node exited, using its exit status and last log lines.
     async fn exit_reason(&self, ended: ExitStatus) -> String {
         let tail = tail(&self.plan.log_file).await.unwrap_or_default();
         format!("{ended}; the end of {}:\n{tail}", self.plan.log_file.display())
@@ -119,7 +119,7 @@ pub(super) async fn stop_requested(stopped: &mut watch::Receiver<bool>) {
     stopped.wait_for(|stop| *stop).await.ok();
 }
 
-/// The last lines of a file, at most 12.
+/// Returns up to 12 lines from the end of a file.
 pub(crate) async fn tail(path: &PathBuf) -> std::io::Result<String> {
     const BYTES: u64 = 2_000;
     let mut file = tokio::fs::File::open(path).await?;

@@ -1,5 +1,5 @@
-//! Assigns ports and folders to the nodes. The ports are stored with the data, because the members of a
-//! cluster remember their addresses.
+//! Assigns ports and folders to the nodes. The ports are stored with the data, because cluster members
+//! remember each other's addresses.
 
 use std::{
     net::TcpListener,
@@ -22,7 +22,7 @@ pub(crate) struct Plan {
     pub(crate) nodes: Vec<NodePlan>,
     /// The folder that contains the data and logs of all nodes.
     pub(super) folder: PathBuf,
-    /// Notes for the banner that say where the plan deviates from the options.
+    /// Notes on where the plan deviates from the options. They are shown in the banner.
     pub(super) notes: Vec<String>,
     temporary: bool,
 }
@@ -141,8 +141,8 @@ impl Plan {
     }
 }
 
-/// Returns the ports of an existing cluster. Fails if a port is in use, or if `--nodes` is smaller than the
-/// cluster.
+/// Returns the ports of an existing cluster. Fails if a port is in use, or if the cluster has more nodes than
+/// `--nodes` specifies.
 fn known_ports(
     stored: &StoredPorts,
     options: &DevOptions,

@@ -1,5 +1,5 @@
-//! Formats the output of `explain`, which says why a run or task is waiting or how it ended. Also formats
-//! lists of attempts.
+//! Formats the output of `explain`, which says why a run or task is waiting or how it ended. This module also
+//! formats lists of attempts.
 
 use orc_client::wire::{AttemptView, ErrorBody, Explanation};
 
@@ -33,7 +33,7 @@ fn write(out: &Out, explanation: &Explanation, depth: usize, lines: &mut Vec<Str
             .into_iter()
             .map(|line| format!("{indent}  {line}")),
     );
-    // If a cause has the same advice, print the advice only under the cause.
+    // If the explanation and one of its causes give the same advice, print it only under the cause.
     let is_unique =
         |advice: &&String| !explanation.because.iter().any(|cause| cause.unblock.contains(advice));
     lines.extend(
@@ -67,8 +67,8 @@ fn is_from(error: &ErrorBody, cause_error: &ErrorBody) -> bool {
     !cause_error.message.is_empty() && error.message.ends_with(&cause_error.message)
 }
 
-/// Formats one line per finished attempt. If an attempt's error equals the already `printed` error, only its
-/// code is shown.
+/// Formats one line per finished attempt. `printed` is an error that the user has already seen. If an attempt
+/// has the same error, only the error code is shown.
 pub(crate) fn attempts(out: &Out, history: &[AttemptView], printed: Option<&ErrorBody>) -> Vec<String> {
     let line = |attempt: &AttemptView| {
         let took = attempt.ended_at.0.saturating_sub(attempt.started_at.0);

@@ -3,7 +3,7 @@
 
 use orc_client::wire::paths;
 
-/// Routes and the equivalent commands. Each `{}` is replaced by the next parameter of the path.
+/// API routes and their equivalent commands. Each `{}` is replaced by the next path parameter.
 const COMMANDS: [(&str, &str, &str); 64] = [
     ("GET", paths::RUNS, "orc runs list"),
     ("POST", paths::RUNS, "orc run"),
@@ -144,7 +144,7 @@ fn command(call: &str) -> Option<String> {
     Some(parts.iter().fold((*command).to_owned(), |command, part| command.replacen("{}", part, 1)))
 }
 
-/// The parameters of a path if it matches the template.
+/// Matches a path against the template and returns the path parameters.
 fn parts<'p>(template: &str, path: &'p str) -> Option<Vec<&'p str>> {
     let (known, given) = (template.split('/'), path.split('/'));
     if known.clone().count() != given.clone().count() {
@@ -216,7 +216,7 @@ mod tests {
         }
     }
 
-    /// Collects the string literals in the gateway's source code that mention a route.
+    /// Scans the gateway's source code for string literals that mention a route.
     fn advice(folder: &Path, found: &mut Vec<String>) {
         for entry in fs::read_dir(folder).expect("the sources are there") {
             let path = entry.expect("an entry").path();

@@ -116,8 +116,8 @@ impl Out {
         matches!(self.sink, Sink::Changes(_))
     }
 
-    /// Whether an item must be printed. Returns false only if the output is limited to changes and the item
-    /// is unchanged.
+    /// Whether to print an item. If the output is limited to changes, unchanged items are skipped. Otherwise,
+    /// every item is printed.
     fn should_print<T: Serialize>(&self, name: &str, item: &T) -> Result<bool, Failure> {
         let Sink::Changes(seen) = &self.sink else { return Ok(true) };
         let mut value = serde_json::to_value(item).map_err(Failure::serialization)?;
@@ -141,7 +141,7 @@ impl Out {
         matches!(self.format, Format::Table | Format::Wide)
     }
 
-    /// Whether only ids or other plain texts are printed.
+    /// Whether the output consists only of ids or other plain strings.
     pub(crate) fn wants_names(&self) -> bool {
         self.format == Format::Name
     }
@@ -163,7 +163,8 @@ impl Out {
             Format::Name => page.items.iter().try_for_each(|item| self.line(&name(item))),
             Format::Table | Format::Wide => self.table(&page.items, columns),
         }?;
-        // JSON and YAML documents contain the cursor. All other formats need it as a separate note.
+        // JSON and YAML documents contain the cursor. For all other formats, print the cursor as a separate
+        // note.
         if let Some(cursor) = page.next_cursor.as_ref().filter(|_| !self.wants_one_document()) {
             let total = page.total.map(|total| format!(" of {total}")).unwrap_or_default();
             self.footnote(&format!("{}{total} · next: --cursor {cursor}", page.items.len()));

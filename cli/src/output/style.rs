@@ -1,5 +1,5 @@
-//! Symbols and colors for statuses, with ASCII symbols if the terminal does not use UTF-8. `anstream` removes
-//! colors where they are not supported.
+//! Symbols and colors for statuses. The symbols fall back to ASCII if the terminal does not use UTF-8.
+//! `anstream` removes colors where they are not supported.
 
 use std::sync::OnceLock;
 

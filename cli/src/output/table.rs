@@ -7,7 +7,7 @@ use crate::Out;
 
 /// Spaces between two columns.
 const GAP: usize = 2;
-/// Minimum width of a truncated text.
+/// The minimum width of a truncated text cell.
 const TEXT_MIN: usize = 12;
 /// The minimum length of a shortened id, not counting `run_` or `task_`. The first ten characters encode the
 /// creation time in milliseconds.
@@ -31,7 +31,7 @@ enum Fit {
     Whole,
     /// Ids are shortened to unique prefixes.
     Id,
-    /// Texts are truncated.
+    /// The cells are truncated.
     Text,
     /// The column is omitted.
     Spare,
@@ -119,8 +119,8 @@ impl RenderedColumn {
     }
 }
 
-/// Shrinks a table to the given width. To lose as little as possible, it first shortens ids, then truncates
-/// texts, and finally removes columns.
+/// Shrinks a table to the given width. To keep as much information as possible, this first shortens ids, then
+/// truncates text cells, and finally removes columns.
 fn fit(parts: &mut Vec<RenderedColumn>, width: usize) {
     let too_much = |parts: &[RenderedColumn]| {
         let all =

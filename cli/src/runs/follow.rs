@@ -1,5 +1,5 @@
-//! Follows a run until it ends, even if a node fails. The run is read again after each of its events, and
-//! also at regular intervals.
+//! Follows a run until it ends, even if a node fails. The run's state is fetched after each of its events,
+//! and also at regular intervals.
 
 use std::{
     future::Future,
@@ -14,9 +14,9 @@ use orc_client::{
 
 use crate::{Failure, output::note};
 
-/// Minimum interval between reads of the run.
+/// The minimum interval between requests for the run's state.
 const READ_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Maximum interval between reads, in case an event is missed.
+/// The maximum interval between requests for the run's state. Polling makes up for any missed events.
 const READ_INTERVAL_MAX: Duration = Duration::from_secs(3);
 /// Interval at which the output is redrawn, so that elapsed times advance.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
@@ -80,8 +80,8 @@ fn read_run(client: &Client, id: &str) -> impl Future<Output = Result<RunView, E
 
 type Stream = BoxStream<'static, Result<Event, Error>>;
 
-/// Subscribes to the events of runs, steps and tasks. Returns `None` on failure, and the caller falls back to
-/// polling.
+/// Subscribes to the events of runs, steps and tasks. Returns `None` on failure, in which case the caller
+/// falls back to polling.
 async fn subscribe(client: &Client) -> Option<Stream> {
     client
         .events()

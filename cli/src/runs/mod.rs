@@ -63,7 +63,7 @@ pub enum RunsCommand {
         after_help = "Examples:\n  orc runs logs @last -f\n  orc runs logs run_01JD2 --step train --tail 50\n  orc runs logs run_01JD2 --failed -o jsonl\n  orc runs logs @last -q   (the lines alone)"
     )]
     Logs(RunLogsArgs),
-    /// Explains why a run waits or how it ended
+    /// Explains why a run is waiting or how it ended
     #[command(after_help = "Example:\n  orc runs explain @last")]
     Explain {
         /// Run id, a unique prefix of one, or @last
@@ -74,7 +74,7 @@ pub enum RunsCommand {
         after_help = "Examples:\n  orc runs cancel @last --reason 'wrong inputs'\n  orc runs cancel --workflow nightly --all-matching --dry-run"
     )]
     Cancel(RunActionArgs),
-    /// Pauses runs, so that they start no new steps
+    /// Pauses runs, which keeps new steps from starting
     #[command(
         after_help = "Examples:\n  orc runs pause @last\n  orc runs pause --label team:ml --all-matching --yes"
     )]
@@ -84,7 +84,7 @@ pub enum RunsCommand {
         after_help = "Examples:\n  orc runs resume @last\n  orc runs resume --label team:ml --all-matching --yes"
     )]
     Resume(RunActionArgs),
-    /// Deletes ended runs permanently
+    /// Permanently deletes runs that have ended
     #[command(
         visible_alias = "rm",
         after_help = "Examples:\n  orc runs delete run_01JD2… --yes\n  orc runs delete --status failed --until 30d --all-matching --dry-run"
@@ -93,7 +93,7 @@ pub enum RunsCommand {
     /// Ends a run and its child runs immediately, without a grace period or handlers
     #[command(after_help = "Example:\n  orc runs terminate @last --reason 'stuck'")]
     Terminate(RunActionArgs),
-    /// Sends a signal to a run; it is stored until a step waits for it
+    /// Sends a signal to a run, which keeps it until a step waits for it
     #[command(after_help = "Example:\n  orc runs signal @last deploy '{\"version\": \"1.2\"}'")]
     Signal {
         /// Run id, a unique prefix of one, or @last
@@ -103,10 +103,10 @@ pub enum RunsCommand {
         /// Data of the signal: JSON, or plain text if it is not valid JSON
         data: Option<String>,
     },
-    /// Approves the request that a run waits for
+    /// Approves a run's pending request
     #[command(after_help = "Example:\n  orc runs approve @last --comment 'go ahead'")]
     Approve(RunDecisionArgs),
-    /// Rejects the request that a run waits for
+    /// Rejects a run's pending request
     #[command(after_help = "Example:\n  orc runs reject @last release --comment 'not on a Friday'")]
     Reject(RunDecisionArgs),
     /// Retries a run, or all matching runs. Each retry is a new run that continues from the failed steps
@@ -121,7 +121,7 @@ pub enum RunsCommand {
     Rerun(RerunArgs),
 }
 
-/// Filters for runs. A run must match all of them.
+/// The filters that select runs. A run must match every filter.
 #[derive(Debug, Default, PartialEq, Eq, Args)]
 pub struct FilterArgs {
     /// Only runs with these statuses, separated by commas
@@ -187,7 +187,7 @@ pub struct RunActionArgs {
 }
 
 impl RunActionArgs {
-    /// The id of a single run, or `None` if the filters select the runs.
+    /// Returns the given run id, or `None` if the runs are selected by filters.
     pub(crate) fn one(&self) -> Result<Option<&str>, Failure> {
         // Clap cannot check this rule. It ignores `requires` when the required argument conflicts with
         // another argument that is present.
@@ -360,7 +360,7 @@ async fn decide(
     approval::decide_for_run(out, client, &view, args, approved).await
 }
 
-/// Resolves a run that will be changed.
+/// Resolves a run id for a command that changes the run.
 async fn handle(global: &Global, client: &Client, id: &str) -> Result<RunHandle, Failure> {
     Ok(client.runs().handle(ids::run(client, id, Access::Change(global)).await?))
 }
@@ -372,8 +372,8 @@ fn print_status(out: &Out, id: String, status: RunStatus) -> Result<(), Failure>
     })
 }
 
-/// Returns the status to display. It is `gated` if a false condition ended the run, and `no worker` if no
-/// worker offers a required action.
+/// Returns the status to display. A run that ended because a condition was false is shown as `gated`. A run
+/// is shown as `no worker` if it needs an action that no worker offers.
 fn shown_status(run: &RunSummary) -> &str {
     match run.conclusion.as_deref() {
         Some("gated") => "gated",

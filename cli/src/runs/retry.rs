@@ -36,7 +36,7 @@ pub struct RerunArgs {
     /// Overrides an input of the original run; the value is converted to its declared type
     #[arg(short = 'i', value_name = "KEY=VALUE", value_parser = values::pair)]
     input_value: Vec<(String, String)>,
-    /// Replaces the config of the step given by --from-step, which must be a task
+    /// Replaces the config of the task step given by --from-step
     #[arg(long, value_name = "JSON", requires = "from_step")]
     step_input: Option<String>,
 }

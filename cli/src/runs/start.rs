@@ -1,4 +1,4 @@
-//! `orc run`: starts a run from a workflow file or a stored workflow, and optionally watches it until it
+//! `orc run`: starts a run from a workflow file or a stored workflow, and optionally watches the run until it
 //! ends. A file is validated before it is sent.
 
 use std::{
@@ -38,13 +38,13 @@ use orc_workflow::definition::{Compiled, duration::format_duration};
 /// How long to wait for a node to report which secrets exist.
 const SECRETS_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Starts a run of a workflow, from a file or by the name of a stored workflow.
+/// Starts a run from a workflow file or a stored workflow.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc run pipeline.yaml --input-file inputs.json --label team=ml --priority high\n  cat pipeline.yaml | orc run - --dry-run\n  orc run nightly-eval@3 -i depth=2\n  orc run pr-pipeline --trigger-file push.json"
 )]
 pub struct RunArgs {
-    /// YAML or JSON file, - for stdin, or NAME or NAME@VERSION of a stored workflow
+    /// YAML or JSON file (- for stdin), or a stored workflow as NAME or NAME@VERSION
     workflow: String,
     #[command(flatten)]
     inputs: InputArgs,
@@ -66,7 +66,7 @@ pub struct RunArgs {
     /// Repeating the command with the same key does not start a second run
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
-    /// If an active run of the workflow has the same dedupe value, returns that run instead of starting one
+    /// Reuses the workflow's active run with this dedupe value, if there is one
     #[arg(long, value_name = "WORD")]
     dedupe: Option<String>,
     /// Overrides the concurrency group that the workflow defines
@@ -150,7 +150,8 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     Ok(())
 }
 
-/// Adds a suggestion if the name of an unknown workflow is a subcommand of `orc runs`, as in `orc run list`.
+/// Suggests `orc runs` if the user gave one of its subcommands as the workflow name and no such workflow
+/// exists, as in `orc run list`.
 fn suggest_runs_command(failure: Failure, word: &str) -> Failure {
     let is_unknown = matches!(&failure, Failure::Call(error) if error.code() == codes::NOT_FOUND);
     match suggestion(&["orc", "run", word].map(Into::into)).filter(|_| is_unknown) {
@@ -171,7 +172,8 @@ fn compile_with_inputs(args: &RunArgs) -> Result<(Compiled, Inputs), Failure> {
     Ok((compiled, inputs))
 }
 
-/// Asks a node whether the secrets of the workflow exist, because a run without them would be rejected.
+/// Asks a node whether the workflow's secrets exist, because a missing secret would cause the run to be
+/// rejected.
 async fn check_secrets(client: &Client, compiled: &Compiled) -> Result<(), Failure> {
     if compiled.secrets.is_empty() {
         return Ok(());

@@ -101,13 +101,13 @@ pub enum StateCommand {
         after_help = "Examples:\n  orc state import keys.jsonl\n  orc state export --addr OTHER | orc state import -"
     )]
     Import {
-        /// File with JSON lines that contain `key` and `value`; - is stdin
+        /// JSON Lines file with `key` and `value` on each line; - is stdin
         file: PathBuf,
     },
     /// Creates, shows and restores named snapshots of all keys
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Shows changes of keys as they happen
+    /// Shows changes to keys as they happen
     #[command(
         after_help = "Examples:\n  orc state watch 'app.*'\n  orc state watch '**' -o jsonl\n  orc state watch app.version --rev 1842"
     )]
@@ -124,7 +124,7 @@ pub enum StateCommand {
 pub struct SetArgs {
     /// The dotted name of the key
     key: String,
-    /// Value as JSON or plain text. A number that JSON would reformat, such as 3.10, is stored as text
+    /// Value as JSON or plain text. A number such as 3.10 is stored as text to keep its spelling
     value: String,
     /// Only if the key has this version
     #[arg(long, conflicts_with = "if_absent")]

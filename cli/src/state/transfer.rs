@@ -16,7 +16,7 @@ use orc_workflow::text;
 const KEYS_MAX: usize = 500;
 const BYTES_MAX: usize = 512 * 1024;
 
-/// The fields of an exported line that are imported.
+/// The fields that the import reads from each exported line.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Line {

@@ -59,13 +59,13 @@ pub enum TaskCommand {
         #[arg(long)]
         reason: Option<String>,
     },
-    /// Explains why a task waits or how it ended
+    /// Explains why a task is waiting or how it ended
     #[command(after_help = "Example:\n  orc task explain task_01JD2…")]
     Explain {
         /// Task id, or a unique prefix of one
         id: String,
     },
-    /// Replaces a task on the dead-letter list with a new one
+    /// Replaces a dead-lettered task with a new task
     #[command(after_help = "Example:\n  orc task retry task_01JD2…")]
     Retry {
         /// Task id, or a unique prefix of one
@@ -125,7 +125,7 @@ pub struct ScheduleArgs {
     /// Earliest start: a time (2026-11-22T04:00:00Z), or a duration from now
     #[arg(long, value_name = "TIME|DURATION", value_parser = values::when)]
     at: Option<When>,
-    /// Time limit of the task, over all attempts
+    /// Time limit for all attempts together
     #[arg(long, value_name = "DURATION", value_parser = values::duration)]
     total_timeout: Option<std::time::Duration>,
     /// Maximum time between heartbeats of an attempt
@@ -147,7 +147,7 @@ pub struct ListArgs {
     /// Only tasks of these actions, separated by commas
     #[arg(long)]
     action: Option<String>,
-    /// Only tasks of this run: its id, a unique prefix of it, or @last
+    /// Only tasks of this run, given as an id, a unique id prefix, or @last
     #[arg(long)]
     run: Option<String>,
     /// Maximum number of results per page

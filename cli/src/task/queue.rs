@@ -15,7 +15,7 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub enum BacklogCommand {
-    /// Stops assigning tasks of an action; running attempts continue
+    /// Stops assigning an action's tasks; attempts in progress continue
     #[command(after_help = "Example:\n  orc task backlog pause train_model")]
     Pause {
         /// The action
@@ -34,7 +34,7 @@ pub enum DeadCommand {
     /// Lists the tasks on the dead-letter list, newest first
     #[command(visible_alias = "ls", after_help = "Example:\n  orc task dead list --action train_model")]
     List(ListArgs),
-    /// Replaces tasks on the dead-letter list with new ones
+    /// Replaces dead-lettered tasks with new tasks
     #[command(
         after_help = "Examples:\n  orc task dead requeue task_01JD2…\n  orc task dead requeue --action train_model"
     )]
@@ -140,8 +140,8 @@ pub(super) async fn drop_dead(
     })
 }
 
-/// Requeues the selected tasks. One request handles only a limited number of tasks, so the request is
-/// repeated until no task is left.
+/// Requeues the selected tasks. Each request handles a limited number of tasks, so the request is repeated
+/// until all of them are requeued.
 pub(super) async fn requeue(out: &Out, client: &Client, args: SelectArgs) -> Result<(), Failure> {
     let which = args.selection();
     let mut all: Vec<TaskRequeued> = Vec::new();

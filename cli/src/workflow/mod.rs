@@ -1,4 +1,5 @@
-//! `orc workflow`: defines the subcommands and implements validation and plans, which need no cluster.
+//! Defines the subcommands of `orc workflow`. This module also validates workflows and shows their plans, and
+//! does both without a cluster.
 
 mod files;
 pub(crate) mod stored;
@@ -53,7 +54,7 @@ pub enum WorkflowCommand {
         after_help = "Examples:\n  orc workflow validate examples/*.yaml\n  orc workflow validate pipeline.yaml -o json"
     )]
     Validate {
-        /// Workflow files, YAML or JSON, or folders of them; - is stdin
+        /// Workflow files (YAML or JSON) or folders; - is stdin
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
@@ -62,7 +63,7 @@ pub enum WorkflowCommand {
         after_help = "Examples:\n  orc workflow apply workflows/\n  orc workflow apply workflows/ --dry-run\n  orc workflow apply pipeline.yaml --if-version 3"
     )]
     Apply {
-        /// Workflow files, YAML or JSON, or folders of them; - is stdin
+        /// Workflow files (YAML or JSON) or folders; - is stdin
         #[arg(required = true)]
         files: Vec<PathBuf>,
         /// Only if the stored workflow has this version; 0 means that it must not exist yet
@@ -118,12 +119,12 @@ pub enum WorkflowCommand {
         /// The newer version
         to: u64,
     },
-    /// Draws the steps of a workflow, from a file or by the name of a stored workflow
+    /// Draws the steps of a workflow file or a stored workflow
     #[command(
         after_help = "Examples:\n  orc workflow graph nightly-eval\n  orc workflow graph pipeline.yaml --format mermaid\n  orc workflow graph nightly-eval@2 --format dot | dot -Tsvg > graph.svg"
     )]
     Graph {
-        /// File, or NAME or NAME@VERSION of a stored workflow
+        /// File, or a stored workflow as NAME or NAME@VERSION
         workflow: String,
         /// Output format of the graph
         #[arg(long, value_enum, default_value_t = GraphFormat::Text)]
@@ -141,7 +142,7 @@ pub enum WorkflowCommand {
         /// The workflow's name
         name: String,
     },
-    /// Deletes a workflow with its versions and schedules; its runs continue
+    /// Deletes a workflow with its versions and schedules; active runs continue
     #[command(visible_alias = "rm", after_help = "Example:\n  orc workflow delete nightly-eval --yes")]
     Delete {
         /// The workflow's name
@@ -194,7 +195,7 @@ pub(crate) fn compile_or_print_errors(file: &str, text: impl AsRef<[u8]>) -> Res
     })
 }
 
-/// Shows the steps of a workflow and its warnings.
+/// Shows a workflow's steps and warnings.
 pub(crate) fn show_plan(out: &Out, compiled: &Compiled) -> Result<(), Failure> {
     let definition = &compiled.definition;
     if out.is_structured() {

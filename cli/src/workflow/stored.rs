@@ -77,7 +77,7 @@ pub(crate) async fn run(global: &Global, out: &Out, command: WorkflowCommand) ->
     }
 }
 
-/// Whether an argument names a file rather than a stored workflow.
+/// Whether an argument refers to a file rather than a stored workflow.
 pub(crate) fn is_file(word: &str) -> bool {
     let ending = [".yaml", ".yml", ".json"].iter().any(|ending| word.ends_with(ending));
     word == "-" || word.contains('/') || ending || Path::new(word).is_file()
@@ -126,7 +126,7 @@ async fn execute(out: &Out, client: &Client, command: WorkflowCommand) -> Result
 /// Compiles all files up front, so that nothing is sent if any file is invalid.
 fn compile(files: &[PathBuf]) -> Result<Vec<Compiled>, Failure> {
     let files = files::read(files)?;
-    // Collect first, so that the errors of all files are printed.
+    // Collect all results before checking them, so that the errors of every file are printed.
     let compiled: Vec<_> = files.iter().map(|file| compile_or_print_errors(&file.name, &file.text)).collect();
     compiled.into_iter().collect()
 }
@@ -221,7 +221,7 @@ impl Comparison {
     }
 }
 
-/// Adds a line break to a text that is not empty.
+/// Appends a line break to a non-empty string.
 fn with_newline(text: String) -> String {
     if text.is_empty() { text } else { text + "\n" }
 }

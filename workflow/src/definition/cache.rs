@@ -51,13 +51,13 @@ impl Cache {
 }
 
 impl Definitions {
-    /// Returns the definition of a text, from the cache if possible.
+    /// Returns the compiled definition for a source text, from the cache if possible.
     pub fn get(&self, text: &str, config: &Arc<ClusterConfig>) -> Result<Arc<Compiled>, DefinitionErrors> {
         self.get_or(Sha256::digest(text).into(), config, || Compiler::new(config).text(text))
     }
 
-    /// Like [`Definitions::get`] for a stored workflow, which an earlier release may have accepted with fewer
-    /// checks.
+    /// Like [`Definitions::get`], but for a stored workflow. The workflow may have been accepted by an
+    /// earlier release that had fewer checks.
     pub fn stored(&self, text: &str, config: &Arc<ClusterConfig>) -> Result<Arc<Compiled>, DefinitionErrors> {
         let hash = Sha256::new().chain_update("stored\0").chain_update(text).finalize();
         self.get_or(hash.into(), config, || Compiler::new(config).stored(text))

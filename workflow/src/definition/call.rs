@@ -1,5 +1,5 @@
-//! Reads the steps that call something outside their own run: other workflows, state keys, messages to
-//! components, events, and coding agents.
+//! Parses steps that interact with something outside their own run: other workflows, state keys, components,
+//! events, and coding agents.
 
 use std::{str::FromStr, time::Duration};
 
@@ -75,7 +75,7 @@ fn workflow_name(reader: &mut Reader<'_>, node: &Node) -> Option<(String, Option
     Some((name.to_owned(), version.flatten()))
 }
 
-/// Reads a step that writes, reads or deletes state keys.
+/// Parses a step that writes, reads or deletes state keys.
 pub(super) fn state(reader: &mut Reader<'_>, node: &Node) -> StepKind {
     let (mut writes, mut templated, mut if_version, mut snapshot) = (Vec::new(), false, None, None);
     let [mut reads, mut deletes] = [const { Vec::new() }; 2];

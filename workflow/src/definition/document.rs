@@ -87,8 +87,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
     let source = root.canonical();
     if source.len() > DOCUMENT_MAX {
-        // The size limit of documents also applies to this JSON, because the JSON is stored and compiled
-        // again later.
+        // The document size limit also applies to this JSON, because the JSON is stored and later recompiled.
         let message = format!("as JSON it has {} bytes, more than the {DOCUMENT_MAX} allowed", source.len());
         reader.report.at(root, code::LIMIT, message);
     }
@@ -112,8 +111,8 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     Ok(Compiled { definition, workflow, has_id, mode, labels, title, inputs, warnings, triggers, secrets })
 }
 
-/// The ids of all steps, including those of handlers and nested blocks. Fails if there are more than
-/// [`STEPS_MAX`].
+/// Collects the ids of all steps, including the steps in handlers and nested blocks. Fails if there are more
+/// than [`STEPS_MAX`] steps.
 fn collect_ids(
     reader: &mut Reader<'_>,
     root: &Node,

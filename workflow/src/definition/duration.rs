@@ -33,7 +33,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     bounded(Duration::try_from_secs_f64(millis / 1_000.0).map_err(|_| too_long())?)
 }
 
-/// Converts a number of milliseconds.
+/// Converts a number of milliseconds to a duration.
 pub fn duration_of_number(number: &Number) -> Result<Duration, String> {
     if let Some(millis) = number.as_u64() {
         return bounded(Duration::from_millis(millis));

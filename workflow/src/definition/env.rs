@@ -1,5 +1,5 @@
-//! Checks the references between entries of the workflow's `env`. The `env` of a step, which overrides these
-//! entries, is read elsewhere.
+//! Checks the references between entries of the workflow's `env`. A step can override these entries with its
+//! own `env`, but that field is parsed elsewhere.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ struct Entries<'n> {
     uses: BTreeMap<&'n str, Vec<String>>,
 }
 
-/// Collects the names of the entries, and reports entries that depend on themselves or on an entry that
+/// Collects the entry names. Reports an error if an entry depends on itself, or on another entry that
 /// contains a secret.
 pub(super) fn read(reader: &mut Reader<'_>, env: &Node) {
     let entries = entries(reader, env);
@@ -57,7 +57,7 @@ fn holds_secret(entry: &Node) -> bool {
 
 impl Entries<'_> {
     /// Finds a cycle that leads from `start` back to itself. To avoid duplicate reports, the cycle is
-    /// returned only if `start` is its alphabetically first entry.
+    /// returned only if `start` sorts first among the cycle's entries.
     fn cycle(&self, start: &str) -> Option<Vec<String>> {
         let mut from: BTreeMap<&str, &str> = BTreeMap::new();
         let mut open = vec![start];

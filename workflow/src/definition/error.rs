@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::tree::{Entry, Node, Position};
 
-/// Errors beyond this number are only counted.
+/// The maximum number of errors to report in detail. Further errors are only counted.
 const ERRORS_MAX: usize = 100;
 
 /// Stable, machine-readable error codes.
@@ -21,15 +21,15 @@ pub mod code {
     pub const BAD_VALUE: &str = "bad-value";
     pub const BAD_DURATION: &str = "bad-duration";
     pub const BAD_EXPRESSION: &str = "bad-expression";
-    /// Fields that exclude each other.
+    /// Mutually exclusive fields are used together.
     pub const CONFLICT: &str = "conflict";
     /// Two steps have the same id.
     pub const DUPLICATE_ID: &str = "duplicate-id";
     /// `needs`, `goto` or an expression refers to a step that does not exist or is out of scope.
     pub const UNKNOWN_STEP: &str = "unknown-step";
-    /// An expression refers to a step that does not run before it.
+    /// An expression refers to a step that does not run before the expression is evaluated.
     pub const NOT_BEFORE: &str = "not-before";
-    /// An expression uses a name that nothing defines.
+    /// An expression uses an undefined name.
     pub const UNKNOWN_NAME: &str = "unknown-name";
     /// Steps or `env` entries that depend on each other.
     pub const CYCLE: &str = "cycle";
@@ -70,12 +70,12 @@ impl fmt::Display for DefinitionError {
     }
 }
 
-/// All errors of a document, in the order of the text.
+/// All errors in a document, in source order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, thiserror::Error)]
 pub struct DefinitionErrors(pub Vec<DefinitionError>);
 
 impl DefinitionErrors {
-    /// Prepends `prefix` to every pointer, for a document that is part of a larger one.
+    /// Prepends `prefix` to every pointer. Use this when the document is embedded in a larger one.
     pub fn under(mut self, prefix: &str) -> Self {
         for error in &mut self.0 {
             error.pointer.insert_str(0, prefix);
@@ -115,7 +115,8 @@ impl fmt::Display for DefinitionErrors {
 pub(super) struct Report {
     errors: Vec<DefinitionError>,
     warnings: Vec<String>,
-    /// Whether the document comes from storage. An earlier release with fewer checks may have accepted it.
+    /// Whether the document comes from storage. If so, it may have been accepted by an earlier release that
+    /// had fewer checks.
     pub(super) is_stored: bool,
 }
 

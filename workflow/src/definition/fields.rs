@@ -54,7 +54,8 @@ impl Form {
         }
     }
 
-    /// Whether the step produces output. The other forms only control the order, wait, or emit events.
+    /// Whether steps of this form produce output. Steps without output only direct the control flow, wait, or
+    /// emit events.
     fn has_output(self) -> bool {
         match self {
             Form::Task
@@ -76,8 +77,8 @@ const COMMON: [&str; 7] = ["id", "name", "type", "description", "needs", "if", "
 const WORKER_FIELDS: [&str; 8] =
     ["timeout", "queueTimeout", "heartbeatTimeout", "totalTimeout", "retry", "labels", "priority", "cache"];
 const OUTPUT_FIELDS: [&str; 3] = ["continueOnError", "outputs", "compensate"];
-/// The allowed values of `type`. If a form has several entries, the first is its name and the others are
-/// aliases.
+/// The allowed values of `type`. If a form has several entries, the first entry is its canonical name and the
+/// rest are aliases.
 const TYPES: [(&str, Form); 15] = [
     ("task", Form::Task),
     ("run", Form::Run),
@@ -95,7 +96,7 @@ const TYPES: [(&str, Form); 15] = [
     ("message", Form::Message),
     ("emit", Form::Emit),
 ];
-/// Fields that determine the form of a step without `type`, in order of precedence.
+/// If a step has no `type`, these fields determine its form. They are listed in order of precedence.
 const KIND_KEYS: [(&str, Form); 13] = [
     ("run", Form::Run),
     ("http", Form::Http),
@@ -136,7 +137,7 @@ pub(super) fn form_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
     }
 }
 
-/// Whether a step has a field that says what it does, such as `run`. Such a step may omit its name.
+/// Whether a step has a field that defines its behaviour, such as `run`. Such a step may omit its name.
 pub(super) fn has_step_content(node: &Node) -> bool {
     let has = |key: &str| node.get(key).is_some();
     KIND_KEYS.iter().any(|(key, _)| has(key))

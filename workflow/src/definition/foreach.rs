@@ -23,7 +23,7 @@ const PARALLEL: u32 = 10;
 pub(super) struct ForEachDraft {
     /// A [`StepKind::ForEach`] whose block is set later, by the linker.
     pub(super) kind: StepKind,
-    /// The variable names of the item and its index in expressions.
+    /// The variable names that expressions use for the item and its index.
     pub(super) names: [Text; 2],
     /// Time limit for all items together.
     pub(super) limit: Option<Duration>,

@@ -1,5 +1,5 @@
-//! Reads the body of a step according to its form. This module reads tasks, scripts, HTTP calls, conditions
-//! and groups. The modules `call` and `wait` read the other forms.
+//! Parses the body of a step according to its form. This module handles tasks, scripts, HTTP requests,
+//! conditions and groups. The `call` and `wait` modules handle the other forms.
 
 use orc_domain::{ActionName, Cache, Json, OnFalse, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
@@ -17,7 +17,7 @@ use super::{
     wait,
 };
 
-/// The default action of a task. It is built in and returns its config.
+/// The default action of a task. This built-in action returns the task's config.
 const DEFAULT_ACTION: &str = "echo";
 
 pub(super) fn read_body<'n>(

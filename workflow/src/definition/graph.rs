@@ -29,8 +29,8 @@ pub(super) struct Linker<'r, 'c> {
 }
 
 impl Linker<'_, '_> {
-    /// Links the top-level steps. The children of a group are placed before the group. Also returns the names
-    /// that are visible after all steps have ended.
+    /// Links the top-level steps, placing each group after its children. Returns the linked steps and the
+    /// names that are visible once all steps have ended.
     pub(super) fn steps(&mut self, drafts: Vec<Draft<'_>>, mode: Mode) -> (Vec<StepDef>, VisibleNames) {
         let mut list = List::of(&mut self.reader.report, &self.ids, drafts, mode);
         let outer = VisibleNames::default();
@@ -49,7 +49,7 @@ impl Linker<'_, '_> {
         BlockIx::try_from(self.blocks.len()).expect("there are fewer blocks than steps")
     }
 
-    /// Checks the names used in the expressions of a list, and creates the blocks of its nested lists.
+    /// Checks the names that expressions use in a list of steps, and creates a block for each nested list.
     fn link_nested_lists(
         &mut self,
         list: &mut List<'_>,
@@ -142,7 +142,8 @@ impl<'n> List<'n> {
         self.nodes.iter().zip(seen).filter(|(_, seen)| *seen).map(|(node, _)| &node.draft).collect()
     }
 
-    /// Resolves the `goto` of a false condition, which must name a later step in the same list.
+    /// Resolves the `goto` that is taken when a condition is false. The target must be a later step in the
+    /// same list.
     fn goto_target(
         &self,
         report: &mut Report,
@@ -186,7 +187,7 @@ impl<'n> List<'n> {
         }
     }
 
-    /// Adds a step after its children and returns its position.
+    /// Adds a step's children and then the step itself. Returns the step's position.
     fn add(&mut self, mut draft: Draft<'n>, mut upstream: Upstream<'n>) -> usize {
         upstream.named.append(&mut draft.needs);
         draft.only_if = both(upstream.only_if.take(), draft.only_if);
@@ -199,9 +200,9 @@ impl<'n> List<'n> {
                 let inherited = Upstream { only_if: draft.only_if.clone(), ..upstream.clone() };
                 let positions =
                     children.into_iter().map(|child| self.add(child, inherited.clone())).collect();
-                // An `if` that calls a status function such as `success()` is kept only on the children. The
-                // group depends on its children, so its own `success()` would test the children instead of
-                // the steps before the group.
+                // If the group's `if` calls a status function such as `success()`, only the children keep the
+                // `if`. The group depends on its children, so `success()` on the group would test the
+                // children instead of the preceding steps.
                 draft.only_if = draft.only_if.filter(|expression| !uses_status_function(expression));
                 Some(positions)
             }

@@ -1,4 +1,4 @@
-//! Reads the `concurrency` settings of a workflow and its handlers (`onFailure`, `onCancel` and `finally`).
+//! Reads a workflow's `concurrency` settings and its handlers (`onFailure`, `onCancel` and `finally`).
 
 use orc_domain::{BlockIx, Concurrency, Handlers, OnConflict, Text};
 

@@ -1,4 +1,4 @@
-//! The inputs that a workflow declares, and the validation of given inputs.
+//! Parses a workflow's input declarations and validates input values against them.
 
 use crate::expression;
 use serde_json::{Map, Value as Json};
@@ -66,7 +66,8 @@ impl InputKind {
         }
     }
 
-    /// Converts a value from another step to this type if possible; otherwise returns it unchanged.
+    /// Converts a value that another step produced into this type. If the conversion is impossible, the value
+    /// is returned unchanged.
     fn read(self, value: &Json) -> Json {
         let read = match self {
             _ if self.accepts(value) => None,

@@ -1,4 +1,4 @@
-//! Reads the time limit of a run, and warns about steps that may exceed it while waiting.
+//! Reads the time limit of a run, and warns about steps that may wait longer than that limit.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use orc_domain::{Definition, StepDef, StepKind};
 
 use super::{duration::format_duration, read::Reader, tree::Node};
 
-/// Reads the time limit of runs. The default limit does not count time spent waiting for approvals, events,
+/// Reads the time limit for a run. The default limit excludes time spent waiting for approvals, events,
 /// signals or delays.
 pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> Duration {
     match reader.time_limit(root, "timeout") {

@@ -1,5 +1,5 @@
-//! The compiler of workflow documents. It turns YAML or JSON into an [`orc_domain::Definition`], or reports
-//! all errors of the document.
+//! The workflow compiler. It turns YAML or JSON into an [`orc_domain::Definition`], or reports all errors in
+//! the document.
 
 mod cache;
 mod call;
@@ -56,7 +56,7 @@ pub const SCHEMA: &str = include_str!("workflow.schema.json");
 /// The maximum nesting of values in a document.
 pub const DEPTH_MAX: usize = 64;
 
-/// Parses an expression and returns the paths of the data that it uses, or an error message.
+/// Parses an expression. Returns the data paths that the expression uses, or an error message.
 pub type CheckExpression<'c> = &'c dyn Fn(&str) -> Result<Vec<Vec<String>>, String>;
 
 /// Checks a CEL expression and returns the paths of the data that it uses.
@@ -76,7 +76,7 @@ pub struct Compiled {
     pub mode: Mode,
     /// Labels for the workflow's runs.
     pub labels: Labels,
-    /// The template for the title of each run. It can use the run's inputs and trigger.
+    /// The template for each run's title. The template can use the run's inputs and trigger.
     pub title: Option<Text>,
     pub inputs: InputSchema,
     /// Warnings about things that are valid but probably unintended.
@@ -89,7 +89,7 @@ pub struct Compiled {
 /// How the order of steps is determined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Steps run one after another, in the order of the file.
+    /// Steps run one after another, in the order in which they appear in the file.
     Sequence,
     /// Steps are ordered only by their `needs`.
     Graph,
@@ -107,7 +107,7 @@ impl Mode {
 
 #[derive(Clone, Copy)]
 pub struct Compiler<'c> {
-    /// Defaults for values that documents omit.
+    /// The defaults to use when a document omits a value.
     pub config: &'c ClusterConfig,
     pub check_expression: CheckExpression<'c>,
 }
@@ -133,8 +133,8 @@ impl<'c> Compiler<'c> {
         self.read(text, false)
     }
 
-    /// Compiles a stored document, which an earlier release may have accepted. Errors that only newer
-    /// releases detect become warnings.
+    /// Compiles a stored document that may have been accepted by an earlier release. Checks that only newer
+    /// releases perform produce warnings instead of errors.
     pub fn stored(&self, text: &str) -> Result<Compiled, DefinitionErrors> {
         self.read(text, true)
     }

@@ -25,7 +25,7 @@ pub(super) struct Use {
     pub(super) node: Node,
 }
 
-/// The ids of all steps in a workflow, with the position of the first step that has each id.
+/// All step ids in a workflow, each with the position where it first occurs.
 #[derive(Default)]
 pub(super) struct Ids {
     positions: BTreeMap<String, Option<Position>>,
@@ -86,7 +86,7 @@ const STEP_FIELDS: [&str; 5] = ["outputs", "status", "conclusion", "error", "att
 /// The names that nested steps inherit from the enclosing lists of steps.
 #[derive(Debug, Clone, Default)]
 pub(super) struct VisibleNames {
-    /// Steps by id, with the outputs that they declare.
+    /// Maps each step id to the outputs that the step declares.
     steps: BTreeMap<String, Vec<String>>,
     names: BTreeSet<String>,
     any_name: bool,
@@ -173,8 +173,8 @@ impl NameScope<'_> {
         }
     }
 
-    /// Checks that step `id` runs before the expression is evaluated. Otherwise reports an error and returns
-    /// false.
+    /// Checks that step `id` runs before the expression is evaluated. If it does not, this reports an error
+    /// and returns false.
     fn check_step(&self, report: &mut Report, node: &Node, id: &str, ids: &Ids) -> bool {
         if self.outer.steps.contains_key(id) || self.before.iter().any(|step| step.id == id) {
             return true;
@@ -190,8 +190,8 @@ impl NameScope<'_> {
         false
     }
 
-    /// Reports unknown step fields, such as `steps.ID.output`. If the step declares its outputs, also reports
-    /// undeclared outputs.
+    /// Reports unknown step fields, such as `steps.ID.output`. If the step declares its outputs, references
+    /// to undeclared outputs are reported too.
     fn check_field(&self, report: &mut Report, node: &Node, path: &[String]) {
         let (id, Some(field)) = (&path[1], path.get(2)) else { return };
         if !STEP_FIELDS.contains(&field.as_str()) {
@@ -209,7 +209,7 @@ impl NameScope<'_> {
         }
     }
 
-    /// Checks a name without a prefix, which refers to an output of an earlier step or to an input.
+    /// Checks an unqualified name. Such a name refers to an input or to an earlier step's output.
     fn check_bare(&self, reader: &mut Reader<'_>, node: &Node, name: &str) {
         let Some(inputs) = reader.inputs.names() else { return };
         let mut known: BTreeSet<&str> = inputs.into_iter().collect();

@@ -1,5 +1,5 @@
 //! Normalizes a document. This converts unquoted values to strings where needed, replaces Windows line
-//! endings, and names unnamed steps. Definitions are stored and compared in normalized form.
+//! endings, and generates names for unnamed steps. Definitions are stored and compared in normalized form.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ pub(super) fn normalize(root: &mut Node) {
     });
 }
 
-/// Preserves the original spelling of the values in the maps named by `fields`.
+/// Preserves the original spelling of map values. `fields` lists the maps to process.
 fn texts(parent: &mut Node, fields: &[&str]) {
     for field in fields {
         if let Some(Value::Map(entries)) = parent.get_mut(field).map(|map| &mut map.value) {
@@ -63,7 +63,7 @@ fn as_written(node: &mut Node) {
     }
 }
 
-/// Converts the default and the choices of an input of type `string` to text.
+/// If an input has type `string`, converts its default and its choices to strings.
 fn normalize_string_input(input: &mut Node) {
     if input.get("type").and_then(Node::text) != Some("string") {
         return;
@@ -87,7 +87,7 @@ fn normalize_step_texts(step: &mut Node) {
     if let Some(request) = step.get_mut("http") {
         texts(request, &["headers"]);
     }
-    // The config of other actions is passed on unchanged.
+    // Only the config of built-in actions is normalized. Any other config is passed on unchanged.
     let is_built_in = BUILT_IN.iter().any(|action| step.get(action).is_some() || uses_action(step, action));
     for field in ["config", "with"] {
         if let Some(config) = step.get_mut(field).filter(|_| is_built_in) {
@@ -97,7 +97,7 @@ fn normalize_step_texts(step: &mut Node) {
     }
 }
 
-/// Whether the step's `type` or `action` names this action.
+/// Whether the step's `type` or `action` field refers to this action.
 fn uses_action(step: &Node, action: &str) -> bool {
     let config = step.get("config").or_else(|| step.get("with"));
     let words = [step.get("type"), step.get("action"), config.and_then(|config| config.get("action"))];

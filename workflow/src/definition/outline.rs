@@ -16,7 +16,7 @@ pub struct StepOutline<'d> {
     pub kind: &'static str,
     /// The ids of the steps that this step depends on.
     pub needs: Vec<&'d str>,
-    /// Id of the step at which a run continues after a false condition.
+    /// The id of the step to jump to if the condition is false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub goto: Option<&'d str>,
     /// The steps that a `foreach` runs for each item.
@@ -33,7 +33,7 @@ pub fn steps(definition: &Definition) -> Vec<StepOutline<'_>> {
     block(definition, 0)
 }
 
-/// The steps of each handler, by the handler's field name in the workflow file.
+/// Returns the steps of each handler, keyed by the handler's field name in the workflow file.
 pub fn handlers(definition: &Definition) -> BTreeMap<&'static str, Vec<StepOutline<'_>>> {
     let handlers = &definition.handlers;
     let all =

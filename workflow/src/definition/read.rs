@@ -1,5 +1,5 @@
-//! Reads typed values from the document tree and reports invalid values.
-//! For expressions, the reader also collects the names that they use. The module `names` checks those names.
+//! Reads typed values from the document tree and reports invalid values. The reader also collects the names
+//! used in expressions, so that the `names` module can check them.
 
 use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 
@@ -52,7 +52,7 @@ pub(super) struct Reader<'c> {
     pub(super) check: CheckExpression<'c>,
     /// The declared inputs of the workflow.
     pub(super) inputs: InputSchema,
-    /// The names used by the expressions read so far. The list is emptied for each step.
+    /// The names collected from expressions so far. The list is cleared for each step.
     pub(super) uses: Vec<Use>,
     /// The local variables in scope, such as the item of a `foreach` or the `output` of a step.
     pub(super) bound: Vec<Text>,
@@ -64,9 +64,9 @@ pub(super) struct Reader<'c> {
     pub(super) for_task: bool,
     /// The field that contains the steps being read. `None` for top-level steps.
     pub(super) within: Option<&'static str>,
-    /// Tags for the changes in compiler behaviour that affect this document. The tags are hashed into the
-    /// definition's id, so they must never be reworded. As a result, a workflow stored by an older release
-    /// gets a new version when it is applied again.
+    /// One tag for each change in compiler behaviour that affects this document. The tags are hashed into the
+    /// definition's id, so a workflow stored by an older release gets a new version when it is applied again.
+    /// Never reword a tag, because that would change the id.
     pub(super) revisions: BTreeSet<&'static str>,
 }
 
@@ -255,7 +255,7 @@ impl Reader<'_> {
         pairs
     }
 
-    /// Returns `env` of a script or agent. Warns about names that shells do not accept.
+    /// Returns the `env` of a script or agent. Warns about variable names that shells do not accept.
     pub(super) fn environment(&mut self, parent: &Node) -> Vec<(String, String)> {
         let env = self.text_map(parent, "env");
         for (name, _) in env.iter().filter(|(name, _)| !is_variable(name)) {
@@ -372,7 +372,8 @@ impl Reader<'_> {
         entries.iter().filter_map(read).collect()
     }
 
-    /// Calls `read` with `field` as the enclosing field and with `names` as additional local variables.
+    /// Calls `read` in a nested scope. In that scope, `field` is the enclosing field and `names` are
+    /// additional local variables.
     pub(super) fn inside<T>(
         &mut self,
         field: Option<&'static str>,
@@ -395,13 +396,13 @@ impl Reader<'_> {
         any
     }
 
-    /// Checks every `${{ … }}` in the strings of a value. Returns true if the value contains any.
+    /// Checks every `${{ … }}` in the strings of a value. Returns true if the value contains a template.
     pub(super) fn templates(&mut self, node: &Node) -> bool {
         let (mut found, mut any) = (Vec::new(), false);
         node.texts(&mut |node, text| {
             any |= template::has_any(text);
-            // Secrets are filled in when the task is delivered. Nothing is evaluated at that point, so a
-            // string with a secret must not contain other expressions.
+            // Secrets are filled in when the task is delivered. Expressions cannot be evaluated at that
+            // point, so a string must not mix secrets with other expressions.
             let fixed = template::expressions(text).flatten().all(|text| text.starts_with("secrets."));
             found.extend(template::expressions(text).map(|found| (node, fixed, found)));
         });
@@ -417,7 +418,7 @@ impl Reader<'_> {
         any
     }
 
-    /// Checks an expression and collects the names that it uses. Returns whether it is valid.
+    /// Checks an expression and collects the names that it uses. Returns whether the expression is valid.
     pub(super) fn check_expression(&mut self, node: &Node, what: &str, text: &str) -> bool {
         self.check_named(node, what, text, Secrets::Refused)
     }

@@ -5,16 +5,16 @@ use serde_json::{Map, Value as JsonValue};
 
 use super::read::Reader;
 
-/// The programs that workers of every version know by name.
+/// The programs that all worker versions recognize by name.
 const KNOWN: [&str; 3] = ["sh", "bash", "python3"];
-/// The command-line options of a shell that the `set` command also accepts.
+/// The shell options that are valid both on the command line and in a `set` command.
 const SET: &str = "aefuvx";
 
-/// Makes a script stop at the first command that fails. Unless `shell` is given, the script's first line may
-/// name its program.
+/// Makes a script stop at the first command that fails. If `shell` is omitted, a `#!` line in the script can
+/// select the interpreter.
 ///
 /// The behaviour is compiled into the task, so workflows stored by older releases are not affected. For `sh`
-/// and `bash`, a `set` command is prepended to the script, which works with workers of every version.
+/// and `bash`, a `set` command is prepended to the script. This approach works with all worker versions.
 pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue>) {
     let text = |key: &str| config.get(key).and_then(JsonValue::as_str);
     let Some(script) = text("script") else { return };
@@ -30,8 +30,8 @@ pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue
     // file.
     let script = JsonValue::from(format!("{options}{script}"));
     let shell = program.map(|program| known.map_or(program, |(name, _)| name).into());
-    // If the program is unknown or is chosen by an expression, the `errexit` flag leaves this job to the
-    // worker.
+    // If the program is unknown or is chosen by an expression, the `errexit` flag asks the worker to stop the
+    // script at the first failure.
     let errexit = known.is_none().then(|| true.into());
     for (key, value) in [("script", Some(script)), ("shell", shell), ("errexit", errexit)] {
         config.extend(value.map(|value| (key.to_owned(), value)));

@@ -100,7 +100,7 @@ pub(super) struct GeneratedId {
     pub(super) allowed: bool,
 }
 
-/// Keywords of the expression language, which cannot be names in expressions.
+/// The keywords of the expression language. They cannot be used as names in expressions.
 const RESERVED: [&str; 21] = [
     "as",
     "break",
@@ -214,7 +214,8 @@ fn read_outputs(reader: &mut Reader<'_>, node: &Node) -> Vec<(Text, Text)> {
     reader.inside(reader.within, &[Text::from("output")], |reader| reader.expressions(outputs, "`outputs`"))
 }
 
-/// Reads the `compensate` step that undoes a step. The compensating step may omit its name.
+/// Reads a step's `compensate` field, which defines how to undo the step. The compensating step may omit its
+/// name.
 fn read_compensate<'n>(
     reader: &mut Reader<'_>,
     node: &'n Node,

@@ -1,6 +1,6 @@
 //! "Did you mean" suggestions: finds the known word that is closest to an unknown one.
 
-/// Longer words get no suggestion, because comparing them is slow.
+/// Only words up to this length get a suggestion, because comparing longer words is slow.
 const WORD_MAX: usize = 128;
 
 /// The known word closest to `word`, if it is similar enough.
@@ -24,7 +24,7 @@ pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) ->
     nearest(word, known).map(|candidate| format!(", did you mean `{candidate}`?")).unwrap_or_default()
 }
 
-/// The maximum edit distance: a third of the longer word, at least 1.
+/// Returns the maximum edit distance, which is a third of the longer word's length but at least 1.
 fn tolerance(word: &str, candidate: &str) -> usize {
     (word.chars().count().max(candidate.chars().count()) / 3).max(1)
 }

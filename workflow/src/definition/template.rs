@@ -38,8 +38,8 @@ pub(super) fn unwrap_whole(text: &str) -> Option<&str> {
     (end + 2 == inside.len()).then(|| inside[..end].trim())
 }
 
-/// The position of the `}}` that closes an expression. Ignores braces within quotes and balanced braces of
-/// the expression itself.
+/// Finds the `}}` that closes an expression. Quoted braces and balanced braces inside the expression are
+/// skipped.
 fn end_of(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
     let mut braces = 0usize;

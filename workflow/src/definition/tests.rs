@@ -20,8 +20,8 @@ mod scripts;
 mod spelling;
 mod triggers;
 
-/// The expression checker of these tests. It rejects `??` with a fixed message, which does not depend on the
-/// parser.
+/// The expression checker used in these tests. It rejects `??` with a fixed message, so the tests do not
+/// depend on the parser's wording.
 fn check_expression(text: &str) -> Result<Vec<Vec<String>>, String> {
     if text.contains("??") {
         return Err("unexpected `??`".to_owned());
@@ -37,7 +37,7 @@ fn compiled(text: &str) -> Compiled {
     compile(text).unwrap_or_else(|errors| panic!("{}of {text}", errors.render("file")))
 }
 
-/// Puts steps, written as a YAML list, into a workflow. The list starts at line 3.
+/// Wraps a YAML list of steps in a workflow. The list starts at line 3.
 fn workflow(steps: &str) -> String {
     format!("name: W\nsteps:\n{steps}")
 }

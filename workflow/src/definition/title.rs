@@ -14,7 +14,7 @@ pub const TITLE_LABEL: &str = "orc.title";
 const LENGTH_MAX: usize = 200;
 
 impl Compiled {
-    /// The labels that the workflow gives a run, including its title.
+    /// Returns the labels that the workflow gives a run. One of the labels holds the run's title.
     pub fn labels_of_run(&self, inputs: &Json, trigger: Option<&Json>) -> Labels {
         let mut labels = self.labels.clone();
         if let Some(title) = self.title_of_run(inputs, trigger) {

@@ -1,4 +1,4 @@
-//! A document as a tree, in which every value has its position in the text and its JSON pointer.
+//! The tree representation of a document. Every value carries its source position and its JSON pointer.
 //! [`super::yaml`] builds the tree from text.
 
 use serde_json::{Number, Value as Json};
@@ -34,7 +34,7 @@ pub(super) enum Value {
     Map(Vec<Entry>),
 }
 
-/// A field of a map. Fields keep the order of the text.
+/// A field of a map. Fields are kept in source order.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Entry {
     pub(super) key: String,

@@ -1,4 +1,4 @@
-//! Reads the `triggers` that start a workflow automatically, and the `secrets` that it declares.
+//! Reads a workflow's `triggers`, which start it automatically, and its declared `secrets`.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub struct CronTrigger {
 pub struct WebhookTrigger {
     /// The last segment of the webhook's URL path.
     pub id: String,
-    /// The name of the secret that callers sign with.
+    /// The name of the secret that callers use to sign their requests.
     pub secret: String,
     /// An expression that decides whether a request starts a run.
     pub filter: Option<Text>,
@@ -81,7 +81,7 @@ pub struct EventTrigger {
     pub filter: Option<Text>,
 }
 
-/// Starts runs when runs of another workflow end.
+/// A trigger that fires when a run of another workflow ends.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EndTrigger {
     /// The id defaults to `workflow-1`, `workflow-2` and so on.
@@ -91,7 +91,7 @@ pub struct EndTrigger {
     pub on: Vec<Conclusion>,
 }
 
-/// Reads the triggers of the workflow whose id is `own`.
+/// Reads a workflow's triggers. `own` is the id of that workflow.
 pub(super) fn read(reader: &mut Reader<'_>, root: &Node, inputs: &InputSchema, own: &str) -> Triggers {
     let mut triggers = Triggers::default();
     let Some(node) = root.get("triggers") else { return triggers };

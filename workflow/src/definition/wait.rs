@@ -1,4 +1,5 @@
-//! Reads the steps that wait: for a duration, until a time, or for a signal, an event or an approval.
+//! Parses steps that wait. A step can wait for a duration, a point in time, a signal, an event or an
+//! approval.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use super::{
     triggers::event_pattern,
 };
 
-/// The alternatives of `wait`, which exclude each other.
+/// The mutually exclusive fields of `wait`.
 const WAIT_FIELDS: [&str; 4] = ["duration", "until", "signal", "event"];
 
 pub(super) fn wait(reader: &mut Reader<'_>, node: &Node, options: &mut Options) -> StepKind {
@@ -65,7 +66,8 @@ pub(super) fn wait(reader: &mut Reader<'_>, node: &Node, options: &mut Options) 
     StepKind::Delay { duration: reader.duration(given, "duration").unwrap_or_default() }
 }
 
-/// Reads a wait for an event. The filter can use `event` in addition to the step's usual variables.
+/// Parses a step that waits for an event. The filter can use `event` in addition to the step's usual
+/// variables.
 fn event(reader: &mut Reader<'_>, wait: &Node, kind: &Node) -> StepKind {
     let pattern = event_pattern(reader, kind, "`event`");
     let filter = wait.get("filter").and_then(|filter| {

@@ -15,9 +15,10 @@ use super::{
 
 /// The maximum number of values in a document. Aliased values count once for each use.
 const NODES_MAX: usize = 100_000;
-/// In an aliased string, this many bytes count as one additional value towards [`NODES_MAX`].
+/// Aliased strings also count towards [`NODES_MAX`] by length. Each chunk of this many bytes counts as one
+/// additional value.
 const TEXT_BYTES_PER_NODE: usize = 64;
-/// The maximum size of the JSON pointers of all values, in bytes.
+/// The maximum combined size of all JSON pointers in a document, in bytes.
 const POINTERS_MAX: usize = 32 << 20;
 
 /// Parses a document and adds any errors to `report`. Some errors, such as duplicate fields, do not stop the
@@ -88,7 +89,7 @@ fn not_too_deep(root: Node, depth_max: usize) -> Result<Node, ParseError> {
     if root.depth() > depth_max { Err((None, code::LIMIT, too_deep(depth_max))) } else { Ok(root) }
 }
 
-/// Sets the pointers of all values, unless they would exceed [`POINTERS_MAX`].
+/// Sets the pointers of all values, provided that the pointers fit within [`POINTERS_MAX`].
 fn with_pointers(mut root: Node, report: &mut Report) -> Option<Node> {
     if root.pointer_bytes(0) > POINTERS_MAX {
         let message = "the names of its fields are too long for so many values below them";
@@ -136,8 +137,8 @@ impl OpenCollection {
         OpenCollection { node, anchor, key: None, keys: HashSet::new(), merged: None }
     }
 
-    /// Adds merged fields that the map does not define itself. If several merged maps have a field, the first
-    /// one wins.
+    /// Adds the merged fields to the map. The map's own fields take precedence. If several merged maps have
+    /// the same field, the first map wins.
     fn close(mut self) -> Node {
         if let Value::Map(entries) = &mut self.node.value {
             let merged = self.merged.into_iter().flatten();
@@ -196,7 +197,7 @@ impl Builder<'_> {
         Ok(())
     }
 
-    /// Creates a scalar. Only the core tags of YAML change how it is interpreted.
+    /// Creates a scalar. Only YAML's core tags affect how the scalar is interpreted.
     fn scalar(
         &mut self,
         text: &str,
@@ -329,7 +330,7 @@ fn is_expression(tag: &Tag, text: &str) -> bool {
     is_own && (text.is_empty() || name == "!" || name.contains(['(', '.']))
 }
 
-/// Returns the size of a node for the purpose of [`NODES_MAX`].
+/// Returns how much a node counts towards [`NODES_MAX`].
 fn count(node: &Node) -> usize {
     let text = |text: &String| text.len() / TEXT_BYTES_PER_NODE;
     match &node.value {

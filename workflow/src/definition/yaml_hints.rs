@@ -68,7 +68,7 @@ fn about_indent(line: &str, number: usize, before: &str) -> Option<String> {
         .then(|| format!("this line is indented deeper than line {number}, which has a value already"))
 }
 
-/// The line without its indentation and the `-` of a list item.
+/// Strips the indentation and any `-` list marker from a line.
 fn item(line: &str) -> &str {
     line.trim_start().trim_start_matches("- ").trim_start()
 }

@@ -12,7 +12,7 @@ use super::functions::KNOWN;
 pub(super) const STATUS: [(&str, &str); 3] =
     [("success", "success()"), ("failure", "failure()"), ("always", "always()")];
 
-/// Expressions that are nested more deeply are rejected.
+/// The maximum nesting depth of an expression.
 const DEPTH_MAX: usize = 128;
 
 /// Names of types, which an expression may compare with `type(x)`.
@@ -24,7 +24,7 @@ const TYPES: [&str; 11] =
 pub(super) struct Path {
     /// The root name and the fields selected on it.
     pub(super) names: Vec<String>,
-    /// The path is the argument of `has(…)`, so its last name may be missing.
+    /// Whether the path is the argument of `has(…)`. If so, its last segment is allowed to be missing.
     pub(super) in_has: bool,
 }
 
@@ -41,7 +41,7 @@ impl Path {
         format!("{in_has}{}", self.names.join("\u{0}"))
     }
 
-    /// Whether the path may refer to an input, whose type the workflow file can declare.
+    /// Whether the path may refer to an input. Inputs can have a type declared in the workflow file.
     pub(super) fn may_be_typed(&self) -> bool {
         !self.in_has && (self.names.len() == 1 || (self.names.len() == 2 && self.root() == "inputs"))
     }
@@ -212,7 +212,8 @@ pub(super) fn is_of_optional(call: &CallExpr) -> bool {
         && ["of", "none", "ofNonZeroValue"].contains(&call.func_name.as_str())
 }
 
-/// Whether a path refers to data of the run, and not to a variable of `map`, `exists` and similar macros.
+/// Whether a path refers to the run's data rather than to a variable bound by a macro such as `map` or
+/// `exists`.
 pub(super) fn is_data(path: &Path, bound: &[String]) -> bool {
     !bound.iter().any(|name| name == path.root()) && !path.root().starts_with('@')
 }

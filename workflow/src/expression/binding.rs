@@ -37,7 +37,7 @@ pub(super) struct MissingSegment<'v> {
 }
 
 impl Bindings {
-    /// Binds these paths. `is_null` decides whether a path that does not exist is null instead of an error.
+    /// Binds these paths. `is_null` decides whether a missing path evaluates to null or causes an error.
     pub(super) fn of<'v>(
         paths: &[&Path],
         root: impl Fn(&str) -> Option<&'v Value>,
@@ -48,7 +48,7 @@ impl Bindings {
             if path.may_be_typed() {
                 bindings.variables.insert(path.typed_variable(), Cel::Bool(false));
             }
-            // A path whose root has no value is a type name, such as `int`.
+            // If the root has no value, the path is a type name such as `int`.
             let Some(root) = root(path.root()) else { continue };
             match walk(root, path) {
                 Ok(value) => bindings.found(path, value),

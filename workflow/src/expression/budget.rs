@@ -8,7 +8,7 @@ use std::{
 
 use cel::ExecutionError;
 
-/// The maximum number of iterations in all comprehensions of an evaluation together.
+/// The maximum number of iterations in one evaluation, summed over all comprehensions.
 const ITERATIONS_MAX: u64 = 100_000;
 /// The approximate number of bytes that an evaluation may copy or create.
 const BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -25,8 +25,8 @@ thread_local! {
     static BUDGET: RefCell<Option<Budget>> = const { RefCell::new(None) };
 }
 
-/// Runs an evaluation with a fresh budget. If the evaluation exceeds a limit, returns that limit as an error,
-/// even if an operator such as `||` has suppressed the failure.
+/// Runs an evaluation with a fresh budget. If the evaluation exceeds a limit, the returned error identifies
+/// that limit. This holds even if an operator such as `||` has suppressed the failure.
 pub(super) fn limited<T>(evaluate: impl FnOnce() -> T) -> Result<T, &'static str> {
     let budget = Budget { iterations: 0, bytes: 0, until: Instant::now() + TIME_MAX, exhausted: None };
     BUDGET.set(Some(budget));
@@ -37,7 +37,7 @@ pub(super) fn limited<T>(evaluate: impl FnOnce() -> T) -> Result<T, &'static str
     }
 }
 
-/// Checks the limits at a function call.
+/// Checks the limits when a function is called.
 pub(super) fn tick() -> Result<(), ExecutionError> {
     charge(0, 0)
 }

@@ -1,4 +1,4 @@
-//! Converts values between types, for operators, functions, templates and the inputs of called workflows.
+//! Type conversions used by operators, functions, templates and the inputs of child workflows.
 //! `docs/reference/expressions.md` documents these conversions for users.
 //!
 //! Script output has no types. Values such as `0.90` and `007` are stored as strings but can be used as

@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 
 use super::{analysis::Path, binding::MissingSegment};
 
-/// A string is converted before it is compared with an input of one of these types.
+/// If an input has one of these types, a string is converted before it is compared with that input.
 const TYPED: [&str; 5] = ["number", "integer", "int", "boolean", "bool"];
 
 /// The declared inputs. `None` means that the workflow has no `inputs` field and accepts any input.

@@ -1,4 +1,4 @@
-//! The errors of expressions, written for the author of a workflow.
+//! Expression errors. Their messages are written for workflow authors.
 
 use orc_domain::Failure;
 
@@ -32,18 +32,18 @@ pub enum ExpressionError {
         /// The names that are available instead.
         have: String,
     },
-    /// Two parallel steps have an output of this name.
+    /// Two parallel steps have an output with this name.
     #[error(
         "`{name}` is an output of `{}` and of `{}`, which stand side by side: write `steps.{}.outputs.{name}`",
         steps[0], steps[1], steps[0]
     )]
     Ambiguous {
         name: String,
-        /// The ids of the two steps, in the order of the file.
+        /// The ids of the two steps, in source order.
         steps: [String; 2],
     },
-    /// An entry of the workflow's `env` refers to itself, possibly through others, or the chain of references
-    /// is too long.
+    /// An entry in the workflow's `env` refers to itself, directly or indirectly. This error also occurs if a
+    /// chain of references is too long.
     #[error("the entry `{entry}` of `env` uses itself, or is the end of a chain of more than 16")]
     EnvCycle { entry: String },
     /// The value has the wrong type.
@@ -113,10 +113,10 @@ impl ExpressionError {
     }
 }
 
-/// The maximum number of characters of an expression or value that a message shows.
+/// Error messages show at most this many characters of an expression or value.
 const SHOWN_MAX: usize = 200;
 
-/// Shortens a text for a message.
+/// Truncates text for use in an error message.
 pub(super) fn truncated(text: &str) -> String {
     if text.chars().count() <= SHOWN_MAX {
         return text.to_owned();

@@ -1,4 +1,4 @@
-//! Evaluates the filters of triggers and of steps that wait for an event.
+//! Evaluates filter expressions, both for triggers and for steps that wait for an event.
 
 use orc_domain::{EvalPoint, StepIx};
 use serde_json::{Map, Value};

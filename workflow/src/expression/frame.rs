@@ -44,8 +44,8 @@ impl<'a> Frame<'a> {
         self.outputs.borrow_mut().entry(step).or_insert_with(parse).clone()
     }
 
-    /// Returns the outputs of a step that unqualified names can refer to. The outputs of a failed, cancelled
-    /// or timed-out step are excluded, so that they do not shadow those of an earlier step.
+    /// Returns the step outputs that are accessible by unqualified name. The outputs of a failed, cancelled
+    /// or timed-out step are excluded, so that they do not shadow an earlier step's outputs.
     pub(super) fn named(&self, step: StepIx) -> Rc<Value> {
         match self.run.steps.get(usize::from(step)).map(|step| step.status) {
             Some(StepStatus::Failed | StepStatus::Cancelled | StepStatus::TimedOut) => Rc::new(Value::Null),
@@ -106,9 +106,8 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Returns the preceding steps in reverse topological order, so the nearest come first. Among parallel
-    /// steps, the last in the file comes first. When the outputs of a run are evaluated, all steps are
-    /// returned.
+    /// Returns the preceding steps in reverse topological order, nearest first. Parallel steps are returned
+    /// in reverse source order. When the run's outputs are being evaluated, all steps are returned.
     pub(super) fn before(&self) -> Vec<StepIx> {
         let needs = |step: StepIx| self.steps[usize::from(step)].needs.iter().copied();
         let mut open: Vec<StepIx> = match self.point {
@@ -141,8 +140,9 @@ impl<'a> Frame<'a> {
         order
     }
 
-    /// Looks up an output in the nearest preceding step that has it. If parallel steps have different values,
-    /// the name is ambiguous. The outputs of a run avoid this error by using the last such step in the file.
+    /// Looks up an output in the nearest preceding step that has it. If parallel steps have different values
+    /// for the output, the lookup fails as ambiguous. The exception is the run's `outputs` field, where the
+    /// step that comes last in the file wins.
     pub(super) fn nearest(&self, name: &str) -> Result<Option<Value>, ExpressionError> {
         let mut farther: BTreeSet<StepIx> = BTreeSet::new();
         let mut found: Option<(StepIx, Value)> = None;
@@ -211,8 +211,8 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Whether an explicit dependency of this handler step has failed. A step that merely comes earlier in
-    /// the list does not count, because a handler continues after a failure.
+    /// Whether an explicit dependency of this handler step has failed. Other earlier steps are ignored,
+    /// because a handler continues after a failure.
     pub(super) fn has_failed_need(&self, definition: &Definition) -> bool {
         let EvalPoint::Step(place) = self.point else { return false };
         let Some(Role::Handler(job)) = self.run.parent.as_ref().map(|parent| parent.role) else {

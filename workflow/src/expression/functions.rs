@@ -1,6 +1,5 @@
-//! The functions that rewritten expressions call: operators, conversions of arguments, and calls that charge
-//! the budget.
-//! Their names begin with `@`, so users cannot call them directly.
+//! The internal functions used by rewritten expressions. They implement operators, convert arguments and
+//! charge the budget. Their names begin with `@`, so users cannot call them directly.
 
 use std::sync::{Arc, LazyLock};
 
@@ -125,7 +124,7 @@ pub(super) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     Arc::new(env)
 });
 
-/// A placeholder function name that marks errors whose message is shown to the user unchanged.
+/// A placeholder function name. If an error carries this name, its message is shown to the user unchanged.
 const USER_ERROR: &str = "@";
 
 /// Creates an error whose message is shown to the user unchanged.

@@ -1,4 +1,4 @@
-//! Evaluates the items of a `foreach`, and their keys if the step has a `key` expression.
+//! Evaluates the items of a `foreach`. If the step has a `key` expression, each item's key is evaluated too.
 
 use std::collections::BTreeMap;
 

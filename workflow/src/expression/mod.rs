@@ -1,4 +1,5 @@
-//! Compiles, limits and evaluates the expressions of workflows. The language is CEL, from the crate `cel`.
+//! Compiles workflow expressions and evaluates them within resource limits. The language is CEL, implemented
+//! by the `cel` crate.
 
 mod analysis;
 mod binding;
@@ -47,8 +48,8 @@ pub fn check(expression: &str) -> Result<(), ExpressionError> {
     program::Program::compile(expression).map(|_| ())
 }
 
-/// Checks every `${{ … }}` in the strings of a config. Returns true if the config contains any. An error
-/// includes the JSON pointer of the invalid string.
+/// Checks every `${{ … }}` in the strings of a config. Returns true if the config contains a template. An
+/// error includes the JSON pointer of the invalid string.
 pub fn check_templates(config: &Value) -> Result<bool, (String, ExpressionError)> {
     let mut found = false;
     template::visit(config, &mut |pointer, text| {

@@ -88,7 +88,7 @@ impl Arithmetic {
     /// Applies the operator. Two integers yield an integer, unless a division has a remainder.
     fn of_numbers(self, lhs: Number, rhs: Number) -> Result<Number, ExecutionError> {
         if matches!(self, Arithmetic::Divide | Arithmetic::Remainder) && rhs.as_double() == 0.0 {
-            // CEL yields infinity for doubles, which would silently make a condition true.
+            // In CEL, dividing a double by zero yields infinity, which could silently make a condition true.
             return Err(ExecutionError::DivisionByZero(Value::Int(0)));
         }
         if let (Number::Integer(lhs), Number::Integer(rhs)) = (lhs, rhs) {
@@ -175,8 +175,8 @@ fn truth<'b, 'v>(value: bool) -> Outcome<'b, 'v> {
 
 /// Implements `a == b`. The third argument is true if one operand has an explicit type. Non-string literals
 /// have an explicit type, and so do inputs declared as numbers or booleans. A string operand is converted to
-/// the explicit type. Without such a type, a string is compared with the other operand's text, so `3.1` does
-/// not equal `3.10`.
+/// the explicit type. If neither operand has an explicit type, a string is compared with the other operand as
+/// text, so `3.1` does not equal `3.10`.
 pub(super) fn equal<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     budget::tick()?;
     truth(are_equal(args[0].as_ref(), args[1].as_ref(), is_true(&args[2])))
@@ -297,7 +297,8 @@ fn only<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> CowVal<'b, 'v> {
     args.into_iter().next().expect("declared with one argument")
 }
 
-/// Converts an argument to text. Lists and objects are unchanged, because some functions accept them too.
+/// Converts an argument to a string. Lists and objects are left unchanged, because some functions accept them
+/// as well as strings.
 pub(super) fn as_text<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let value = only(args);
     let is_scalar =

@@ -1,9 +1,9 @@
 //! Rejects regular expressions that could take too long to match. Matching time is proportional to the number
-//! of automaton states multiplied by the input length. A pattern of 20 bytes can take most of a minute on 256
-//! KiB.
+//! of automaton states multiplied by the input length. A 20-byte pattern can take almost a minute to match
+//! 256 KiB of input.
 
-/// The limit for the number of states multiplied by the input length. A match of this size takes about two
-/// seconds.
+/// The maximum cost of a match, measured as the number of states times the input length. A match at this
+/// limit takes about two seconds.
 const WORK_MAX: u64 = 100_000_000;
 /// The estimated number of states for a Unicode character class such as `\w`.
 const CLASS_STATES: u64 = 100;

@@ -20,7 +20,8 @@ use super::{
 /// The maximum number of operator characters, including those in string literals. This limits the stack that
 /// the parser needs.
 const OPERATOR_CHARACTERS_MAX: usize = 512;
-/// The maximum nesting depth of parentheses, lists, calls and conditionals. This also limits the stack.
+/// The maximum nesting depth of parentheses, lists, function calls and conditionals. This also limits stack
+/// usage.
 const NESTING_MAX: u16 = 48;
 
 #[derive(Debug)]
@@ -50,7 +51,7 @@ impl Program {
         self.names.paths.iter().collect()
     }
 
-    /// The variable names of the status functions that the expression calls.
+    /// Returns a variable name for each status function that the expression calls.
     pub(super) fn status(&self) -> impl Iterator<Item = &'static str> {
         self.names.status.iter().copied()
     }
@@ -145,7 +146,7 @@ fn fault_error(fault: AnalysisError, source: &str, info: &SourceInfo) -> Express
     ExpressionError::Syntax { message, line: place(line), column: place(column) }
 }
 
-/// Describes the error without the values, which may be large or secret.
+/// Describes the error but omits the values involved, because they may be large or secret.
 fn explain(error: &ExecutionError) -> String {
     if let Some(user_message) = user_message(error) {
         return user_message.to_owned();

@@ -36,7 +36,7 @@ enum Operand {
     Quoted,
     /// A literal number, boolean or null, or a calculation.
     Typed,
-    /// Data, whose type is known only at evaluation.
+    /// A reference to data. Its type is known only at evaluation time.
     Data,
 }
 

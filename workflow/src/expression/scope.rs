@@ -35,7 +35,7 @@ const ENV_DEPTH_MAX: usize = 16;
 /// The maximum nesting depth of runs that share a definition.
 const FAMILY_MAX: usize = 64;
 
-/// A run and its ancestors that execute the same definition.
+/// A run, together with those ancestors that execute the same definition.
 #[derive(Clone)]
 pub struct RunAncestry {
     /// The run itself comes first, followed by its ancestors up to the top-level run.
@@ -75,16 +75,16 @@ pub(super) struct Scope<'a> {
     /// Whether the outputs of a step or run are being evaluated. In outputs, missing values become null.
     in_outputs: bool,
     source: OnceCell<Value>,
-    /// The `env` entries that are being evaluated, to detect cycles.
+    /// The `env` entries that are currently being evaluated. This list is used to detect cycles.
     open_env: RefCell<Vec<String>>,
     key: &'a ReadKey,
     until: Instant,
     inputs: OnceCell<Rc<Value>>,
-    /// Names bound by [`Scope::bind`]; they take precedence over all others.
+    /// The names bound by [`Scope::bind`]. They shadow all other names.
     bound: RefCell<Vec<(String, Value)>>,
 }
 
-/// The value of an expression, with the names it was computed from.
+/// The value of an expression, together with the variables used to compute it.
 pub(super) struct Computed {
     pub(super) program: Arc<Program>,
     pub(super) value: Cel,
@@ -96,7 +96,7 @@ impl Computed {
         to_json(&self.value).map_err(|what| self.program.no_json(what))
     }
 
-    /// Returns the names and values that the expression used, for recording with a decision.
+    /// Returns the names and values that the expression used, so that they can be recorded with a decision.
     pub(super) fn inputs(&self) -> Json {
         Json::from(Value::Object(self.names.clone()).to_string())
     }
@@ -168,15 +168,15 @@ impl<'a> Scope<'a> {
         }
         let (names, has_gaps) = (bindings.recorded(), bindings.has_gaps());
         let value = match program.run(bindings) {
-            // In outputs, an expression that fails because a value is missing is null.
+            // In outputs, a failure caused by a missing value produces null.
             Err(_) if has_gaps && self.in_outputs => Cel::Null,
             value => value?,
         };
         Ok(Computed { program, value, names })
     }
 
-    /// Whether a missing path evaluates to null instead of causing an error. Declared inputs and outputs
-    /// without a value are null. Fields that belong to another kind of trigger are null, too. While `outputs`
+    /// Whether a missing path evaluates to null instead of causing an error. A declared input or output is
+    /// null if it has no value. Fields that belong to another kind of trigger are null, too. While `outputs`
     /// are being evaluated, every missing step output is null.
     fn is_null(&self, path: &Path, gap: &MissingSegment<'_>) -> bool {
         let of_output = match path.root() {
@@ -191,7 +191,7 @@ impl<'a> Scope<'a> {
         of_output && (self.in_outputs || (has_no_value && self.is_declared_output(path)))
     }
 
-    /// Whether the path names an output that its step declares.
+    /// Whether the path refers to a declared output of a step.
     fn is_declared_output(&self, path: &Path) -> bool {
         let [steps, id, outputs, name, ..] = path.names.as_slice() else { return false };
         let mut all = self.frames.iter().flat_map(|frame| frame.steps);
@@ -255,8 +255,8 @@ impl<'a> Scope<'a> {
         DeclaredInputs::of(self.source())
     }
 
-    /// Evaluates the `env` entries that `paths` refer to, or all entries if `env` is used by itself. An entry
-    /// may refer to other entries.
+    /// Evaluates the `env` entries that `paths` refer to. A bare `env` selects all entries. An entry may
+    /// refer to other entries.
     fn env(&self, paths: &[&Path]) -> Result<Value, ExpressionError> {
         let of_env = || paths.iter().filter(|path| path.root() == "env");
         let all = of_env().any(|path| path.names.len() == 1);
@@ -302,8 +302,7 @@ impl<'a> Scope<'a> {
         })
     }
 
-    /// Builds the `steps` object from the steps that `paths` refer to, or from all steps if `steps` is used
-    /// by itself.
+    /// Builds the `steps` object from the steps that `paths` refer to. A bare `steps` selects all steps.
     fn steps_object(&self, paths: &[&Path]) -> Result<Value, ExpressionError> {
         let of_steps = || paths.iter().filter(|path| path.root() == "steps");
         let all = of_steps().any(|path| path.names.len() == 1);
@@ -374,7 +373,8 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// Parses JSON from the replicated state, which does not validate it. Invalid JSON becomes null.
+/// Parses JSON from the replicated state. The state does not validate JSON, so invalid JSON is treated as
+/// null.
 pub(super) fn parsed(json: &Json) -> Value {
     serde_json::from_str(json.as_str()).unwrap_or(Value::Null)
 }

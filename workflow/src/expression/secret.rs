@@ -22,11 +22,11 @@ pub(super) fn has_only_secrets(template: &Template<'_>) -> bool {
     expressions.peek().is_some() && expressions.all(|expression| name_of(expression).is_some())
 }
 
-/// Inserts the secrets that a step's config refers to into the task's payload. Returns `None` if the config
-/// uses no secrets.
+/// Fills in the task's payload with the secrets that the step's config refers to. Returns `None` if the
+/// config uses no secrets.
 ///
 /// # Errors
-/// The name of a secret that `secret` does not know.
+/// Returns the name of a secret if the `secret` callback cannot find it.
 pub fn fill_secrets<'s>(
     config: &Json,
     payload: &Json,

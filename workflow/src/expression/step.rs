@@ -16,7 +16,7 @@ use super::{
     template,
 };
 
-/// A call of another workflow by a step.
+/// A step's call to another workflow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkflowCall {
     pub run: RunId,
@@ -126,7 +126,8 @@ fn cache_key(parts: &[&str]) -> CacheKey {
     CacheKey(std::array::from_fn(|place| digest[place]))
 }
 
-/// Fills in templates and limits their total size, so that thousands of large values are rejected early.
+/// Fills in templates and limits the total size of the results. A config that expands to thousands of large
+/// values is therefore rejected early.
 struct TemplateFiller<'s> {
     scope: &'s Scope<'s>,
     bytes: usize,

@@ -111,7 +111,7 @@ pub(super) fn fill(
     })
 }
 
-/// Calls `visitor` for every string that may be a template, with its JSON pointer.
+/// Calls `visitor` for every string that may be a template, and passes the string's JSON pointer along.
 pub(super) fn visit<E>(
     value: &Value,
     visitor: &mut impl FnMut(&str, &str) -> Result<(), E>,

@@ -1,5 +1,5 @@
-//! Evaluates templates that are needed before a run exists, such as its concurrency group. Only the run's
-//! inputs and its trigger are available.
+//! Evaluates templates that are needed before a run exists, such as the name of the concurrency group. Only
+//! the run's inputs and its trigger are available.
 
 use orc_domain::{Definition, Group, Json, Text};
 use serde_json::Value;
@@ -45,8 +45,8 @@ pub fn text_before_run(
     fill_text(template, &Variables { inputs: &inputs, trigger, declared: DeclaredInputs::of(&source) })
 }
 
-/// The concurrency group of a run that is about to start, if its workflow has one. `trigger` is `null` if the
-/// run has no trigger.
+/// Returns the concurrency group for a run that is about to start, if the workflow defines a group. `trigger`
+/// is `null` if the run has no trigger.
 pub fn group_of(
     definition: &Definition,
     inputs: &Json,

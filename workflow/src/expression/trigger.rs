@@ -1,10 +1,10 @@
-//! The `trigger` variable of expressions, which describes how a run was started.
+//! Defines the `trigger` variable, which tells expressions how a run was started.
 
 use serde_json::{Value, json};
 
 use super::{analysis::Path, binding::MissingSegment};
 
-/// All fields of `trigger`. Which of them exist depends on how the run was started.
+/// All possible fields of `trigger`. The fields that are actually present depend on how the run was started.
 pub const TRIGGER_FIELDS: [&str; 18] = [
     "type",
     "hook",

@@ -1,6 +1,6 @@
-//! Converts between JSON and CEL values. Integers become `int`. The crate `cel` would use `uint`, which
-//! cannot be added to a plain integer literal. Values that JSON cannot hold (infinities, types) cannot be
-//! converted back.
+//! Converts between JSON and CEL values. Integers become `int`. The `cel` crate's own conversion would use
+//! `uint`, which cannot be added to a plain integer literal. Infinities and types have no JSON
+//! representation, so they cannot be converted back.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use cel::{
 };
 use serde_json::{Map as Object, Number, Value};
 
-/// Results that are nested more deeply are rejected.
+/// The maximum nesting depth of a result.
 const DEPTH_MAX: usize = 128;
 
 pub(super) fn to_cel(json: &Value) -> Cel {
@@ -35,7 +35,8 @@ fn number_to_cel(number: &Number) -> Cel {
     }
 }
 
-/// Converts to JSON; the error names the type that JSON cannot hold.
+/// Converts a value to JSON. If JSON cannot represent the value, the error holds the name of the offending
+/// type.
 pub(super) fn to_json(value: &Cel) -> Result<Value, &'static str> {
     json_at(value, 0)
 }

@@ -1,4 +1,5 @@
-//! The shipped examples compile, and errors introduced into them are reported at the right line.
+//! Tests that the shipped examples compile, and that deliberately introduced errors are reported on the right
+//! line.
 
 use super::{compile, compiled};
 

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::{compile, compiled, steps, task, workflow};
 
-/// Compares the errors of a document, each as `line:column code message`, in order.
+/// Checks that a document has the expected errors in the expected order. Each error is formatted as
+/// `line:column code message`.
 pub(super) fn check(text: &str, expected: &[&str]) {
     let errors = compile(text).err().map(|errors| errors.0).unwrap_or_default();
     let shown: Vec<String> = errors

@@ -1,4 +1,4 @@
-//! Tests of the scope of names in each part of a workflow.
+//! Tests which names are in scope in each part of a workflow.
 
 use orc_domain::ClusterConfig;
 

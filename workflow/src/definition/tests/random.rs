@@ -70,7 +70,7 @@ fn exponential_aliases_are_rejected() {
     assert!(started.elapsed() < WITHIN, "{:?}", started.elapsed());
 }
 
-/// The corpus of `make fuzz`, which includes the inputs of every crash that was found.
+/// Replays the corpus of `make fuzz`. The corpus includes every input that has caused a crash.
 #[test]
 fn inputs_from_the_fuzzing_corpus_do_not_crash() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/");

@@ -1,4 +1,4 @@
-//! The workflow files in the manual compile and match the JSON Schema.
+//! Tests that the workflow files in the manual compile and match the JSON Schema.
 
 use std::path::{Path, PathBuf};
 

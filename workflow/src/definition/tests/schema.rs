@@ -1,4 +1,4 @@
-//! The JSON Schema of workflow files agrees with the compiler about what is valid.
+//! Tests that the JSON Schema and the compiler agree on which workflow files are valid.
 
 use jsonschema::Validator;
 use serde_json::Value;

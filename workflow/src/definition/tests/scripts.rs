@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 
 use super::{compiled, steps, task};
 
-/// Compares the config of a script's task, without its environment.
+/// Checks that a script compiles to the expected task config, ignoring the environment.
 fn check(fields: &Value, expected: &Value) {
     let mut step = fields.clone();
     step["id"] = json!("a");
@@ -65,7 +65,7 @@ fn the_first_line_names_the_program_unless_the_step_does() {
 }
 
 /// Older releases computed a definition's id from its text alone. The same text now compiles to scripts that
-/// stop at the first failure, so it must get a different id.
+/// stop at the first failure, so the definition must get a different id.
 #[test]
 fn a_stored_workflow_changes_when_it_is_applied_again() {
     let is_its_text = |text: &str| {

@@ -9,7 +9,7 @@ use super::{
     steps, task, workflow,
 };
 
-/// The script of a step, without the `set` command in front.
+/// Returns a step's script without the leading `set` command.
 fn script(step: &StepDef) -> String {
     task(step).1["script"].as_str().expect("a script").trim_start_matches("set -e; ").to_owned()
 }

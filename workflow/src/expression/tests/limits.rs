@@ -35,7 +35,7 @@ fn no_expression_can_exhaust_the_stack() {
     for expression in deep.iter().chain(&nests) {
         assert_eq!(check(expression), Err(ExpressionError::Complex), "{}", &expression[..20]);
     }
-    // The deepest accepted expressions must fit into the stack of a tokio thread, which has 2 MiB.
+    // Even the most deeply nested valid expressions must fit in the 2 MiB stack of a tokio thread.
     let allowed = [
         "rows+".repeat(120) + "1",
         "size([".repeat(20) + "1" + &"])".repeat(20),

@@ -1,5 +1,5 @@
-//! The run that the expression tests share. It has the chain of steps prepare → train → gate → report, and
-//! one independent step.
+//! The run fixture shared by the expression tests. It has the chain of steps prepare → train → gate → report,
+//! and one independent step.
 
 use std::{sync::Arc, time::Duration};
 

@@ -136,7 +136,7 @@ fn random_text_cannot_crash_the_cron_parser() {
     });
 }
 
-/// The corpus of `make fuzz`, which includes inputs that once caused failures.
+/// Replays the corpus of `make fuzz`. The corpus includes inputs that once caused failures.
 #[test]
 fn inputs_from_the_fuzzing_corpus_do_not_crash() {
     let corpus = |target: &str| {

@@ -155,7 +155,7 @@ fn script_output_compares_as_text_and_as_its_value() {
             ("month == 5", "true"),
             ("'0.90' > 0.85", "true"),
             ("['1.00', '.9', '+1', '1e-05', '007'].map(n, n * 2)", "[2.0,1.8,2,0.00002,14]"),
-            // Scripts that print two decimals write 9.50 and 10.00.
+            // A script that prints two decimal places produces values such as 9.50 and 10.00.
             ("low < high", "true"),
             ("high >= low", "true"),
             // A version is a string, even if it looks like a number.
