@@ -1,5 +1,5 @@
-//! Applies one log entry: advances the clock, decides the command, writes its events, and processes
-//! follow-ups until none is left. The result is the same on every node.
+//! Applies one log entry: advances the clock, turns the command into events, writes those events, and
+//! processes follow-ups until none is left. The result is the same on every node.
 
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 
@@ -78,8 +78,8 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
     Applied { outcome: Outcome { rev: entry.rev, replayed: false, result: Ok(answer) }, effects }
 }
 
-/// Applies the two exceptions to the rule that a command changes the state only through events. Both writes
-/// depend only on the command and the state, so all nodes still agree.
+/// Performs the only two writes that change the state without an event. Both depend only on the command and
+/// the state, so all nodes still agree.
 fn write_without_event(state: &mut State, command: &Command) {
     match command {
         // The counter must jump before the command's follow-ups issue new tokens. An additional event would
@@ -218,7 +218,7 @@ fn answer(
         Command::ConnectComponent { component, session, .. } => {
             Answer::Session { component: component.clone(), session: *session }
         }
-        // The session that the component has now: this one, or a newer one.
+        // Answer with the component's current session, which may be newer than the session in the command.
         Command::ReconnectComponent { component, session, .. } => {
             let current = state.components.get(component).and_then(|known| known.session.as_ref());
             let session = current.map_or(*session, |current| current.id);

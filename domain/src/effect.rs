@@ -1,5 +1,5 @@
 //! Effects are the work that actors must do after an event. An effect is only a hint and may be emitted
-//! twice. The state is the source of truth, and [`outstanding`] derives all pending effects from it.
+//! twice. The state is the source of truth, and [`outstanding`] derives all pending effects from the state.
 
 use alloc::boxed::Box;
 
@@ -27,8 +27,8 @@ pub enum Effect {
     CloseSession { component: ComponentId, session: SessionId },
     /// The leader sends a step's message and proposes the reply.
     SendMessage { run: RunId, step: StepIx },
-    /// Sends a component its assigned durable messages, in order. The node that holds the component's session
-    /// does this.
+    /// Delivers the assigned durable messages to a component, in order. The node that holds the component's
+    /// session does this.
     DeliverMessages { component: ComponentId },
     /// The leader computes the next occurrence of a schedule and proposes it.
     PlanSchedule { schedule: ScheduleId },

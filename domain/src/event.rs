@@ -1,4 +1,4 @@
-//! Events: recorded facts, numbered without gaps and the same on every node.
+//! Events are recorded facts. They are numbered without gaps and are identical on every node.
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use serde::{Deserialize, Serialize};
@@ -47,7 +47,7 @@ pub enum Event {
         status: RunStatus,
         conclusion: Conclusion,
         outputs: Json,
-        /// The failure that the run reports, normally its first.
+        /// The failure that the run reports. This is normally the first failure that occurred.
         failure: Option<Failure>,
         parent: Option<Box<Parent>>,
     },
@@ -127,9 +127,10 @@ pub enum Event {
         /// The deadline for reconnecting, or `None` if the session was closed deliberately.
         until: Option<Timestamp>,
     },
-    /// A component has no session any more, and its attempts are lost.
+    /// A component no longer has a session, and its attempts are lost.
     ComponentDisconnected(ComponentId),
-    /// A component gets no new tasks. Attempts that have not ended by the given time are lost.
+    /// A component is draining and gets no new tasks. Attempts that are still running at the given time are
+    /// marked as lost.
     ComponentDraining(ComponentId, Option<Timestamp>),
     /// The drain deadline of a component has expired.
     DrainTimedOut(ComponentId),
@@ -159,7 +160,7 @@ pub enum Event {
         /// A JSON list with `null` for each failed item.
         output: Json,
     },
-    /// A step is cancelling its children, and ends with this outcome afterwards.
+    /// A step is cancelling its child runs. Afterwards, the step will end with this outcome.
     StepStopping {
         run: RunId,
         step: StepIx,
@@ -172,26 +173,26 @@ pub enum Event {
         /// Result of the work, as JSON.
         output: Json,
     },
-    /// A step waits for a time.
+    /// A step is waiting until a given time.
     TimeAwaited {
         run: RunId,
         step: StepIx,
         until: Timestamp,
     },
-    /// A step waits for a signal.
+    /// A step is waiting for a signal.
     SignalAwaited {
         run: RunId,
         step: StepIx,
         name: Text,
     },
-    /// A step waits for an approval.
+    /// A step is waiting for an approval.
     ApprovalAwaited {
         run: RunId,
         step: StepIx,
-        /// JSON that the approvers see.
+        /// The JSON that is shown to the approvers.
         request: Json,
     },
-    /// A step sends a message.
+    /// A step is sending a message.
     MessageAwaited {
         run: RunId,
         step: StepIx,
@@ -221,7 +222,7 @@ pub enum Event {
     /// All steps of a run have ended, and its handlers run next.
     RunConcluding {
         run: RunId,
-        /// How the run ends unless a handler fails.
+        /// The conclusion that the run will have if no handler fails.
         conclusion: Conclusion,
         /// The handlers, in execution order.
         jobs: Vec<Job>,
@@ -247,7 +248,7 @@ pub enum Event {
         task: TaskId,
         action: ActionName,
     },
-    /// A new task replaced one on the dead-letter list.
+    /// A dead-lettered task was replaced by a new task.
     DeadTaskRequeued {
         task: TaskId,
         requeued_as: TaskId,
@@ -280,7 +281,7 @@ pub enum Event {
     Workflow(WorkflowEvent),
     Schedule(ScheduleEvent),
     Cache(CacheEvent),
-    /// A step waits for an event.
+    /// A step is waiting for an event.
     EventAwaited {
         run: RunId,
         step: StepIx,
@@ -302,7 +303,7 @@ pub enum Event {
         step: StepIx,
         output: Json,
     },
-    /// A run was suspended because all of its active steps are waiting. It no longer counts towards
+    /// A run was suspended because all of its active steps are waiting. The run no longer counts towards
     /// `maxConcurrentWorkflows`.
     RunWaits {
         run: RunId,
@@ -311,12 +312,13 @@ pub enum Event {
     RunContinued {
         run: RunId,
     },
-    /// A step was evaluated while its run was paused. It is evaluated again when the run continues.
+    /// A step was evaluated while its run was paused. The step is evaluated again when the run continues.
     StepHeld {
         run: RunId,
         step: StepIx,
     },
-    /// All steps of a run have ended and its outputs were evaluated. Its handlers run next.
+    /// All steps of a run have ended, and the run's outputs have been evaluated. The handlers are executed
+    /// next.
     RunReturned {
         run: RunId,
         /// The outputs, or the error from evaluating them.

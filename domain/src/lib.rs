@@ -1,9 +1,9 @@
 //! The replicated state machine of the orchestrator. Its rules define how runs, tasks, components and state
-//! keys change. All nodes must compute the same state, so it uses no clock, randomness, IO, JSON parser or
-//! floats.
+//! keys change. All nodes must compute the same state, so this crate uses no clock, randomness, IO, JSON
+//! parser or floats.
 //!
 //! A run or task is *live* until it ends. A top-level run needs a *run slot* to execute, and the cluster has
-//! `maxConcurrentWorkflows` of them. A run that only waits is *suspended* and releases its slot.
+//! `maxConcurrentWorkflows` such slots. A run that is only waiting is *suspended* and releases its slot.
 
 #![no_std]
 extern crate alloc;

@@ -1,5 +1,5 @@
-//! Reactions to events: follow-ups within the state machine, and effects for the actors. A follow-up sees the
-//! state at the time it is processed, and is never rejected.
+//! Reactions to events: follow-ups within the state machine, and effects for the actors. A follow-up is
+//! always processed against the latest state and is never rejected.
 
 use alloc::{boxed::Box, vec, vec::Vec};
 
@@ -18,10 +18,10 @@ use crate::{
     state::State,
 };
 
-/// A decision that an event makes necessary.
+/// A decision that must be made in response to an event.
 #[derive(Debug)]
 pub(crate) enum FollowUp {
-    /// Start every step of a run that can start.
+    /// Start all steps of a run that are ready.
     StartSteps(RunId),
     /// Start or skip the dependants of an ended step. After the last step, end the run.
     AfterStep(RunId, StepIx),
@@ -29,7 +29,7 @@ pub(crate) enum FollowUp {
     WindDown(RunId),
     /// A task ended: release or fail the tasks that depend on it.
     AfterTask { task: TaskId, completed: bool },
-    /// Start further items of a `foreach`, or end it.
+    /// Start further items of a `foreach`, or end the step.
     FeedItems(RunId, StepIx),
     /// Start further items of every `foreach` of a run.
     FeedAll(RunId),
@@ -39,18 +39,18 @@ pub(crate) enum FollowUp {
     PauseChildren(RunId, bool),
     /// Start the next handler of a run, or end the run.
     NextHandler(RunId),
-    /// Give the signals of a run to steps that wait for them.
+    /// Deliver a run's buffered signals to the steps that are waiting for them.
     DeliverSignals(RunId),
-    /// The component lost its attempts, except for those in `held`.
+    /// Mark the component's attempts as lost, except for the attempts in `held`.
     LoseAttempts { component: ComponentId, held: Vec<HeldAttempt> },
     /// Shorten dead-letter lists that exceed their limits.
     TrimDead,
-    /// Return the messages of a lost session to their queue. If the component was removed, they become dead
-    /// letters.
+    /// Return the messages of a lost session to their queue. If the component was removed, the messages
+    /// become dead letters.
     ReturnMessages(ComponentId),
     /// Report the failure of a top-level run.
     ReportRun(RunId, Failure),
-    /// Start runs of schedules that were waiting for another run to end.
+    /// Start the scheduled runs that were waiting for an earlier run to end.
     ReleaseSchedules,
     /// Continue a suspended run that an event has woken.
     ContinueRun(RunId),
@@ -119,7 +119,7 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             FollowUp::ReturnMessages(component.clone()),
         ],
         // The new settings may unblock steps. Runs are processed one at a time, because each must see the
-        // state keys that the previous runs wrote.
+        // state keys written by the previous runs.
         Event::Configured(_) => {
             let woken = state.runs.iter().filter(|(_, run)| run.status == RunStatus::Woken);
             let go_on = woken.map(|(run, _)| FollowUp::ContinueRun(*run));

@@ -12,9 +12,9 @@ use crate::state::{Meta, State};
 pub enum Rules {
     /// The rules of the first release. Newer commands and events are never written under this version.
     V0,
-    /// Conditions, cleanup, groups and limits as `docs/reference/workflow-file.md` describes them.
+    /// Conditions, cleanup, groups and limits behave as described in `docs/reference/workflow-file.md`.
     V1,
-    /// A retry continues a called workflow from its failed steps.
+    /// When a run is retried, a workflow that it called continues from the failed steps.
     V2,
 }
 
@@ -24,7 +24,7 @@ impl Rules {
 
     const ALL: [Rules; 3] = [Rules::V0, Rules::V1, Rules::V2];
 
-    /// The number that users see and that the state stores.
+    /// The version number, as shown to users and stored in the state.
     pub fn number(self) -> u32 {
         self as u32
     }

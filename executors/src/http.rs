@@ -40,7 +40,7 @@ pub(crate) struct Request {
     /// The status codes that count as success. The default is 200 to 299.
     #[serde(default)]
     expect: Vec<u16>,
-    /// The size limit for the response body. It defaults to 1 MiB and cannot be higher.
+    /// The size limit for the response body. The default is 1 MiB, which is also the maximum.
     #[serde(default)]
     max_bytes: Option<usize>,
 }

@@ -28,7 +28,7 @@ pub const BUILTIN: [&str; 5] = ["agent", "echo", "http", "run", "sleep"];
 /// The cluster's limit for the size of a result.
 const RESULT_BYTES_MAX: usize = 256 * 1024;
 
-/// Deserializes a map of strings. Expressions can produce numbers and booleans, so those are converted to
+/// Deserializes a map of strings. Expressions can produce numbers and booleans, which are converted to
 /// strings.
 fn texts<'de, D: Deserializer<'de>>(values: D) -> Result<BTreeMap<String, String>, D::Error> {
     let values = BTreeMap::<String, Value>::deserialize(values)?;

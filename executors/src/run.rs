@@ -394,9 +394,9 @@ mod tests {
         );
     }
 
-    /// Builds a script that starts two children that ignore SIGTERM. One child stays in the process group,
-    /// and the other starts a new session. After both have written their process ids to `pids`, the script
-    /// executes `end`.
+    /// Builds a script that starts two child processes. Both ignore SIGTERM. One child stays in the process
+    /// group, and the other starts a new session. After both have written their process ids to `pids`, the
+    /// script executes `end`.
     fn script_with_children(pids: &Path, end: &str) -> Value {
         let (file, stubborn) =
             (pids.display(), "trap '' TERM; echo $$ >> $0; while true; do sleep 0.1; done");

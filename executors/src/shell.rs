@@ -57,7 +57,8 @@ fn name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// The options that make a shell without arguments stop at the first command that fails.
+/// Returns the options that make a shell stop at the first failing command. They apply only to a shell
+/// without arguments.
 fn errexit(words: &[String]) -> &'static [&'static str] {
     match parts(words) {
         ("bash", []) => &["-eo", "pipefail"],

@@ -18,12 +18,11 @@ const DEFAULT_RETENTION: Duration = Duration::from_secs(7 * 86_400);
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The working directory of scripts and agents. By default, each attempt gets a temporary folder.
-/// [`Workdir::at`] sets a persistent folder instead. `{run}` in the folder's path is replaced by the run's
-/// id, so the steps of a run share a folder on each worker. If a step has a relative `workdir`, it is
-/// resolved against that folder.
+/// [`Workdir::at`] sets a persistent folder instead. The placeholder `{run}` in the folder's path is replaced
+/// by the run's id, so the steps of a run share a folder on each worker. If a step has a relative `workdir`,
+/// it is resolved against that folder.
 ///
-/// The folder of a run is removed when no attempt has used it for a week, or for the time set with
-/// [`Workdir::keep`].
+/// A run's folder is removed after it has been unused for a week. [`Workdir::keep`] changes this period.
 #[derive(Clone, Debug, Default)]
 pub struct Workdir(Option<Arc<Shared>>);
 
@@ -41,7 +40,7 @@ pub(crate) struct AttemptDir {
     _run: Option<FolderLock>,
 }
 
-/// A lock on a run's folder while an attempt uses it.
+/// A lock that is held on a run's folder while an attempt uses the folder.
 #[derive(Debug)]
 struct FolderLock(File);
 
@@ -51,7 +50,7 @@ impl FolderLock {
         loop {
             fs::create_dir_all(folder)?;
             let lock = File::open(folder)?;
-            // On file systems without locks, only the time of the last use protects the folder.
+            // On file systems without locks, the folder is protected only by its last-use timestamp.
             lock.lock_shared().ok();
             // The folder may have been removed between the two calls above.
             if folder.is_dir() {
@@ -114,7 +113,7 @@ impl Workdir {
         Ok(AttemptDir { path: step_dir.map_or(folder.clone(), |step_dir| folder.join(step_dir)), _run: lock })
     }
 
-    /// Removes the unused folders of runs, in the background.
+    /// Removes unused per-run folders in the background.
     pub(crate) fn remove_unused(&self) {
         let Some(shared) = self.0.clone() else { return };
         {
@@ -129,7 +128,7 @@ impl Workdir {
 }
 
 impl Shared {
-    /// The parent of the runs' folders, and the template of their names.
+    /// Returns the directory that contains the per-run folders, and the template for their names.
     fn run_folders(&self) -> Option<(&Path, &str)> {
         let has_run =
             |path: &&Path| path.file_name().and_then(OsStr::to_str).is_some_and(|name| name.contains(RUN));

@@ -43,7 +43,7 @@ pub struct Entry {
     pub proposal: Proposal,
 }
 
-/// A command on its way to the log.
+/// A command that is proposed for the log but not yet committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     pub command: Command,
@@ -76,7 +76,7 @@ pub enum Command {
         run: RunId,
         reason: Text,
     },
-    /// Pauses a run: no new attempts start.
+    /// Pauses a run, so that it starts no new attempts.
     PauseRun {
         run: RunId,
     },
@@ -120,20 +120,20 @@ pub enum Command {
     },
     EndSession {
         component: ComponentId,
-        /// The command is ignored if the component has a newer session than this one.
+        /// The command is ignored if the component has a newer session than the session given here.
         session: SessionId,
         end: SessionEnd,
     },
     /// Marks the sessions of a node as lost, because the node has left or restarted.
     EndNodeSessions {
         node: NodeId,
-        /// Sessions that the node still has.
+        /// The sessions that are still open on the node.
         except: Vec<SessionId>,
     },
     /// Stops assigning new tasks to a component.
     DrainComponent {
         component: ComponentId,
-        /// Attempts that have not ended after this time are lost.
+        /// Attempts that are still running after this duration are marked as lost.
         within: Option<Duration>,
     },
     /// Removes a component. Its attempts are lost.
@@ -219,7 +219,7 @@ pub enum Command {
         /// A precondition on the workflow's version.
         expect: Expect,
     },
-    /// Pauses a workflow, so that API calls, schedules and hooks cannot start it by name.
+    /// Pauses a workflow. While paused, it cannot be started by name through the API, a schedule or a hook.
     PauseWorkflow {
         name: WorkflowName,
     },
@@ -235,11 +235,11 @@ pub enum Command {
     DeleteSchedule {
         schedule: ScheduleId,
     },
-    /// Pauses a schedule: it starts no runs.
+    /// Pauses a schedule, so that it stops starting runs.
     PauseSchedule {
         schedule: ScheduleId,
     },
-    /// Resumes a schedule. Occurrences that fell into the pause are not made up for.
+    /// Resumes a schedule. Occurrences that were due during the pause are skipped.
     ResumeSchedule {
         schedule: ScheduleId,
     },
@@ -256,12 +256,12 @@ pub enum Command {
         version: u64,
         /// The time after which the leader searched for the next occurrence.
         after: Timestamp,
-        /// The next occurrence that is not too late to start a run.
+        /// The earliest occurrence that can still start a run.
         instant: Timestamp,
-        /// The occurrences between `after` and `instant`, which are too late to start a run.
+        /// The missed occurrences between `after` and `instant`. It is too late to start their runs.
         missed: Option<Missed>,
     },
-    /// Deletes ended runs and tasks. The command is rejected if any of them is still live.
+    /// Deletes runs and tasks that have ended. The command is rejected if any of them is still live.
     DeleteEnded(DeleteEnded),
     /// Delivers an event to a step that is waiting for it.
     DeliverEvent {
@@ -276,7 +276,7 @@ pub enum Command {
     /// waiting steps.
     FollowEvents {
         upto: EventCursor,
-        /// Events that started no run, although a trigger matched.
+        /// The events that matched a trigger but did not start a run.
         skipped: Vec<SkippedStarts>,
     },
     /// Writes several state keys atomically.
@@ -299,11 +299,11 @@ pub enum Command {
     /// The first command of a cluster that was restored from a backup. It closes all sessions of the old
     /// cluster.
     StartFromBackup {
-        /// The new cluster issues no token below this one.
+        /// The lowest fencing token that the new cluster may issue.
         token_min: Token,
     },
-    /// Restores a session that the cluster considers lost but that is still open on its node. The command is
-    /// ignored if the component has opened a newer session.
+    /// Restores a session that was marked as lost while it was still open on its node. The command is ignored
+    /// if the component has opened a newer session.
     ReconnectComponent {
         component: ComponentId,
         session: SessionId,

@@ -37,7 +37,7 @@ pub enum Rejection {
     /// The task of a step can only be cancelled through its run.
     #[error("task {task} belongs to a run: cancel the run instead")]
     TaskOfRun { task: TaskId },
-    /// The fencing token does not belong to the running attempt.
+    /// The fencing token does not match the token of the running attempt.
     #[error("attempt {} of task {task} is not the running one", token.0)]
     StaleAttempt { task: TaskId, token: Token },
     #[error("the task depends on {task}, which is not known")]
@@ -153,7 +153,7 @@ pub enum Rejection {
     /// The step is not waiting for an event, or the event happened before the step began to wait.
     #[error("step {step} of run {run} does not await this event")]
     EventNotAwaited { run: RunId, step: StepIx },
-    /// The state keys that a step reads exceed the size limit of the step's output.
+    /// A step read more data from state keys than its output can hold.
     #[error("the state keys that the step reads have more than {limit} bytes together")]
     ReadsTooLong {
         /// In bytes.
@@ -184,7 +184,7 @@ impl core::fmt::Display for RequestedTransition {
 pub enum Limited {
     Runs,
     Tasks,
-    /// The signals of one run that no step has consumed.
+    /// The unconsumed signals of one run.
     Signals,
     PausedActions,
     Workflows,

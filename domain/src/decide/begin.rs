@@ -75,8 +75,8 @@ impl<'a> StepContext<'a> {
             StepKind::Task { templated, .. }
             | StepKind::Approval { templated, .. }
             | StepKind::Message { templated, .. } => *templated,
-            // An `emit` step ends immediately. Inside a `foreach`, it waits for an evaluation anyway, so that
-            // the items are spread over several log entries.
+            // An `emit` step normally ends immediately. Inside a `foreach`, the step always waits for an
+            // evaluation, which spreads the items over several log entries.
             StepKind::Emit { templated, .. } => *templated || self.is_within_item(),
             // Steps that read keys always wait for an evaluation. Otherwise, all steps of a run could read
             // their values in a single log entry, which might be too much data.
@@ -172,7 +172,7 @@ impl<'a> StepContext<'a> {
         })
     }
 
-    /// Reuses the cached output for a key, or starts the task whose output will be stored.
+    /// Reuses the cached output for a key. On a cache miss, starts the task that produces the output.
     fn look_up(self, key: CacheKey, config: Option<&Json>) -> Vec<Event> {
         let (run, step) = (self.run.id, self.place);
         let age_max = self.step().cache.as_ref().and_then(|cache| cache.age_max);
@@ -215,7 +215,7 @@ impl<'a> StepContext<'a> {
         self.runs().any(is_rerun) || self.runs().zip(places).any(is_anew)
     }
 
-    /// The number of nested workflow calls that enclose this step, not counting detached calls.
+    /// The nesting depth of workflow calls at this step. Detached calls are not counted.
     fn call_depth(&self) -> usize {
         let is_call = |run: &&Run| run.parent.as_ref().is_some_and(|of| matches!(of.role, Role::Step(_)));
         self.runs().filter(is_call).count()

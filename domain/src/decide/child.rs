@@ -49,8 +49,8 @@ pub(super) fn detached(create: CreateRun, starter: RunId) -> CreateRun {
     CreateRun { parent: None, earlier: Some(Earlier { run: starter, how: Repeat::Detached }), ..create }
 }
 
-/// Whether there are too many live runs to create a child run. The limit is doubled for children that are not
-/// detached, so that a full queue cannot prevent their parents from finishing.
+/// Whether there are too many live runs to create a child run. The limit is doubled for attached children, so
+/// that their parents can finish even when the queue is full.
 pub(super) fn is_full(state: &State, detach: bool) -> bool {
     let times = if detach { 1 } else { 2 };
     state.runs.len() >= times * state.config().runs_live_max as usize
@@ -245,9 +245,9 @@ fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> Step
         return outcome;
     };
     let (most, shortens) = (OUTPUT_BYTES_MAX as u64, state.rules() >= Rules::V1);
-    // Outputs of up to three times the limit may still fit after truncation. Three parts can each reach the
-    // limit: the full stdout and stderr of the first items, the truncated text of the later items, and all
-    // other data.
+    // Outputs of up to three times the limit may still fit after truncation. The outputs have three parts,
+    // and each part can reach the limit: the full stdout and stderr of the first items, the truncated text of
+    // the later items, and all other data.
     if progress.bytes > if shortens { 3 * most } else { most } {
         // The step fails. This output is not stored, so that a retry runs the item again.
         return too_large("items", OUTPUT_BYTES_MAX);

@@ -62,7 +62,8 @@ pub(super) fn reconnect(
     }
     let mut events = connect(state, id, session, node, held)?;
     if component.draining && component.session.is_none() {
-        // The session was wrongly considered lost. The same process is still connected, so it keeps draining.
+        // The session was wrongly considered lost. The same process is still connected, so the component
+        // continues to drain.
         events.push(Event::ComponentDraining(id.clone(), component.drain_until));
     }
     Ok(events)

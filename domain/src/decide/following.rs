@@ -17,7 +17,7 @@ use crate::{
     state::State,
 };
 
-/// Delivers an event to a step, provided that the step was already waiting when the event happened.
+/// Delivers an event to a step, but only if the step was already waiting when the event happened.
 pub(super) fn deliver_event(
     state: &State,
     id: RunId,

@@ -12,8 +12,8 @@ use crate::model::{
 };
 
 impl StepDef {
-    /// Whether the step can block later steps. This applies to conditions that skip their followers. It also
-    /// applies to `foreach` and `workflow` steps, because their child runs can contain such a condition.
+    /// Whether the step can block later steps. This applies to conditions that skip the steps after them. It
+    /// also applies to `foreach` and `workflow` steps, because their child runs can contain such a condition.
     pub(crate) fn can_gate(&self) -> bool {
         match &self.kind {
             StepKind::Condition { on_false, .. } => *on_false == OnFalse::Skip,
@@ -51,7 +51,7 @@ struct Gates<'a> {
     steps: &'a [StepDef],
     /// For each step, the `parallel` that contains it.
     groups: Vec<Option<StepIx>>,
-    /// For each step, whether a false condition names it in `goto`.
+    /// For each step, whether it is the `goto` target of a false condition.
     targets: Vec<bool>,
 }
 
@@ -87,7 +87,7 @@ impl<'a> Gates<'a> {
     }
 
     /// Whether the direct dependency `need` blocks the step at `place`. `passed` is true once the search has
-    /// crossed the target of a `goto`. From then on, conditions with a `goto` block nothing.
+    /// crossed the target of a `goto`. From then on, the search ignores conditions that have a `goto`.
     fn holds(&self, need: StepIx, place: StepIx, passed: bool) -> bool {
         let (def, step) = (&self.steps[usize::from(need)], &self.run.steps[usize::from(need)]);
         match def.goto_target().filter(|_| step.was_false()) {

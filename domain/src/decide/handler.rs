@@ -17,7 +17,7 @@ use crate::{
     state::State,
 };
 
-/// The next event after all steps of a run have ended.
+/// Returns the next event for a run whose steps have all ended.
 pub(super) fn finish(state: &State, run: &Run, definition: &Definition) -> Event {
     let conclusion = match () {
         () if run.timing_out => Conclusion::TimedOut,
@@ -39,7 +39,7 @@ pub(super) fn finish(state: &State, run: &Run, definition: &Definition) -> Event
     Event::RunConcluding { run: run.id, conclusion, jobs }
 }
 
-/// The conclusion of a run that was neither cancelled nor timed out.
+/// Determines the conclusion of a run from its steps. Not used if the run was cancelled or timed out.
 fn of_steps(run: &Run) -> Conclusion {
     match (&run.error, run.gated) {
         (Some(_), _) => Conclusion::Failure,
@@ -198,7 +198,7 @@ fn of_group(rules: Rules, run: &Run, steps: &[StepDef], children: &[StepIx]) -> 
     let mut all = String::from("{");
     for (child, output) in children.iter().zip(&outputs) {
         let comma = if all.len() > 1 { "," } else { "" };
-        // Ids of steps need no escaping.
+        // Step ids need no JSON escaping.
         all += &format!("{comma}\"{}\":{}", steps[usize::from(*child)].id, output.as_str());
         if all.len() > child::OUTPUT_BYTES_MAX && rules == Rules::V0 {
             let message =

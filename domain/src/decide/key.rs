@@ -49,8 +49,8 @@ pub(super) fn write(state: &State, write: &KeyWrite) -> Result<KeyChange, Reject
 
 /// Prepares the next version of a key. The caller fills in the value.
 fn change(state: &State, key: &StateKey, known: Option<&KeyRecord>, origin: ChangeOrigin) -> KeyChange {
-    // An unknown key may have existed before. Starting above the highest evicted version prevents its
-    // versions from repeating.
+    // An unknown key may have existed before. Starting above the highest evicted version ensures that the key
+    // never reuses a version number.
     let version = known.map_or(state.meta.version_forgotten, |record| record.version) + 1;
     let kept = u64::from(state.config().versions_max);
     let oldest = known.map_or(version, |record| record.version_min);
@@ -80,7 +80,7 @@ pub(super) fn transact(state: &State, transaction: &Transaction) -> Decided {
     Ok(events)
 }
 
-/// Deletes a value whose time to live has ended.
+/// Deletes a value whose time to live has expired.
 pub(super) fn expire(state: &State, key: &StateKey) -> Vec<Event> {
     vec![Event::StateChanged(change(state, key, state.keys.get(key), ChangeOrigin::Expiry))]
 }
@@ -122,8 +122,8 @@ pub(super) fn create_snapshot(state: &State, new: &NewSnapshot) -> Decided {
     Ok(events)
 }
 
-/// Selects snapshots to evict. Only snapshots that steps created are eligible. The step with the most
-/// snapshots loses its oldest snapshot first.
+/// Selects snapshots to evict. Only snapshots created by steps are eligible. The step with the most snapshots
+/// loses its oldest snapshot first.
 fn snapshots_to_evict(state: &State, count: usize) -> Vec<&Snapshot> {
     let mut by_maker: BTreeMap<u16, VecDeque<&Snapshot>> = BTreeMap::new();
     for (_, snapshot) in state.snapshots.iter().filter(|_| count > 0) {
@@ -188,7 +188,7 @@ fn restore_key(
     Some(Event::StateChanged(KeyChange { value, expires_at, ..change(state, key, known, origin) }))
 }
 
-/// A single write, as a transaction of its own.
+/// Performs a single write in its own transaction.
 pub(super) fn set(state: &State, one: KeyWrite) -> Decided {
     Ok(vec![Event::StateChanged(write(state, &one)?)])
 }

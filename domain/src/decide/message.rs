@@ -115,7 +115,7 @@ fn current(state: &State, id: MessageId, token: Token) -> Result<&QueuedMessage,
     if is_current { Ok(message) } else { Err(Rejection::StaleDelivery { message: id, token }) }
 }
 
-/// Delivers the first waiting message of a component that is ready to receive one.
+/// Finds a component that is ready to receive, and delivers its first queued message.
 pub(crate) fn deliver(state: &State) -> Option<Event> {
     let (component, number) = state.indexes.messages.next()?;
     let place = (component.clone(), number);
@@ -155,7 +155,7 @@ fn given_up(message: &QueuedMessage, failure: Failure) -> MessageEvent {
     MessageEvent::DeadLettered { place: message.place(), message: message.id, failure }
 }
 
-/// Returns a message to its queue because an earlier one failed.
+/// Returns a message to its queue because an earlier message failed.
 fn return_without_failure(state: &State, component: &ComponentId, number: u64) -> Option<Event> {
     let message = state.messages.get(&(component.clone(), number))?;
     Some(Event::Message(returned(message, None, None)))
@@ -230,7 +230,7 @@ fn requeue(state: &State, which: &DeadMessages) -> Decided {
     Ok(events)
 }
 
-/// Removes the oldest dead letters from a list that is too long.
+/// Removes the oldest dead letters if the list exceeds its limit.
 pub(super) fn trim(state: &State) -> Vec<Event> {
     let over = state.dead_messages.len().saturating_sub(state.config().messages_dead_max as usize);
     if over == 0 {

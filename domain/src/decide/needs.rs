@@ -15,7 +15,7 @@ use crate::{
 pub(super) enum Needs {
     Open,
     Met,
-    /// A needed step failed, or was skipped because of an earlier failure.
+    /// A dependency failed, or was skipped because of an earlier failure.
     Failed(Text),
     /// An earlier condition was false.
     Gated(Text),

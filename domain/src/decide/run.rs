@@ -52,7 +52,7 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
     Ok(events)
 }
 
-/// The live run of the same workflow with the same `dedupe` value. If there is one, no new run is created.
+/// Finds a live run with the same workflow and `dedupe` value. If such a run exists, no new run is created.
 pub(crate) fn live_duplicate(state: &State, create: &CreateRun) -> Option<RunId> {
     state.indexes.duplicate(&concurrency_name(state, create)?, create.dedupe.as_ref()?)
 }
@@ -143,7 +143,7 @@ pub(super) fn resume(state: &State, id: RunId) -> Decided {
     Err(Rejection::RunTransition { run: id, status: run.status, wish: RequestedTransition::Resumed })
 }
 
-/// Ends a run, its children and their attempts, all in this log entry.
+/// Terminates a run, its children and their attempts within the current log entry.
 pub(super) fn terminate(state: &State, id: RunId, reason: &Text) -> Decided {
     let run = live(state, id)?;
     let mut events = Vec::new();

@@ -219,7 +219,7 @@ fn skip(schedule: &Schedule, instant: Timestamp, turn: DueReason, cause: SkipCau
     vec![Event::Schedule(ScheduleEvent::Skipped { schedule: schedule.spec.id.clone(), instant, turn, cause })]
 }
 
-/// Starts a run, unless its concurrency group is full and rejects it.
+/// Starts a run, unless a full concurrency group rejects the run.
 fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason, run: RunId) -> Decided {
     let id = &schedule.spec.id;
     let workflow =
@@ -249,7 +249,7 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
 }
 
 /// Derives a unique id from the schedule and the occurrence. The id begins with the current time, like ids
-/// from the gateway, so lists of runs are in order.
+/// from the gateway, so runs are listed in chronological order.
 fn run_id(state: &State, schedule: &Schedule, instant: Timestamp) -> RunId {
     let bits = seed(&schedule.spec.id, instant).to_be_bytes();
     let rest = core::array::from_fn(|place| bits[place + 6] ^ bits[place % 6]);

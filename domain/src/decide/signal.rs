@@ -33,8 +33,8 @@ pub(super) fn signal(state: &State, id: RunId, name: &Text, data: &Json) -> Deci
     Ok(vec![Event::RunSignalled { run: id, name: name.clone(), data: data.clone() }])
 }
 
-/// Delivers the oldest buffered signal that has a waiting step. A signal to a run also reaches the steps of
-/// its `foreach` items and handlers.
+/// Delivers the oldest buffered signal that a step is waiting for. A signal sent to a run also reaches the
+/// steps in the run's `foreach` items and handlers.
 pub(super) fn deliver(state: &State, id: RunId) -> Vec<Event> {
     let mut owner = state.runs.get(&id);
     while let Some(run) = owner {

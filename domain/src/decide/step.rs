@@ -47,8 +47,8 @@ pub(super) fn start_all(state: &State, id: RunId) -> Vec<Event> {
     start_each((0..).zip(&run.steps).map(|(place, _)| StepContext { state, run, definition, place }))
 }
 
-/// Starts the steps that are ready. `state` steps start one at a time, because each must see the writes of
-/// the previous step. If `enableParallelExecution` is off, all steps start one at a time.
+/// Starts the steps that are ready. Steps of kind `state` are started one at a time, because each must see
+/// what the previous step wrote. If `enableParallelExecution` is off, all steps are started one at a time.
 fn start_each<'a>(steps: impl Iterator<Item = StepContext<'a>>) -> Vec<Event> {
     let (mut events, mut has_written, mut is_busy) = (Vec::new(), false, None);
     for context in steps {
@@ -71,12 +71,12 @@ fn is_serial(state: &State) -> bool {
     !state.config().switches.parallel_steps
 }
 
-/// Whether steps of the run may start.
+/// Whether the run may start steps.
 fn may_start_steps(run: &Run) -> bool {
     run.status == RunStatus::Running && !run.is_winding_down()
 }
 
-/// Whether the run must be paused because its parent is.
+/// Whether the run must be paused because its parent is paused.
 fn is_parent_paused(state: &State, run: &Run) -> bool {
     let parent = run.parent.as_ref().and_then(|parent| state.runs.get(&parent.run));
     parent.is_some_and(|parent| parent.status == RunStatus::Paused)
@@ -91,7 +91,7 @@ pub(super) fn steps_of<'a>(state: &'a State, run: &Run) -> &'a [StepDef] {
     definition(state, run).block(run.block)
 }
 
-/// Starts or skips a step, if the steps that it needs have ended.
+/// Starts or skips a step once its dependencies have ended.
 fn start(context: StepContext<'_>) -> Vec<Event> {
     let (run, step) = (context.run, context.step());
     if run.steps[usize::from(context.place)].status != StepStatus::Pending {
@@ -108,8 +108,8 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
         {
             return vec![context.ended(StepOutcome::Failed(Failure::new("CHILD_FAILED", reason)))];
         }
-        // The step may explicitly need the failed step, or merely come after it. Only the workflow file shows
-        // the difference, so the leader has to check.
+        // This step may explicitly depend on the failed step, or merely come after it. Only the workflow file
+        // shows the difference, so the leader has to check.
         Needs::Failed(_) if !is_group && ignores_run_failure(context) => {
             return vec![context.await_evaluation()];
         }
@@ -177,7 +177,7 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
     start_each(def.followers.iter().map(|place| context(*place)))
 }
 
-/// Skips waiting steps immediately after a failure, as the rules did before [`Rules::V1`]. Steps with
+/// Skips the waiting steps immediately after a failure, as the rules did before [`Rules::V1`]. Steps with
 /// `failure()` or `always()` then have no reason to wait for the skipped steps.
 fn start_or_skip(context: StepContext<'_>) -> Vec<Event> {
     let step = context.step();
@@ -324,8 +324,9 @@ pub(super) fn record_evaluation(
     }
 }
 
-/// Checks whether the run was paused, or a state key has changed, since the leader evaluated the step. If so,
-/// returns the events that cause a new evaluation, because a step must start with current values.
+/// Checks whether the leader's evaluation of the step is outdated, because the run was paused or a state key
+/// changed in the meantime. If so, returns the events that request a new evaluation. A step must start with
+/// current values.
 fn outdated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Event>> {
     let StepContext { state, run, place, .. } = context;
     if state.rules() == Rules::V0 {

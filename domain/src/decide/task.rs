@@ -26,9 +26,9 @@ use crate::{
 
 /// An attempt exceeded its time limit.
 const TASK_TIMEOUT: &str = "TASK_TIMEOUT";
-/// A task exceeded its time limit over all attempts.
+/// A task exceeded its total time limit, which covers all attempts.
 const TOTAL_TIMEOUT: &str = "TOTAL_TIMEOUT";
-/// An attempt sent no heartbeat in time.
+/// An attempt missed its heartbeat deadline.
 const HEARTBEAT_TIMEOUT: &str = "HEARTBEAT_TIMEOUT";
 /// An attempt was still running at the drain deadline of its component.
 const DRAIN_TIMEOUT: &str = "DRAIN_TIMEOUT";
@@ -177,7 +177,7 @@ pub(super) struct Failed<'a> {
     pub(super) failure: &'a Failure,
     pub(super) retryable: bool,
     pub(super) retry_after: Option<Duration>,
-    /// Output that the attempt produced although it failed.
+    /// The output of the failed attempt.
     pub(super) output: Option<&'a Json>,
 }
 
@@ -234,7 +234,7 @@ fn gave_up(state: &State, task: &Task, outcome: StepOutcome) -> Vec<Event> {
     events
 }
 
-/// Ends an attempt that sent no heartbeat in time.
+/// Ends an attempt that missed its heartbeat deadline.
 pub(super) fn expire_heartbeat(state: &State, id: TaskId, token: Token) -> Decided {
     let task = current(state, id, token)?;
     let stale = Rejection::StaleAttempt { task: id, token };

@@ -5,15 +5,15 @@ use alloc::{string::String, vec::Vec};
 
 use crate::model::ids::Json;
 
-/// Candidates for the number of bytes to keep from the end of printed text. The largest number that makes all
-/// outputs fit is used.
+/// The possible lengths, in bytes, of the tail to keep from printed text. Truncation uses the largest length
+/// at which all outputs fit.
 const TAILS: [usize; 9] = [32_768, 16_384, 8_192, 4_096, 2_048, 1_024, 512, 128, 0];
 
 /// The placeholder for an output that does not fit at all. An expression that reads a field of the original
 /// output fails with an error.
 const OMITTED_OUTPUT: &str = "{\"truncated\":true}";
 
-/// Shortens printed text until the outputs have at most `bytes_max` bytes together, if that is possible.
+/// Tries to shorten printed text until the outputs total at most `bytes_max` bytes.
 pub fn shorten_printed(outputs: &mut [&mut Json], bytes_max: usize) {
     let bytes = |outputs: &[&mut Json]| outputs.iter().map(|output| output.as_str().len()).sum::<usize>();
     for tail in TAILS {
@@ -28,7 +28,8 @@ pub fn shorten_printed(outputs: &mut [&mut Json], bytes_max: usize) {
     }
 }
 
-/// Makes outputs fit into `bytes_max` together: shortens printed text, then replaces the largest outputs.
+/// Reduces the total size of the outputs to `bytes_max`. Shortens printed text first, then replaces the
+/// largest outputs with a placeholder.
 pub(crate) fn fit_all(outputs: &mut [Json], bytes_max: usize) {
     shorten_printed(&mut outputs.iter_mut().collect::<Vec<_>>(), bytes_max);
     let mut bytes: usize = outputs.iter().map(|output| output.as_str().len()).sum();
@@ -54,7 +55,7 @@ struct Container {
 /// Copies JSON text and shortens printed text.
 struct PrintedTextShortener<'t> {
     text: &'t str,
-    /// End of the part of `text` that was copied.
+    /// The offset up to which `text` has been copied.
     copied: usize,
     out: String,
     tail: usize,

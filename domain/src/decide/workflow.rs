@@ -1,4 +1,5 @@
-//! Decisions about workflows that are stored by name: apply, pause, delete, and whether they may start runs.
+//! Decisions about named workflows: applying, pausing and deleting them, and checking whether they may start
+//! runs.
 
 use alloc::{boxed::Box, string::ToString, vec, vec::Vec};
 
@@ -19,7 +20,7 @@ use crate::{
     state::State,
 };
 
-/// If the content is that of the latest version, no new version is created.
+/// Stores a workflow. A new version is created only if the content differs from the latest version.
 pub(super) fn apply(state: &State, apply: &ApplyWorkflow) -> Decided {
     let known = state.workflows.get(&apply.name);
     expected(state, &apply.name, apply.expect)?;
@@ -52,7 +53,7 @@ pub(super) fn apply(state: &State, apply: &ApplyWorkflow) -> Decided {
     Ok(events)
 }
 
-/// Applies a workflow, and stores the labels of its runs for those that schedules start.
+/// Applies a workflow and stores its run labels, so that scheduled runs can use them.
 pub(super) fn apply_with_labels(state: &State, wanted: &ApplyWorkflow, labels: &Labels) -> Decided {
     let mut events = apply(state, wanted)?;
     let known = state.run_labels.get(&wanted.name).map(|known| &known.0);
@@ -89,7 +90,8 @@ fn schedules_of_file(state: &State, apply: &ApplyWorkflow) -> Decided {
     Ok(events)
 }
 
-/// Schedules that are not from the file keep their given inputs and get the new defaults.
+/// Updates the schedules that were created outside the workflow file. They keep their explicit inputs and get
+/// the new defaults.
 fn others<'a>(
     state: &'a State,
     others: &'a [(ScheduleId, Json, Option<Group>)],

@@ -120,8 +120,8 @@ pub(super) fn concluding(state: &mut State, id: RunId, conclusion: Conclusion, j
     });
 }
 
-/// Records the end of a handler. A failed handler fails an otherwise successful run. If the run already has
-/// an error, the handler's error is appended to its message.
+/// Records the end of a handler. If the handler failed, an otherwise successful run fails too. If the run
+/// already has an error, the handler's error is appended to the existing message.
 pub(super) fn handler_ended(state: &mut State, id: RunId, job: Job, outcome: &StepOutcome) {
     let reports_errors = state.rules() >= Rules::V1;
     state.change_run(id, |run| {

@@ -14,7 +14,7 @@ use crate::{
     state::State,
 };
 
-/// Suspends an idle run and stops the clock of its default time limit. The clock keeps running if a child is
+/// Suspends an idle run and stops the clock for its default time limit. The clock keeps running if a child is
 /// queued in a full concurrency group. That group may be waiting for this run, and only a timeout could break
 /// the deadlock.
 pub(super) fn waits(state: &mut State, id: RunId) {
@@ -38,7 +38,7 @@ pub(super) fn continued(state: &mut State, id: RunId) {
     hold_tasks(state, id, false);
 }
 
-/// Pauses a run and stops the clock of its time limit, even if the workflow sets that limit explicitly.
+/// Pauses a run and stops its timeout clock, even if the workflow sets an explicit time limit.
 pub(super) fn paused(state: &mut State, id: RunId) {
     let now = state.meta.now;
     state.change_run(id, |run| {
@@ -48,8 +48,8 @@ pub(super) fn paused(state: &mut State, id: RunId) {
     hold_tasks(state, id, true);
 }
 
-/// Ends a pause. The run continues once it gets a run slot, but the clock of an explicit time limit restarts
-/// immediately.
+/// Resumes a paused run. The run continues once it gets a run slot. If its time limit is explicit, the
+/// timeout clock restarts immediately.
 pub(super) fn resumed(state: &mut State, id: RunId) {
     let now = state.meta.now;
     let stands = has_default_timeout(state, id);

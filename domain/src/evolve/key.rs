@@ -64,7 +64,7 @@ fn put(state: &mut State, record: KeyRecord) {
                 let saved = SavedKey { key: record.key.clone(), record: before.cloned() };
                 state.saved.insert(place, saved);
             }
-            // The key has no value now, and had none at the time of the snapshot.
+            // The key has no value now, and had no value when the snapshot was taken.
             Some(saved) if record.value.is_none() && !saved.has_value() => state.saved.remove(&place),
             Some(_) => {}
         }
@@ -87,8 +87,8 @@ pub(super) fn snapshot_changed(state: &mut State, event: &SnapshotEvent) {
     }
 }
 
-/// Deletes a snapshot. The previous snapshot inherits the saved records, except for keys that it has saved
-/// itself.
+/// Deletes a snapshot and moves its saved records to the previous snapshot. If both snapshots have saved the
+/// same key, the previous snapshot keeps its own record.
 fn delete_and_merge(state: &mut State, number: u64) {
     state.snapshots.remove(&number);
     let heir = state.snapshots.range(..number).next_back().map(|(number, _)| *number);
@@ -102,8 +102,8 @@ fn delete_and_merge(state: &mut State, number: u64) {
         if !state.saved.contains(&inherited) {
             state.saved.insert(inherited.clone(), saved);
         }
-        // A key needs no saved record if it has no value in the previous snapshot, in later snapshots, or
-        // now.
+        // A saved record is unnecessary if the key is absent from the previous snapshot, all later snapshots
+        // and the current state.
         let is_needless = state.saved.get(&inherited).is_some_and(|saved| !saved.has_value())
             && state.keys.get(&key).is_none_or(|record| record.value.is_none())
             && !state

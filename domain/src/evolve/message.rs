@@ -56,8 +56,8 @@ fn void_later_deliveries(state: &mut State, (component, _): &MessagePlace) {
     state.change_component(component, |component| component.rounds += 1);
 }
 
-/// Starts the acknowledgement timeout of the component's oldest in-flight message, unless it is already
-/// running.
+/// Starts the acknowledgement timeout of the component's oldest in-flight message, unless that timeout is
+/// already running.
 fn set_first_deadline(state: &mut State, (component, _): &MessagePlace) {
     let first = state.indexes.messages.in_flight(component).next();
     let Some(place) = first.map(|number| (component.clone(), number)) else { return };

@@ -1,7 +1,7 @@
 //! Applies events to the state. This is the only code that changes rows. It cannot fail and makes no
 //! decisions. All changes go through the `change_*` functions, which keep the indexes consistent.
 //!
-//! Two commands also move a counter without an event, see `write_without_event` in `apply.rs`.
+//! As an exception, two commands advance a counter without an event. See `write_without_event` in `apply.rs`.
 
 mod child;
 mod idle;

@@ -47,7 +47,7 @@ impl State {
         self.change_step(run, place, |step| step.work = Some(Box::new(work)));
     }
 
-    /// Moves an ended run to the archive. Its definition may leave memory, too.
+    /// Moves an ended run to the archive. Its definition may also be evicted from memory.
     pub(super) fn archive_run(&mut self, id: RunId) {
         if let Some(run) = self.runs.get(&id) {
             let definition = run.definition;
@@ -75,7 +75,7 @@ impl State {
         }
     }
 
-    /// Deletes a workflow with its versions. Their definitions stay readable.
+    /// Deletes a workflow and all of its versions. The definitions of those versions remain readable.
     pub(super) fn drop_workflow(&mut self, name: &WorkflowName) {
         if let Some(workflow) = self.workflows.get(name) {
             let (definition, last) = (workflow.definition, workflow.version);
@@ -147,7 +147,7 @@ impl State {
         self.dead.insert(dead.task, dead);
     }
 
-    /// Stores an output in the cache, and removes the oldest ones if there is no room.
+    /// Stores an output in the cache. If the cache is full, the oldest outputs are evicted.
     pub(super) fn cache_output(&mut self, key: CacheKey, cached: CachedOutput) {
         self.drop_output(&key);
         self.indexes.outputs.add(key, &cached);

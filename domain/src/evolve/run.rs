@@ -46,7 +46,7 @@ fn set_step_status(step: &mut Step, next: StepStatus) {
 
 pub(super) fn started(state: &mut State, id: RunId) {
     let now = state.meta.now;
-    // An item of a `foreach` is covered by its parent's time limit. Every other run has its own.
+    // An item of a `foreach` is covered by its parent's time limit. Every other run has its own limit.
     let limited =
         |run: &&Run| !run.parent.as_ref().is_some_and(|parent| matches!(parent.role, Role::Item { .. }));
     let run = state.runs.get(&id).filter(limited);

@@ -67,8 +67,8 @@ pub(super) fn attempt_failed(
         } else {
             task.failures += 1;
         }
-        // After a lost attempt, the task keeps its position in the queue. After a failed attempt, it is
-        // queued anew when the retry delay ends.
+        // After a lost attempt, the task keeps its position in the queue. After a failed attempt, the task
+        // re-enters the queue when the retry delay ends.
         task.status = TaskStatus::Queued;
         task.queued_at = now;
         if let Some(at) = retry_at.filter(|at| *at > now) {
@@ -82,7 +82,7 @@ pub(super) fn cancel_requested(state: &mut State, id: &TaskId, reason: &Text, de
     state.change_task(id, |task| task.cancel = Some(CancelRequest { reason: reason.clone(), deadline }));
 }
 
-/// Ends a standalone task, which leaves memory. The task of a step is removed when its step ends.
+/// Ends a standalone task and removes it from memory. The task of a step is removed when its step ends.
 pub(super) fn ended(state: &mut State, id: &TaskId, outcome: &StepOutcome) {
     let now = state.meta.now;
     state.end_task(id, |task| {

@@ -1,4 +1,5 @@
-//! Cached outputs of steps, which later runs reuse. The oldest are removed when the cache is full.
+//! The cache of step outputs, which lets later runs reuse them. The oldest outputs are evicted when the cache
+//! is full.
 
 use serde::{Deserialize, Serialize};
 

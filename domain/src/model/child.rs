@@ -33,10 +33,10 @@ pub enum Role {
     Handler(Job),
 }
 
-/// A block that runs after the last step of a run.
+/// A block that is executed after the last step of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Job {
-    /// Undoes this step.
+    /// Undoes the given step.
     Compensate(StepIx),
     OnFailure,
     OnCancel,
@@ -58,16 +58,16 @@ impl Job {
 /// Progress of a run after its last step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handling {
-    /// How the run ends unless a handler fails.
+    /// The conclusion that the run will have if no handler fails.
     pub conclusion: Conclusion,
     /// Handlers still to run, in order.
     pub waiting: Vec<Job>,
     pub current: Option<Job>,
-    /// Started handlers with their runs.
+    /// The handlers that have started, each with the id of its child run.
     pub started: Vec<(Job, RunId)>,
 }
 
-/// A link to the earlier run that this run repeats or was started by.
+/// A link to an earlier run. The new run either repeats the earlier run or was started by it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Earlier {
     pub run: RunId,
@@ -81,11 +81,11 @@ pub enum Repeat {
     Retry,
     /// The new run starts from the beginning, or from a step that the caller named.
     Rerun,
-    /// A `workflow` step of the earlier run started the new run with `detach`.
+    /// The new run was started by a `workflow` step with `detach` in the earlier run.
     Detached,
 }
 
-/// Results of an earlier run's `foreach` that can be reused.
+/// The reusable results of a `foreach` in an earlier run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReusedItems {
     pub step: StepIx,
@@ -100,9 +100,9 @@ pub struct ForEachProgress {
     /// Position after the last item that was started.
     pub next: u32,
     pub running: u32,
-    /// Ended items, including reused ones.
+    /// The number of items that have ended, including reused items.
     pub ended: u32,
-    /// Items that did not complete.
+    /// The number of items that ended without completing.
     pub failed: u32,
     /// Total size of the outputs of completed items.
     pub bytes: u64,
@@ -154,8 +154,8 @@ pub(crate) fn place_in_chunk(index: u32) -> usize {
     (index % CHUNK_ITEMS) as usize
 }
 
-/// Derives the id of a child run deterministically. Like ids from the gateway, it is a UUIDv7 and sorts by
-/// time. Items that start in the same millisecond sort by index.
+/// Derives the id of a child run deterministically. Like ids from the gateway, the id is a UUIDv7 and sorts
+/// by time. Items that start in the same millisecond sort by index.
 pub(crate) fn child_id(now: Timestamp, parent: RunId, role: Role) -> RunId {
     let (kind, step, order) = match role {
         Role::Item { step, index } => (1, step, index),
@@ -168,8 +168,8 @@ pub(crate) fn child_id(now: Timestamp, parent: RunId, role: Role) -> RunId {
     let salt = kind << 48 | u64::from(step) << 32 | u64::from(order);
     let bits = parent.0.as_u128();
     let random = mix((bits as u64) ^ ((bits >> 64) as u64) ^ mix(salt));
-    // The id has 48 bits of time, 4 of version, 12 of item index, 2 of variant, 8 more of item index, and 54
-    // of hash.
+    // The bit layout of the id is: time (48), version (4), item index (12), variant (2), rest of the item
+    // index (8), hash (54).
     let (high, low) = (u128::from(order >> 8 & 0xFFF), u128::from(order & 0xFF));
     let rest = u128::from(random >> 10);
     RunId(Uuid::from_u128(u128::from(now.0) << 80 | 0x7 << 76 | high << 64 | 0x2 << 62 | low << 54 | rest))

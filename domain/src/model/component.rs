@@ -1,5 +1,5 @@
-//! Components, which are the programs connected to the cluster, and their sessions. The tasks that a
-//! component runs are tracked in a separate index.
+//! Components and their sessions. A component is a program that is connected to the cluster. A separate index
+//! tracks the tasks that each component is executing.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::ids::{ActionName, ComponentId, Labels, NodeId, SessionId, TaskId, Text, Timestamp, Token};
 
-/// A program connected to the cluster. With `slots > 0` it is a worker and executes tasks.
+/// A program connected to the cluster. A component with `slots > 0` is a worker and executes tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Component {
     pub id: ComponentId,
@@ -21,7 +21,7 @@ pub struct Component {
     pub capabilities: Vec<ActionName>,
     /// Labels that tasks can require.
     pub labels: Labels,
-    /// How many tasks the component can run at once.
+    /// How many tasks the component can run concurrently.
     pub slots: u32,
     pub registered_at: Timestamp,
     /// A draining component gets no new tasks.
@@ -32,9 +32,9 @@ pub struct Component {
     pub session: Option<Session>,
     /// The component is removed after it has had no session for this long.
     pub ttl: Option<Duration>,
-    /// The time since which the component has had no session.
+    /// The start of the component's current period without a session.
     pub idle_since: Option<Timestamp>,
-    /// How often durable messages were returned to the component's queue.
+    /// How many times durable messages were returned to the component's queue.
     pub rounds: u64,
 }
 
@@ -49,7 +49,7 @@ pub struct Session {
     pub lost_until: Option<Timestamp>,
 }
 
-/// An attempt that a component still works on when it connects.
+/// An attempt that a component is still executing when it connects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldAttempt {
     pub task: TaskId,
@@ -71,7 +71,7 @@ pub enum ComponentStatus {
     Connected,
     /// The connection broke, but the grace period has not ended.
     Lost,
-    /// Connected, but gets no new tasks.
+    /// The component is connected but gets no new tasks.
     Draining,
 }
 
@@ -103,7 +103,7 @@ impl Component {
         lost_until.into_iter().chain(self.drain_until).chain(self.forgotten_at()).min()
     }
 
-    /// When the component is removed because it has had no session for its `ttl`.
+    /// Returns the time at which a component without a session exceeds its `ttl` and is removed.
     pub(crate) fn forgotten_at(&self) -> Option<Timestamp> {
         Some(self.idle_since? + self.ttl?)
     }

@@ -9,19 +9,20 @@ use crate::model::definition::Retry;
 /// The settings of the whole cluster. Names in parentheses are the keys in `PUT /cluster/config`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterConfig {
-    /// The maximum number of runs that execute at once (`maxConcurrentWorkflows`).
+    /// The maximum number of runs that execute concurrently (`maxConcurrentWorkflows`).
     pub runs_active_max: u32,
-    /// The maximum number of attempts that run at once (`maxConcurrentTasks`).
+    /// The maximum number of attempts that run concurrently (`maxConcurrentTasks`).
     pub tasks_running_max: u32,
     /// The maximum number of queued and active runs.
     pub runs_live_max: u32,
     /// The maximum number of tasks that have not ended.
     pub tasks_live_max: u32,
-    /// Time that a component has to reconnect.
+    /// How long a component may take to reconnect.
     pub disconnect_grace: Duration,
-    /// Time that a cancelled attempt has to finish.
+    /// How long a cancelled attempt may take to finish.
     pub cancel_grace: Duration,
-    /// Each priority level moves a task or run ahead in its queue as if it had waited this much longer.
+    /// The head start per priority level. For each level, a task or run is queued as if it had already waited
+    /// this long.
     pub head_start: Duration,
     /// How many versions of each state key are retained (`state.maxVersions`).
     pub versions_max: u32,
@@ -46,11 +47,11 @@ pub struct ClusterConfig {
     pub step_retry: Retry,
     /// The maximum number of durable messages in one component's queue (`components.maxQueueSize`).
     pub messages_waiting_max: u32,
-    /// Time to keep a run after its end (`workflow.retention`).
+    /// How long a run is retained after it ends (`workflow.retention`).
     pub runs_kept_for: Duration,
     /// How many of the most recently ended runs are retained (`workflow.maxEndedRuns`).
     pub runs_kept_max: u32,
-    /// Time to keep a standalone task after its end (`tasks.retention`).
+    /// How long a standalone task is retained after it ends (`tasks.retention`).
     pub tasks_kept_for: Duration,
     /// How many of the most recently ended tasks are retained (`tasks.maxEndedTasks`).
     pub tasks_kept_max: u32,
@@ -59,12 +60,13 @@ pub struct ClusterConfig {
     pub tasks_dead_max: u32,
     /// The interval between checks for stuck runs and tasks (`tasks.deadlockDetectionInterval`).
     pub deadlock_interval: Duration,
-    /// How often a durable message is delivered before it becomes a dead letter (`components.maxDeliveries`).
+    /// How many times a durable message is delivered before it becomes a dead letter
+    /// (`components.maxDeliveries`).
     pub deliveries_max: u32,
     /// Delay before a durable message is delivered again (`components.redeliveryDelay`).
     pub redelivery_delay: Duration,
-    /// The capacity of the dead-letter list for messages (`components.maxDeadLetters`). The oldest are
-    /// evicted first.
+    /// The capacity of the dead-letter list for messages (`components.maxDeadLetters`). The oldest messages
+    /// are evicted first.
     pub messages_dead_max: u32,
     /// The maximum number of snapshots of the state keys (`state.maxSnapshots`).
     pub snapshots_max: u32,
@@ -96,7 +98,7 @@ pub struct Switches {
     pub heartbeats: bool,
     /// Durable messages are accepted (`components.enableMessageQueue`).
     pub message_queues: bool,
-    /// Tasks may depend on others (`tasks.enableDependencyResolution`).
+    /// Tasks may depend on other tasks (`tasks.enableDependencyResolution`).
     pub dependencies: bool,
     /// Nodes make backups automatically (`state.enableBackup`).
     pub backups: bool,

@@ -1,4 +1,4 @@
-//! Definitions of workflows: steps in order, with their dependencies, actions and failure handling.
+//! Workflow definitions, which list the steps with their dependencies, actions and failure handling.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -24,10 +24,10 @@ pub struct Definition {
     pub source: Json,
     /// Steps in the order of the file. The children of a `parallel` come before their group.
     pub steps: Vec<StepDef>,
-    /// The name and expression of each output. If there are none, the run returns the output of its last
+    /// The name and expression of each output. If the list is empty, the run returns the output of its last
     /// step.
     pub outputs: Vec<(Text, Text)>,
-    /// Time limit of a run from its start, see [`Definition::default_timeout`].
+    /// The time limit of a run, measured from its start. See [`Definition::default_timeout`].
     pub timeout: Duration,
     /// The step lists that execute as child runs: `foreach` bodies, compensations and handlers. They are
     /// numbered from 1.
@@ -59,8 +59,8 @@ impl Definition {
     }
 
     /// Encodes the time limit for a workflow that does not set one. A default limit, unlike an explicit
-    /// limit, excludes the time that a run is suspended. It is marked by one extra nanosecond, since explicit
-    /// limits are whole milliseconds (see [`Definition::given_timeout`]).
+    /// limit, excludes the time that a run is suspended. A default limit is marked by one extra nanosecond,
+    /// since explicit limits are whole milliseconds (see [`Definition::given_timeout`]).
     pub fn default_timeout(configured: Duration) -> Duration {
         Definition::given_timeout(configured) + DEFAULT_MARK
     }
@@ -70,7 +70,7 @@ impl Definition {
         Duration::from_millis(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Whether the workflow sets no time limit.
+    /// Whether the workflow uses the default time limit.
     pub fn has_default_timeout(&self) -> bool {
         self.timeout != Definition::given_timeout(self.timeout)
     }
@@ -87,24 +87,24 @@ impl Definition {
 /// Marks a default time limit, see [`Definition::default_timeout`].
 const DEFAULT_MARK: Duration = Duration::from_nanos(1);
 
-/// Blocks that run after the steps of a run have ended.
+/// Blocks that are executed after all steps of a run have ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handlers {
-    /// Runs after a failure or a timeout.
+    /// Executed after a failure or a timeout.
     pub on_failure: Option<BlockIx>,
-    /// Runs after a cancellation.
+    /// Executed after a cancellation.
     pub on_cancel: Option<BlockIx>,
-    /// Runs last, regardless of the run's result.
+    /// Executed last, regardless of the run's result.
     pub finally: Option<BlockIx>,
 }
 
-/// `concurrency`: a limit on the active runs of a group.
+/// The `concurrency` setting, which limits the number of active runs in a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Concurrency {
     /// A template (`${{ }}`) that computes the group name from the inputs. By default, all runs of the
     /// workflow form one group.
     pub group: Option<Text>,
-    /// How many runs of the group may be active at once.
+    /// How many runs of the group may be active concurrently.
     pub limit: u32,
     pub on_conflict: OnConflict,
 }
@@ -130,7 +130,7 @@ pub struct StepDef {
     pub name: Text,
     /// Steps that must end before this one starts.
     pub needs: Vec<StepIx>,
-    /// Steps that need this one.
+    /// The steps that depend on this step.
     pub followers: Vec<StepIx>,
     /// The `if` expression.
     pub only_if: Option<Text>,
@@ -146,22 +146,22 @@ pub struct StepDef {
     pub labels: Labels,
     /// Defaults to the priority of the run.
     pub priority: Option<Priority>,
-    /// Time limit of the whole step, if it is not a task.
+    /// The time limit of the whole step. Applies only to steps that are not tasks.
     pub limit: Option<Duration>,
-    /// The name and expression of each output. The expressions can read the raw result as `output`. If there
-    /// are none, the raw result is the step's output.
+    /// The name and expression of each output. The expressions can read the raw result as `output`. If the
+    /// list is empty, the raw result is the step's output.
     pub outputs: Vec<(Text, Text)>,
-    /// Undoes the step after the run has failed or was cancelled.
+    /// The block that undoes the step if the run fails or is cancelled.
     pub compensate: Option<BlockIx>,
     /// Longest time between two heartbeats of an attempt.
     pub heartbeat_timeout: Option<Duration>,
-    /// Time limit from the step's start to its end, over all attempts.
+    /// The time limit for the whole step, measured from its start and covering all attempts.
     pub total_timeout: Option<Duration>,
-    /// Reuse of outputs between runs. Only for tasks.
+    /// Lets later runs reuse the step's output. Applies only to task steps.
     pub cache: Option<Cache>,
 }
 
-/// `cache`: when to reuse the output of an earlier run.
+/// The `cache` setting, which determines when the output of an earlier run is reused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cache {
     /// A template (`${{ }}`) for the cache key. An output is reused only if both the key and the step's work
@@ -202,7 +202,7 @@ impl StepDef {
         self.only_if.as_ref().is_some_and(|text| text.contains("failure()") || text.contains("always()"))
     }
 
-    /// Whether this step is a condition that blocks its direct `follower` when false.
+    /// Whether this step is a condition that, when false, blocks its direct `follower`.
     pub fn gates(&self, follower: StepIx) -> bool {
         matches!(self.kind, StepKind::Condition { .. }) && self.goto_target() != Some(follower)
     }
@@ -236,7 +236,7 @@ pub enum StepKind {
     Delay {
         duration: Duration,
     },
-    /// Waits until a time that an expression yields.
+    /// Waits until the time given by an expression.
     Until {
         /// Yields RFC 3339 text or milliseconds since 1970.
         expression: Text,
@@ -251,7 +251,7 @@ pub enum StepKind {
         request: Json,
         /// `request` contains expressions that must be evaluated first.
         templated: bool,
-        /// People who may decide. If empty, everyone may.
+        /// The people who may approve or reject. An empty list allows everyone.
         approvers: Vec<Text>,
         on_timeout: OnTimeout,
     },
@@ -266,9 +266,9 @@ pub enum StepKind {
         index: Text,
         /// An expression that computes the key of an item.
         key: Option<Text>,
-        /// How many items may run at once.
+        /// How many items may run concurrently.
         parallel_max: u32,
-        /// The first failure cancels the other items.
+        /// If true, the first failed item cancels the remaining items.
         fail_fast: bool,
     },
     /// Runs another workflow as a child.
@@ -278,7 +278,7 @@ pub enum StepKind {
         version: Option<u32>,
         /// A JSON object.
         inputs: Json,
-        /// Does not wait for the child to end.
+        /// If true, the step does not wait for the child run to end.
         detach: bool,
     },
     /// Writes and reads state keys in the log entry that completes the step.
@@ -294,10 +294,11 @@ pub enum StepKind {
         if_version: Option<u64>,
         /// Keys to delete, if they have a value.
         deletes: Vec<StateKey>,
-        /// If set, the step creates a snapshot with this JSON object as metadata before it writes anything.
+        /// If set, the step creates a snapshot before it writes anything. This JSON object becomes the
+        /// snapshot's metadata.
         snapshot: Option<Json>,
     },
-    /// Sends a message to one component or to all, and waits for the reply.
+    /// Sends a message to one or all components, and waits for the reply.
     Message {
         /// Recipient and content, as a JSON object.
         request: Json,
@@ -311,11 +312,12 @@ pub enum StepKind {
         /// `data` contains expressions that must be evaluated first.
         templated: bool,
     },
-    /// Waits for an event that happens after the wait began.
+    /// Waits for an event. Events from before the start of the wait are ignored.
     Event {
         /// Type of the event, or a pattern.
         kind: Text,
-        /// A boolean expression that the event must satisfy. It can also read the step's usual variables.
+        /// A boolean expression that the event must satisfy. The expression can also read the step's usual
+        /// variables.
         filter: Option<Text>,
     },
 }
@@ -372,7 +374,7 @@ pub struct Retry {
     /// The factor by which the delay grows, in percent. With 100, the delay is constant.
     pub backoff_percent: u32,
     pub delay_max: Duration,
-    /// Picks each delay between zero and its full length.
+    /// If true, each delay is a pseudo-random value between zero and the full delay.
     pub jitter: bool,
     /// Failure codes that are never retried.
     pub non_retryable: Vec<Text>,
@@ -383,7 +385,7 @@ pub struct Retry {
 }
 
 impl Retry {
-    /// Whether a task is retried after it has failed `failures` times, most recently with `code`.
+    /// Whether to retry a task that has failed `failures` times. `code` is the code of the latest failure.
     pub fn follows(&self, code: &str, failures: u32) -> bool {
         let names = |codes: &[Text]| codes.iter().any(|known| **known == *code);
         failures < self.limit && !names(&self.non_retryable) && (self.on.is_empty() || names(&self.on))

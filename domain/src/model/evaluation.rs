@@ -32,11 +32,11 @@ pub enum Evaluation {
     Failed(Failure),
     /// The items of a `foreach`.
     Items(Vec<Item>),
-    /// The time to wait for.
+    /// The time at which the wait ends.
     Until(Timestamp),
     /// Values that a `state` step writes, in the order of its keys.
     Values(Vec<Json>),
-    /// The run that a `workflow` step starts.
+    /// The child run to start for a `workflow` step.
     Child(Box<ChildStart>),
     /// The task runs, unless the cache has an output for this key.
     Cacheable {
@@ -51,10 +51,10 @@ pub enum Evaluation {
         /// Versions of the keys that were read, or 0 for a key that was never written.
         versions: Vec<(StateKey, u64)>,
     },
-    /// The step belongs to a handler and `needs` a step that failed.
+    /// The step belongs to a handler, and one of the steps in its `needs` has failed.
     NeedFailed,
-    /// The child run that a `workflow` step starts during a retry. It continues where the previous child
-    /// failed. Requires [`Rules::V2`](crate::Rules::V2) or later.
+    /// The child run to start for a `workflow` step during a retry. The new child continues where the
+    /// previous child failed. Requires [`Rules::V2`](crate::Rules::V2) or later.
     ContinuedChild(Box<ContinuedChild>),
 }
 
@@ -62,7 +62,7 @@ pub enum Evaluation {
 pub struct ChildStart {
     pub workflow: WorkflowRef,
     pub definition: DefinitionId,
-    /// The definition itself, if the leader did not find it in the state.
+    /// The full definition. The leader includes it only if it is missing from the state.
     pub body: Option<Arc<Definition>>,
     /// Validated inputs, as a JSON object.
     pub inputs: Json,
@@ -70,7 +70,7 @@ pub struct ChildStart {
     pub group: Option<Group>,
 }
 
-/// A child run that reuses completed work of an earlier one.
+/// A child run that reuses the completed work of an earlier child run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContinuedChild {
     /// The parameters that a fresh child run would start with.

@@ -1,5 +1,5 @@
-//! Events that start runs or wake waiting steps. The leader's actors read the events in order and report
-//! their progress.
+//! Types for events that trigger a run or wake a waiting step. The leader's actors read the events in order
+//! and report how far they have read.
 
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ pub struct EventCursor {
 pub struct EventWait {
     /// Type of the event, or a pattern.
     pub kind: Text,
-    /// The sequence number of the event that began the wait. Only later events count.
+    /// The sequence number of the event that began the wait. Only later events can end the wait.
     pub since: u64,
 }
 
@@ -45,7 +45,7 @@ pub struct Following {
     pub awaited: Vec<AwaitedEvent>,
 }
 
-/// Events that matched a trigger but started no run.
+/// Events that matched a trigger but did not start a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkippedStarts {
     /// The workflow with the trigger.
@@ -64,7 +64,7 @@ impl SkippedStarts {
     pub const MAX: usize = 100;
 }
 
-/// Why an event started no run. The cause is stored, so add new variants only at the end.
+/// Why an event did not start a run. The cause is stored, so add new variants only at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SkippedStartCause {
     WorkflowPaused,

@@ -36,7 +36,7 @@ pub enum HealthEvent {
         /// Number of attempts, including the successful one.
         attempts: u32,
     },
-    /// The retries did not help.
+    /// The retries also failed.
     RecoveryFailed {
         task: TaskId,
         /// The earliest failure that the task's history contains.

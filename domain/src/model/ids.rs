@@ -11,7 +11,7 @@ use crate::model::{message::MessageId, snapshot::SnapshotId};
 pub type Text = Arc<str>;
 /// Name of the work that a worker offers, such as `train_model`.
 pub type ActionName = Text;
-/// Labels of a component, or those that a task requires.
+/// The labels that a component has or a task requires.
 pub type Labels = BTreeMap<Text, Text>;
 /// The position of a step in its definition.
 pub type StepIx = u16;
@@ -27,7 +27,7 @@ pub struct BadId {
     pub expected: &'static str,
 }
 
-/// JSON text that the rules pass on without interpreting it.
+/// Opaque JSON text, which the rules never interpret.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Json(pub Text);
 
@@ -119,7 +119,7 @@ impl PartialOrd for RunId {
     }
 }
 
-/// Written as `task_` and 26 characters of base 32. A step's task has the id of its run, followed by the
+/// Written as `task_` and 26 characters of base 32. The id of a step's task consists of the run's id and the
 /// step's position: `task_…-3`. Both kinds of ids sort by time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskId {
@@ -263,7 +263,7 @@ impl FromStr for ComponentId {
     }
 }
 
-/// Name of a value in the state store: dotted parts, at most 512 bytes.
+/// The name of a value in the state store. It consists of dot-separated parts and is at most 512 bytes long.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct StateKey(Text);
 
@@ -332,7 +332,7 @@ impl Priority {
         self as u8 + 1
     }
 
-    /// The priority of a level from 1 to 5.
+    /// Converts a level from 1 to 5 into a priority.
     pub fn from_level(level: u64) -> Option<Priority> {
         let place = usize::try_from(level).ok()?.checked_sub(1)?;
         Self::ALL.get(place).map(|(priority, _)| *priority)

@@ -76,9 +76,9 @@ pub struct KeyWrite {
     /// The new value, or `None` to delete the key.
     pub value: Option<Json>,
     pub expect: Expect,
-    /// The time after which the value expires. By default, it never does.
+    /// How long the value lives before it expires. By default, values never expire.
     pub ttl: Option<Duration>,
-    /// The earlier version whose value this write restores.
+    /// If this write restores an earlier version, the number of that version.
     pub restores: Option<u64>,
 }
 

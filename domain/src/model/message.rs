@@ -35,7 +35,7 @@ pub struct QueuedMessage {
     pub deliveries: u32,
     /// Set while the message is in flight.
     pub delivery: Option<MessageDelivery>,
-    /// Neither this message nor those behind it are delivered before this time.
+    /// The earliest time for the next delivery. Later messages in the queue must also wait until then.
     pub retry_at: Option<Timestamp>,
     /// Why the last delivery failed.
     pub failure: Option<Failure>,
@@ -47,8 +47,8 @@ pub struct MessageDelivery {
     pub session: SessionId,
     /// Fencing token that an acknowledgement must carry.
     pub token: Token,
-    /// How often messages had been returned to this queue before this delivery. Returning a message
-    /// invalidates the other deliveries of the same round.
+    /// The number of times that messages were returned to this queue before the delivery began. Returning a
+    /// message invalidates the other deliveries of the same round.
     pub round: u64,
     /// The deadline for the acknowledgement. Only the oldest in-flight message of a component has a deadline.
     pub deadline: Option<Timestamp>,
@@ -89,10 +89,10 @@ pub struct NewMessage {
     pub payload: Json,
 }
 
-/// Selects messages of the dead-letter list.
+/// Selects messages from the dead-letter list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeadMessages {
-    /// The command is rejected unless all of these messages are on the list.
+    /// Specific messages. All of them must be on the list, or the command is rejected.
     Messages(Vec<MessageId>),
     /// All messages for a component.
     Component(ComponentId),
@@ -140,7 +140,7 @@ pub enum MessageEvent {
         /// `None` if the message was returned only because an earlier message failed. In that case, the
         /// delivery does not count towards the limit.
         failure: Option<Failure>,
-        /// No delivery before this time.
+        /// The earliest time for the next delivery.
         retry_at: Option<Timestamp>,
     },
     /// The delay before the next delivery is over.
@@ -154,7 +154,7 @@ pub enum MessageEvent {
         message: MessageId,
         failure: Failure,
     },
-    /// The message left the dead-letter list. The next event adds it to its queue.
+    /// The message left the dead-letter list. The next event appends the message to its component's queue.
     Requeued(MessageId),
     /// Messages were removed from the dead-letter list permanently.
     Dropped {

@@ -47,8 +47,8 @@ name! {
 }
 
 name! {
-    /// Matches `[a-z0-9][a-z0-9._-]{0,126}`. Schedules from a workflow file begin with the name of the
-    /// workflow.
+    /// Matches `[a-z0-9][a-z0-9._-]{0,126}`. If a workflow file defines the schedule, the id begins with the
+    /// workflow's name.
     ScheduleId, 127, "a schedule's name ([a-z0-9][a-z0-9._-]{0,126})"
 }
 

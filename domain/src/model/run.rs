@@ -37,7 +37,7 @@ impl Failure {
         Failure { message: message.into(), ..self }.cut(Failure::BYTES_MAX)
     }
 
-    /// Longest message that combines several failures, in bytes.
+    /// The maximum length, in bytes, of a message that combines several failures.
     const BYTES_MAX: usize = 4 * 1_024;
 
     pub(crate) fn cut(self, bytes_max: usize) -> Self {
@@ -98,7 +98,7 @@ pub struct Run {
     /// The signals that no step has consumed yet, oldest first.
     pub signals: Vec<(Text, Json)>,
     pub group: Option<Group>,
-    /// The deduplication key. While this run is live, the workflow starts no other run with the same key.
+    /// The deduplication key. A workflow can have only one live run with a given key.
     pub dedupe: Option<Text>,
     /// Results from an earlier run, to be reused by `foreach` steps that have not started yet.
     pub kept: Vec<ReusedItems>,
@@ -112,7 +112,7 @@ pub struct Run {
 pub struct Group {
     /// Unique within the workflow.
     pub name: Text,
-    /// How many runs of the group may be active at once.
+    /// How many runs of the group may be active concurrently.
     pub limit: u32,
     pub on_conflict: OnConflict,
 }
@@ -195,7 +195,8 @@ impl Run {
         self.cancelling.is_some() || self.timing_out
     }
 
-    /// Whether a newer run may cancel this one. A run that has reached its handlers is left to finish them.
+    /// Whether a newer run may cancel this run. A run that has started its handlers is allowed to finish
+    /// them.
     pub fn is_replaceable(&self) -> bool {
         !self.is_winding_down() && self.handling.is_none()
     }
@@ -205,7 +206,7 @@ impl Run {
         self.status.is_under_way() && self.status != RunStatus::Paused && !self.timing_out
     }
 
-    /// Stops the clock of the time limit: the deadline becomes `CLOCK_STOPPED` plus the remaining time.
+    /// Stops the timeout clock: the deadline becomes `CLOCK_STOPPED` plus the remaining time.
     pub(crate) fn stop_clock(&mut self, now: Timestamp) {
         if let Some(deadline) = self.running_deadline() {
             self.deadline = Some(CLOCK_STOPPED + deadline.since(now));
@@ -235,7 +236,7 @@ pub enum RunStatus {
     /// The run cannot start yet because of `maxConcurrentWorkflows` or its concurrency group.
     Queued,
     Running,
-    /// No new attempts start.
+    /// The run starts no new attempts.
     Paused,
     /// Running attempts are asked to stop.
     Cancelling,
@@ -270,7 +271,7 @@ impl RunStatus {
         }
     }
 
-    /// Whether the run has started, has not ended, and is not being cancelled.
+    /// Whether the run is in progress and is not being cancelled.
     pub fn is_under_way(self) -> bool {
         use RunStatus::{Paused, Running, Waiting, Woken};
         matches!(self, Running | Paused | Waiting | Woken)

@@ -27,11 +27,11 @@ pub struct ScheduleSpec {
     /// The time zone of the cron expression, such as `Europe/Berlin`.
     pub timezone: Text,
     pub overlap: Overlap,
-    /// How late an occurrence may still start its run.
+    /// The maximum time by which an occurrence may be late and still start a run.
     pub catch_up: Duration,
     /// The maximum pseudo-random delay of a run. A given occurrence always gets the same delay.
     pub jitter: Duration,
-    /// The inputs for each run as the user supplied them, as a JSON object.
+    /// A JSON object with the inputs for each run, exactly as the user supplied them.
     pub given: Json,
     /// The user's inputs with the workflow's defaults filled in.
     pub inputs: Json,
@@ -74,7 +74,7 @@ pub(crate) fn seed(id: &ScheduleId, instant: Timestamp) -> u128 {
 /// The policy for an occurrence that is due while an earlier run of the schedule is still live.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Overlap {
-    /// The occurrence starts no run.
+    /// The occurrence is skipped.
     Skip,
     /// The new run starts after the earlier runs have ended.
     Queue,
@@ -112,13 +112,13 @@ pub struct Schedule {
     pub next: Option<Timestamp>,
     /// The schedule's runs that have not ended.
     pub running: Vec<RunId>,
-    /// The occurrences that are queued until the live runs end, oldest first.
+    /// The queued occurrences, oldest first. They are waiting for the schedule's live runs to end.
     pub waiting: Vec<Timestamp>,
     /// The most recently started run.
     pub last: Option<Started>,
     /// The number of runs that the schedule has started.
     pub started: u64,
-    /// The number of occurrences that started no run, excluding those counted in `missed`.
+    /// The number of skipped occurrences. This excludes the occurrences counted in `missed`.
     pub skipped: u64,
     /// The number of occurrences that were too late to start a run.
     pub missed: u64,
@@ -170,7 +170,7 @@ pub enum DueReason {
     Manual,
 }
 
-/// Why an occurrence started no run.
+/// Why an occurrence was skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SkipCause {
     /// An earlier run of the schedule is live.
@@ -229,14 +229,14 @@ pub enum ScheduleEvent {
         turn: DueReason,
         run: RunId,
     },
-    /// An occurrence started no run.
+    /// An occurrence was skipped.
     Skipped {
         schedule: ScheduleId,
         instant: Timestamp,
         turn: DueReason,
         cause: SkipCause,
     },
-    /// An occurrence waits until earlier runs of the schedule have ended.
+    /// An occurrence was queued to wait for the schedule's earlier runs to end.
     Queued {
         schedule: ScheduleId,
         instant: Timestamp,

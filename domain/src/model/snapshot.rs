@@ -1,5 +1,5 @@
-//! Named snapshots of the state keys, which are unrelated to Raft snapshots. Creating one writes a single
-//! row. Afterwards, the first change of each key saves the old record (copy on write).
+//! Named snapshots of the state keys. These are unrelated to Raft snapshots. Creating a snapshot writes a
+//! single row. Afterwards, each key's old record is saved the first time the key changes (copy on write).
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -14,15 +14,16 @@ use crate::model::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SnapshotId(pub Uuid);
 
-/// The step hash for snapshots that were created under `Rules::V0`, whose ids do not identify the step.
+/// The step hash used for snapshots created under `Rules::V0`. The ids of those snapshots do not identify the
+/// step.
 const OLDER_STEPS: u16 = 0;
 
 impl SnapshotId {
     /// Derives the id of a snapshot that a step creates. The id contains a hash of the workflow and step, so
     /// that eviction can find the step with the most snapshots.
     ///
-    /// The id has 48 bits of time, 4 of version, 12 zero bits, 2 of variant, 8 holding the value 1, 16 of
-    /// step hash, and 38 of run hash.
+    /// The bit layout of the id is: time (48), version (4), zeros (12), variant (2), the value 1 (8), step
+    /// hash (16), run hash (38).
     pub(crate) fn of_step(now: Timestamp, run: RunId, workflow: &str, step: &str) -> SnapshotId {
         let letters = workflow.bytes().chain([0]).chain(step.bytes());
         let maker = mix(letters.fold(0, |hash, letter| mix(hash ^ u64::from(letter))));
@@ -78,11 +79,12 @@ pub struct Snapshot {
     pub keys: u64,
 }
 
-/// The key of a saved record. It consists of the number of the newest snapshot that contains the record, and
-/// the name of the state key.
+/// Identifies a saved record by snapshot number and state key. The number refers to the newest snapshot that
+/// contains the record.
 pub type SavedPlace = (u64, Text);
 
-/// The record that a state key had at the time of a snapshot. It is saved when the key next changes.
+/// The record that a state key had at the time of a snapshot. The record is saved the next time the key
+/// changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedKey {
     pub key: StateKey,

@@ -30,7 +30,7 @@ pub struct Step {
     pub decision: Option<Decision>,
     /// Why the step was skipped.
     pub skip: Option<Skip>,
-    /// What the step works on or waits for, if it has no task.
+    /// For a step without a task, what the step is doing or waiting for.
     pub work: Option<Box<Work>>,
     /// The outcome that the step will end with once its child runs have been cancelled.
     pub stopping: Option<Box<StepOutcome>>,
@@ -68,7 +68,7 @@ impl Step {
 pub enum Work {
     /// Name of the signal.
     Signal(Text),
-    /// JSON that the approvers see.
+    /// The JSON that is shown to the approvers.
     Approval(Json),
     /// Recipient and content, as JSON.
     Message(Json),
@@ -102,7 +102,7 @@ impl Step {
 pub enum StepCache {
     /// Nothing was found. The step's output will be stored under this key.
     Missed(CacheKey),
-    /// The step reused the output of this run.
+    /// The step reused the output of the given run.
     Hit(RunId),
     /// The step bypasses the cache, because its earlier work was compensated or must be redone. The new
     /// output is cached under this key, once the key is known.
@@ -186,10 +186,10 @@ pub enum StepOutcome {
     Failed(Failure),
     Skipped {
         why: Skip,
-        /// The reason, for users.
+        /// A human-readable reason.
         reason: Text,
     },
-    /// The reason of the cancellation.
+    /// The reason for the cancellation.
     Cancelled(Text),
     TimedOut(Failure),
 }
@@ -231,7 +231,7 @@ pub enum Skip {
     Chosen,
     /// An earlier condition was false.
     Gated,
-    /// An earlier step or the run failed.
+    /// An earlier step failed, or the run itself failed.
     Failure,
 }
 

@@ -30,11 +30,11 @@ pub struct Task {
     pub queue_timeout: Option<Duration>,
     pub retry: Retry,
     pub status: TaskStatus,
-    /// The run is paused: the task keeps its place in the queue but is not assigned.
+    /// True while the task's run is paused. The task keeps its place in the queue but is not assigned.
     pub held: bool,
-    /// Started attempts, including lost ones.
+    /// The number of attempts that have started, including lost attempts.
     pub attempts: u32,
-    /// Attempts that failed or timed out.
+    /// The number of attempts that failed or timed out.
     pub failures: u32,
     /// The number of attempts that were lost because their worker went away.
     pub lost: u32,
@@ -50,20 +50,20 @@ pub struct Task {
     pub assignment: Option<Assignment>,
     /// When the next attempt may start.
     pub retry_at: Option<Timestamp>,
-    /// Set while a running attempt is asked to stop.
+    /// The pending request to stop the running attempt, if any.
     pub cancel: Option<CancelRequest>,
     pub output: Option<Json>,
     /// The last failure.
     pub error: Option<Failure>,
     /// The earliest time at which the task may start.
     pub run_at: Option<Timestamp>,
-    /// Time limit from creation to end, over all attempts.
+    /// The time limit for the whole task, measured from its creation and covering all attempts.
     pub total_timeout: Option<Duration>,
     /// Longest time between two heartbeats of an attempt.
     pub heartbeat_timeout: Option<Duration>,
-    /// The task on the dead-letter list that this one replaced.
+    /// The dead-lettered task that this task replaced.
     pub requeued_from: Option<TaskId>,
-    /// The latest ended attempts, oldest first, at most [`Task::HISTORY_MAX`].
+    /// The most recent attempts that have ended, oldest first. Holds at most [`Task::HISTORY_MAX`] entries.
     pub history: Vec<Attempt>,
 }
 
@@ -79,8 +79,8 @@ pub struct Attempt {
     pub lost: bool,
 }
 
-/// An entry of the dead-letter list: a standalone task that failed permanently. It stays until a user
-/// requeues or drops it.
+/// An entry of the dead-letter list: a standalone task that failed permanently. The entry remains until a
+/// user requeues or drops it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadTask {
     /// The task itself is in the archive.
@@ -161,7 +161,7 @@ pub enum WakeUp {
 }
 
 impl Task {
-    /// A task that waits for a component, with defaults for everything else.
+    /// Creates a queued task. All other fields get their defaults.
     pub fn queued(id: TaskId, action: ActionName, retry: Retry, at: Timestamp) -> Task {
         Task {
             id,
@@ -198,8 +198,8 @@ impl Task {
         }
     }
 
-    /// Creates the task for a step that starts, or returns `None` if this kind of step has no task. `config`
-    /// is the step's evaluated config, if it contained expressions.
+    /// Creates the task for a step that is starting, or returns `None` if this kind of step has no task.
+    /// `config` is the step's evaluated config, if it contained expressions.
     pub(crate) fn of_step(
         run: &Run,
         place: StepIx,
@@ -235,13 +235,13 @@ impl Task {
         }
     }
 
-    /// When the next deadline or delay of the task ends.
+    /// Returns the time at which the task's next deadline or delay expires.
     pub fn due_at(&self) -> Option<Timestamp> {
         let next = self.next_at();
         next.into_iter().chain(self.total_deadline()).min()
     }
 
-    /// When the task's total timeout expires. This timeout spans all attempts and waits.
+    /// When the task's total timeout expires. This timeout spans all attempts and all time spent waiting.
     pub fn total_deadline(&self) -> Option<Timestamp> {
         let total = self.total_timeout.filter(|_| !self.status.is_terminal());
         total.map(|timeout| self.created_at + timeout)
@@ -269,7 +269,7 @@ impl Task {
     /// The maximum number of attempts in a task's history.
     pub const HISTORY_MAX: usize = 10;
 
-    /// Returns the history with the running attempt, if any, appended as ended.
+    /// Returns the attempt history. If an attempt is running, it is appended as if it had ended.
     pub(crate) fn history_at(&self, at: Timestamp, failure: Option<Failure>, lost: bool) -> Vec<Attempt> {
         let ended = self.assignment.as_ref().map(|assignment| Attempt {
             component: assignment.component.clone(),

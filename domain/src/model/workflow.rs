@@ -1,4 +1,4 @@
-//! Workflows that are stored by name, with their versions, and the origin of their runs.
+//! Named workflows, their versions, and the origin of a run.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,11 +14,11 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Workflow {
     pub name: WorkflowName,
-    /// Number of the latest version. All versions from 1 on are stored.
+    /// The number of the latest version. Versions start at 1, and all of them are stored.
     pub version: u64,
     /// Definition of the latest version. It stays in memory.
     pub definition: DefinitionId,
-    /// While the workflow is paused, API calls, schedules and hooks cannot start it by name.
+    /// While the workflow is paused, it cannot be started by name through the API, a schedule or a hook.
     pub paused: bool,
     /// When the first version was applied.
     pub created_at: Timestamp,
@@ -51,7 +51,7 @@ pub struct WorkflowVersion {
     pub rev: u64,
 }
 
-/// A version of a workflow, by name.
+/// Refers to a stored workflow by name and version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkflowRef {
     pub name: WorkflowName,
@@ -83,10 +83,10 @@ impl Origin {
 /// What started a run. The value is stored, so add new variants only at the end.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StartedBy {
-    /// A call of the API.
+    /// An API request.
     #[default]
     Api,
-    /// A call of the command line.
+    /// A CLI command.
     Cli,
     /// A schedule that was due or was triggered manually.
     Schedule(ScheduleId),
@@ -132,9 +132,9 @@ pub enum WorkflowEvent {
     Resumed {
         name: WorkflowName,
     },
-    /// Events matched triggers of a workflow but started no runs.
+    /// Events matched a workflow's triggers but did not start any runs.
     StartsSkipped(SkippedStarts),
-    /// The latest version of a workflow gives its runs these labels.
+    /// The run labels of a workflow's latest version were stored.
     Labelled {
         name: WorkflowName,
         labels: Labels,

@@ -1,4 +1,5 @@
-//! Stores answers by idempotency key, limited by age and total size. Every node retains the same answers.
+//! Stores answers by idempotency key. The age and total size of the stored answers are limited. Every node
+//! retains the same answers.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -34,7 +35,7 @@ impl Answers {
         self.by_age.push_back(record);
     }
 
-    /// Removes answers that are too old, and the oldest ones while the total size exceeds the limit.
+    /// Removes expired answers, and evicts the oldest answers until the total size is within the limit.
     pub(crate) fn expire(&mut self, now: Timestamp) {
         while let Some(oldest) = self.by_age.front() {
             if self.bytes <= Self::BYTES_MAX && oldest.at + Self::KEPT_FOR >= now {
@@ -55,8 +56,8 @@ impl Answers {
 }
 
 /// Estimates the memory use of a record and its index entry, in bytes. The estimate determines which answers
-/// are evicted, so all nodes must agree on it. It must not depend on `size_of`, and changing it requires a
-/// new version of the rules.
+/// are evicted, so all nodes must agree on it. The formula must not depend on `size_of`, and changing it
+/// requires a new version of the rules.
 fn weight(record: &AnswerRecord) -> usize {
     const RECORD: usize = 128;
     const TASK: usize = 32;

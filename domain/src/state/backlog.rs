@@ -17,9 +17,9 @@ use crate::{
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ActionBacklog {
-    /// Tasks that wait for a component, including those of paused runs.
+    /// Tasks that are waiting for a component, including the tasks of paused runs.
     pub queued: u32,
-    /// Queued tasks whose run is paused; `queued` includes them.
+    /// Queued tasks whose run is paused. These tasks are also counted in `queued`.
     pub held: u32,
     /// Tasks that wait for dependencies or for their start time.
     pub blocked: u32,

@@ -26,14 +26,14 @@ const ENDED: [&str; 4] = ["completed", "failed", "cancelled", "timed_out"];
 
 /// A run or task that can appear in listings.
 pub trait Listed {
-    /// Names of all statuses. Indexes on disk contain the position of a name in this list.
+    /// Names of all statuses. The indexes on disk identify a status by its position in this list.
     const STATUSES: &'static [&'static str];
 
     /// The name that users see.
     fn status_name(&self) -> &'static str;
     /// `None` while the row is live.
     fn ended_at(&self) -> Option<Timestamp>;
-    /// Whether the row appears in listings. Child runs do not, and are found through their parents.
+    /// Whether the row appears in listings. Child runs are not listed and can be found through their parents.
     fn is_listed(&self) -> bool;
     /// The attribute by which rows are counted.
     fn counted_by(&self) -> Facet;

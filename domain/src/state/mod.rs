@@ -51,14 +51,15 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 pub struct State {
     pub meta: Meta,
-    /// Live runs. Ended ones are in the archive.
+    /// The live runs. Runs that have ended are in the archive.
     pub runs: Table<RunId, Run>,
     /// Live tasks. When a task ends, it is deleted if it belongs to a step, and archived otherwise.
     pub tasks: Table<TaskId, Task>,
     pub components: Table<ComponentId, Component>,
     /// Named snapshots of the state keys, by number.
     pub snapshots: Table<u64, Snapshot>,
-    /// Records of state keys at the time of a snapshot, if the keys have changed since.
+    /// The records that state keys had when a snapshot was created. A record is saved only if its key changes
+    /// afterwards.
     pub saved: Table<SavedPlace, SavedKey>,
     /// Durable messages in the queues of their components.
     pub messages: Table<MessagePlace, QueuedMessage>,
@@ -76,7 +77,7 @@ pub struct State {
     pub workflows: Table<WorkflowName, Workflow>,
     /// The versions of workflows. These rows exist only in the archive.
     pub workflow_versions: Table<(WorkflowName, u64), WorkflowVersion>,
-    /// Labels that workflows give their runs.
+    /// The labels that each workflow attaches to its runs.
     pub run_labels: Table<WorkflowName, RunLabels>,
     pub schedules: Table<ScheduleId, Schedule>,
     /// Cached outputs of steps.
@@ -92,7 +93,7 @@ pub struct State {
 /// Settings and counters, which are stored together as one row.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meta {
-    /// Number of the active version of the rules, see [`Rules`](crate::Rules).
+    /// The version number of the active rules. See [`Rules`](crate::Rules).
     pub version: u32,
     /// The clock of the state machine, which is the highest timestamp of any applied entry.
     pub now: Timestamp,
@@ -103,13 +104,13 @@ pub struct Meta {
     /// The last fencing token that was issued.
     pub token: Token,
     pub config: Arc<ClusterConfig>,
-    /// Actions whose tasks are not assigned.
+    /// The paused actions. Their tasks are not assigned to workers.
     pub paused_actions: Arc<BTreeSet<ActionName>>,
     /// The stuck runs and tasks in the leader's latest report.
     pub stuck: Arc<BTreeSet<Text>>,
     /// The number of tasks that were evicted because the dead-letter list was full.
     pub dead_overflowed: u64,
-    /// How far the leader has processed the events for triggers and waiting steps.
+    /// The leader's progress in matching events against triggers and waiting steps.
     pub followed: EventCursor,
     /// Number of the last durable message.
     pub messages_sent: u64,
@@ -143,7 +144,8 @@ const STUCK_MAX: usize = 1_000;
 
 impl State {
     /// Restores an answer from disk. Answers must be restored in log order. The disk retains answers longer
-    /// than memory does, so this also repeats the evictions that preceded the answer.
+    /// than memory does, so this method also replays the evictions that happened before the answer was
+    /// stored.
     pub fn restore_answer(&mut self, record: AnswerRecord) {
         self.answers.expire(record.at);
         self.answers.insert(record);
@@ -160,7 +162,8 @@ impl State {
         self.indexes = Indexes::of(self);
     }
 
-    /// Answers with a lower log index have expired and may be deleted from the disk.
+    /// Returns the lowest log index whose answers must be kept. Older answers have expired and may be deleted
+    /// from the disk.
     pub fn answers_rev_min(&self) -> u64 {
         self.answers.oldest_rev().unwrap_or(self.meta.rev)
     }
@@ -187,7 +190,8 @@ impl State {
         self.snapshots.iter().map(|(_, snapshot)| snapshot).find(|snapshot| snapshot.id == id)
     }
 
-    /// At most `count` steps that wait for an approval, sorted by run and position, beginning at `from`.
+    /// Returns up to `count` steps that are waiting for an approval. The list is sorted by run and position,
+    /// and begins at `from`.
     pub fn approvals(&self, from: (RunId, StepIx), count: usize) -> Vec<(RunId, StepIx)> {
         self.indexes.approvals(from).take(count).collect()
     }
@@ -221,7 +225,7 @@ impl State {
         self.indexes.executing_runs()
     }
 
-    /// The workload of each action that has live tasks or free slots, or is paused.
+    /// Returns the workload of each action that is paused, has live tasks, or has free slots.
     pub fn backlog(&self) -> BTreeMap<ActionName, ActionBacklog> {
         self.indexes.backlog(&self.meta.paused_actions)
     }

@@ -1,5 +1,5 @@
-//! A table of live rows that tracks which rows changed, for readers and for the disk. Rows that end move to
-//! the archive on disk and leave memory.
+//! A table of live rows. The table tracks changes so that they can be published to readers and written to
+//! disk. When a row ends, it moves from memory to the archive on disk.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
@@ -11,7 +11,7 @@ use core::ops::RangeBounds;
 /// A row that is shared with readers, or `None` if the row was removed.
 pub type Row<V> = Option<Arc<V>>;
 
-/// A write to the disk for one row.
+/// A pending disk write for one row.
 #[derive(Debug)]
 pub enum Change<K, V> {
     /// Inserts or updates a live row.
@@ -42,7 +42,7 @@ struct Slot<V> {
 #[derive(Debug, Clone)]
 pub struct Table<K, V> {
     rows: BTreeMap<K, Slot<V>>,
-    /// Keys of changed rows, each once. Some of these rows may have been removed since.
+    /// Keys of changed rows, listed once each. Some of these rows may have been removed since.
     touched: Vec<K>,
     deleted: BTreeSet<K>,
     archived: BTreeMap<K, (Arc<V>, bool)>,
@@ -117,7 +117,7 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         self.fresh.push(key);
     }
 
-    /// Changes a live row in place; does nothing if there is none.
+    /// Changes a live row in place. Does nothing if the key has no live row.
     pub(crate) fn update<T>(&mut self, key: &K, change: impl FnOnce(&mut V) -> T) -> Option<T> {
         let slot = self.rows.get_mut(key)?;
         let result = change(Arc::make_mut(&mut slot.row));
@@ -174,7 +174,7 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
     }
 
     /// Returns the keys that changed since the last call, each with the row that readers should see now. A
-    /// key may occur more than once. An ended row comes in its final form.
+    /// key may occur more than once. A row that has ended is returned in its final form.
     pub fn take_fresh(&mut self) -> Vec<(K, Row<V>)> {
         let fresh = core::mem::take(&mut self.fresh);
         let row_of = |key: &K| {
@@ -190,7 +190,8 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
             .collect()
     }
 
-    /// Returns the writes for the disk since the last call. A key occurs at most once for each kind of write.
+    /// Returns the disk writes that have accumulated since the last call. A key occurs at most once for each
+    /// kind of write.
     pub fn drain(&mut self) -> Vec<Change<K, V>> {
         let mut changes = Vec::new();
         for key in core::mem::take(&mut self.touched) {

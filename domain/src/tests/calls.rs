@@ -89,7 +89,7 @@ fn a_detached_workflow_outlives_its_caller() {
     assert!(cluster.state.runs.contains(&child));
 }
 
-/// A workflow whose first step calls it again.
+/// A workflow that calls itself in its first step.
 fn calls_itself() -> (Definition, Evaluation) {
     let (whole, start) = calls(false, None);
     let Evaluation::Child(start) = start else { unreachable!("the call starts a child") };

@@ -14,7 +14,7 @@ fn once(id: u128) -> NewTask {
     NewTask { retry: Some(Retry { limit: 1, lost_max: 0, ..retry() }), ..new_task(id, "a", &[]) }
 }
 
-/// Creates a task that uses up its attempts, one millisecond after the previous one.
+/// Creates a task and exhausts its attempts. Each such task fails one millisecond after the previous task.
 fn die(cluster: &mut Cluster, id: u128) {
     cluster.clock = cluster.clock + Duration::from_millis(1);
     cluster.ok(create(vec![once(id)]));
@@ -152,7 +152,7 @@ fn a_full_list_evicts_and_counts_its_oldest_dead_letters() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 9, vec![]);
     cluster.configure(|config| config.tasks_dead_max = 2);
-    // The list is sorted by the time of the end, not by id.
+    // The list is sorted by end time, not by id.
     [5, 1, 3].into_iter().for_each(|id| die(&mut cluster, id));
     assert_eq!(dead(&cluster), [single(1), single(3)]);
     assert_eq!(cluster.state.meta.dead_overflowed, 1);

@@ -1,4 +1,4 @@
-//! Deletion of runs and tasks: ended ones may be deleted, live ones may not.
+//! Deletion of runs and tasks, which is allowed only after they have ended.
 
 use crate::tests::*;
 

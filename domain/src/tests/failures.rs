@@ -1,4 +1,4 @@
-//! After a failure: which steps still run, and in which order.
+//! Tests which steps still run after a failure, and in which order.
 
 use crate::tests::{
     rounds::{rounds, sequence},

@@ -1,4 +1,4 @@
-//! Limits on runs that are active together: concurrency groups and `dedupe` values.
+//! Limits on concurrent runs: concurrency groups and `dedupe` values.
 
 use crate::tests::{calls::calls, *};
 
@@ -26,7 +26,7 @@ impl Cluster {
         self.propose(Command::CreateRun(Box::new(create))).result
     }
 
-    /// The started and the waiting runs of the group.
+    /// Returns the started runs and the queued runs of the group.
     fn in_group(&self) -> (Vec<RunId>, Vec<RunId>) {
         let workflow = if self.state.rules() == Rules::V0 { "test" } else { "other" };
         self.state.group(&workflow.into(), &"g".into())
@@ -107,7 +107,7 @@ fn a_concurrency_group_is_scoped_to_its_workflow() {
     assert_eq!(cluster.statuses(&[1, 2]), ["running", "running"]);
 }
 
-/// Fills the memory for unused definitions up to its limit.
+/// Fills the cache of unused definitions to its limit.
 fn fill_definition_cache(cluster: &mut Cluster) {
     for id in 1_000..2_001 {
         cluster.start_run(id, one_step());

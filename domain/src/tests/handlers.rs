@@ -153,7 +153,7 @@ fn a_paused_run_whose_time_is_up_is_handled_and_ends() {
     assert_eq!(cluster.run(1).status, RunStatus::TimedOut);
 }
 
-/// Two steps, and handlers whose steps follow one another.
+/// A workflow with two steps and with handlers whose steps run in sequence.
 fn cleaned(handler: &[&str]) -> Definition {
     let block = || crate::tests::rounds::sequence(handler);
     Definition {

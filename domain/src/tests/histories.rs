@@ -113,7 +113,7 @@ impl Replicas {
                 effect,
                 Effect::DeliverTask { .. } | Effect::Evaluate { .. } | Effect::SendMessage { .. }
             );
-            // A run may start in a log entry and be ended by a related run in the same entry.
+            // A single log entry may both start a run and end it, because a related run can stop it.
             let over = match effect {
                 Effect::Evaluate { run, .. } | Effect::SendMessage { run, .. } => {
                     !self.stable.runs.contains(run)
@@ -174,7 +174,7 @@ fn check_run_slots(state: &State) {
     }
 }
 
-/// The counts of each action match its tasks.
+/// Checks that each action's counters agree with its tasks.
 fn check_backlog(state: &State) {
     let (mut queued, mut running) = (0, 0);
     for (action, backlog) in state.backlog() {

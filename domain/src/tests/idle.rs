@@ -1,4 +1,5 @@
-//! Suspended runs release their run slots, and the clock of their default time limit stops.
+//! A suspended run releases its run slot, and time spent suspended does not count towards its default time
+//! limit.
 
 use crate::tests::{calls::calls, *};
 

@@ -1,4 +1,4 @@
-//! Transactions, times to live, restored versions and snapshots of state keys.
+//! Tests of state keys: transactions, expiry, restored versions and snapshots.
 
 use crate::tests::*;
 

@@ -1,4 +1,4 @@
-//! Durable messages: order, delivery at least once, and dead letters with a reason.
+//! Durable messages: ordering, at-least-once delivery, and dead letters with their reasons.
 
 use crate::tests::*;
 

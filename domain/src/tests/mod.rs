@@ -1,5 +1,5 @@
 //! Tests of the rules, both as single examples and as seeded random histories. This file has the shared
-//! fixture, a cluster with a single state, and shorthands for commands.
+//! fixture (a cluster with a single state) and shorthands for commands.
 
 mod attempts;
 mod backlog;
@@ -191,7 +191,7 @@ pub(super) fn create_run(id: u128, definition: &Arc<Definition>) -> Command {
     Command::CreateRun(Box::new(CreateRun { body, ..CreateRun::new(run_id(id), definition.id) }))
 }
 
-/// Derives the followers of each step from the needs.
+/// Fills in each step's `followers` from the `needs` of the other steps.
 pub(super) fn linked(mut steps: Vec<StepDef>) -> Vec<StepDef> {
     let edges: Vec<(usize, StepIx)> = (0..)
         .zip(&steps)

@@ -5,7 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::tests::*;
 
-/// Values of all keys that have one.
+/// The current values of all existing keys.
 type Values = BTreeMap<StateKey, Json>;
 
 /// The expected state, derived from the events alone.
@@ -13,9 +13,10 @@ type Values = BTreeMap<StateKey, Json>;
 pub(super) struct Models {
     values: Values,
     snapshots: BTreeMap<SnapshotId, Values>,
-    /// Messages that are neither acknowledged nor dead letters, in order, with the token of their delivery.
+    /// The messages that are still in each queue, in order and with their delivery tokens. Excludes
+    /// acknowledged messages and dead letters.
     queues: BTreeMap<ComponentId, Vec<(MessageId, Option<Token>)>>,
-    /// Every message that was sent, and those that were acknowledged.
+    /// `sent` holds every message that was sent. `done` holds the acknowledged messages.
     sent: BTreeSet<MessageId>,
     done: BTreeSet<MessageId>,
 }
@@ -86,7 +87,7 @@ impl Models {
             let fits = match (wanted(key), was) {
                 (false, _) => now == had,
                 (true, None) => now.is_none() || restore.keep_new && now == had,
-                // A value whose time to live has ended counts as missing.
+                // An expired value counts as missing.
                 (true, Some(_)) => now == was || now.is_none() || restore.keep_new && now == had,
             };
             assert!(fits, "{key}: {now:?} after the restore of {was:?} over {had:?}");
@@ -135,8 +136,8 @@ impl Models {
         }
     }
 
-    /// Every sent message is acknowledged, in its queue, or on the dead-letter list. Delivered messages come
-    /// before waiting ones.
+    /// Checks that every sent message is acknowledged, queued or dead-lettered. In each queue, delivered
+    /// messages must come before waiting messages.
     fn check_queues(&self, state: &State) {
         let queued: BTreeSet<MessageId> = self.queues.values().flatten().map(|(id, _)| *id).collect();
         let dead: BTreeSet<MessageId> = state.dead_messages.iter().map(|(id, _)| *id).collect();

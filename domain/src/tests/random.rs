@@ -165,7 +165,8 @@ fn random_pause(rng: &mut Rng) -> Command {
     if rng.chance(30) { Command::PauseAction { action } } else { Command::ResumeAction { action } }
 }
 
-/// Drops tasks of the dead-letter list or requeues one; sometimes, the task is not on the list.
+/// Drops tasks from the dead-letter list, or requeues one task. Sometimes picks a task that is not on the
+/// list.
 fn random_dead(rng: &mut Rng, state: &State, next: u128) -> Command {
     let dead: Vec<TaskId> = state.dead.iter().map(|(task, _)| *task).collect();
     let one = rng.pick(&dead).unwrap_or(TaskId::Single(Uuid::from_u128(7)));

@@ -171,7 +171,7 @@ pub(super) fn random_evaluation(rng: &mut Rng, state: &State, id: RunId, point: 
     }
 }
 
-/// A workflow that a step calls, sometimes one that continues an earlier call.
+/// Generates the child run for a `workflow` step. The child sometimes continues an earlier call.
 fn random_call(rng: &mut Rng, state: &State, run: &Run) -> Evaluation {
     let number = u128::from(rng.below(30)) << 64 | u128::from(rng.below(1_000));
     let definition = random_definition_of(rng, number, 2);

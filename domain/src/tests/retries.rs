@@ -15,7 +15,7 @@ fn running(retry: Retry) -> Cluster {
     cluster
 }
 
-/// The delay before each further attempt in seconds, if every attempt fails.
+/// Returns the delay before each retry, in seconds, assuming that every attempt fails.
 fn pauses(retry: Retry) -> Vec<u64> {
     let mut cluster = running(retry);
     let mut pauses = Vec::new();

@@ -4,8 +4,8 @@ use alloc::string::String;
 
 use crate::tests::*;
 
-/// The last character of a step's name tells what it does: `?` is a condition, `!` has `if: always()`, `*`
-/// has `if: failure()`.
+/// The last character of a step's name determines the step's behaviour: `?` is a condition, `!` has
+/// `if: always()`, `*` has `if: failure()`.
 fn named(name: &str, needs: &[StepIx]) -> StepDef {
     let id = name.trim_end_matches(['?', '!', '*']);
     let kind = match name.contains('?') {

@@ -394,8 +394,8 @@ fn runs_of_a_schedule_have_the_labels_of_their_workflow() {
     assert!(cluster.state.run_labels.is_empty());
 }
 
-/// Simulates changes of the leader. Each leader has an outdated copy of the schedule, and proposes its plans
-/// late, twice or not at all.
+/// Simulates leader changes. Each leader has an outdated copy of the schedule, and proposes its plans late,
+/// twice or not at all.
 fn turns(seed: u64) -> (usize, usize) {
     let mut rng = Rng(seed);
     let (mut cluster, mut disk) = (Cluster::new(), Store::default());

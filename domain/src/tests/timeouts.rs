@@ -155,8 +155,8 @@ fn a_step_passes_its_heartbeat_timeout_to_its_task() {
     assert_eq!(cluster.run(1).error.as_ref().map(|error| &*error.code), Some("HEARTBEAT_TIMEOUT"));
 }
 
-/// Handles all deadlines that have passed. Returns the number of log entries that this takes, and the highest
-/// number of events in one of them.
+/// Handles all deadlines that have passed. Returns the number of log entries needed, and the highest number
+/// of events in a single entry.
 fn work_off(cluster: &mut Cluster) -> (u32, u64) {
     let (mut records, mut most) = (0, 0);
     while cluster.state.next_due().is_some_and(|due| due <= cluster.clock) {

@@ -1,4 +1,4 @@
-//! Steps that are not tasks: times, signals, approvals, messages, state keys, events.
+//! Steps that are not tasks: timers, signals, approvals, messages, state keys, events.
 
 use crate::tests::*;
 

@@ -29,20 +29,21 @@ const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// Returns a handler that runs one of `agents` for every attempt. The payload is
 /// `{prompt, provider?, workdir?, allowedTools?, maxTurns?, model?, outputSchema?, env?, timeout?}`.
 ///
-/// The agent reads the prompt from its standard input. It runs in a temporary folder unless `workdir` is set.
-/// The agent gets the same environment as a `run` script, plus the worker's variables that begin with
-/// `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`. The request is also passed in the variables `ORC_AGENT_PROMPT`,
-/// `ORC_AGENT_MODEL`, `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS` (separated by commas) and
-/// `ORC_AGENT_OUTPUT_SCHEMA`. A variable is omitted if its value is missing or longer than 64 KiB.
+/// The agent reads the prompt from its standard input. Its working directory is a temporary folder unless
+/// `workdir` is set. The agent gets the same environment as a `run` script, plus the worker's variables that
+/// begin with `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`. The request is also passed in the variables
+/// `ORC_AGENT_PROMPT`, `ORC_AGENT_MODEL`, `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS` (separated by
+/// commas) and `ORC_AGENT_OUTPUT_SCHEMA`. A variable is omitted if its value is missing or longer than 64
+/// KiB.
 ///
 /// Standard output and standard error both go to the attempt's log. If the agent prints `stream-json`, the
 /// log shows the agent's messages and tool calls. The answer is then the `result` field of the last `result`
 /// message. For any other format, the answer is the whole standard output.
 ///
 /// The task's output is `{text, agent: {costUsd, turns, usage, sessionId}}`. Values that the agent does not
-/// report are omitted. With an `outputSchema`, the output is instead the JSON object in the answer or in the
-/// answer's last fenced `json` block. An `agent` field is added unless the object already has one. A value
-/// that is not an object is returned as `{value, agent}`.
+/// report are omitted. With an `outputSchema`, the output is instead a JSON object, parsed from the whole
+/// answer or from its last fenced `json` block. An `agent` field is added unless the object already has one.
+/// A value that is not an object is returned as `{value, agent}`.
 ///
 /// An attempt fails with `UNKNOWN_PROVIDER` if the provider is not configured, and with `AGENT_FAILED` if the
 /// agent reports a failure. A non-zero exit status gives `EXIT_<n>`. An answer that does not match the schema

@@ -59,7 +59,7 @@ pub(super) struct Provider(Vec<Argument>);
 #[derive(Clone, Debug)]
 enum Argument {
     Text(OsString),
-    /// A flag with its value. Both are left out if the request does not have the setting.
+    /// A flag and its value. Both are passed only if the request contains the setting.
     Flag(&'static str, Setting),
 }
 

@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use super::providers::CLAUDE_CODE;
 
-/// An agent inherits the worker's environment variables with these prefixes. They hold its API keys and
-/// settings.
+/// An agent inherits the worker's environment variables with these prefixes. These variables hold the agent's
+/// API keys and settings.
 const INHERITED_PREFIXES: [&str; 3] = ["ANTHROPIC_", "CLAUDE_", "OPENAI_"];
 /// The maximum size of a setting that is passed as an environment variable. Linux limits each variable to 128
 /// KiB, including its name.

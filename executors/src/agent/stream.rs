@@ -4,11 +4,11 @@
 use orc_client::TaskError;
 use serde_json::{Map, Value};
 
-/// The fields that are copied from the final message to the output, as (name in the message, name in the
-/// output).
+/// The fields that are copied from the final message to the output. Each pair holds the field's name in the
+/// message and its name in the output.
 const METADATA_FIELDS: [(&str, &str); 4] =
     [("total_cost_usd", "costUsd"), ("num_turns", "turns"), ("usage", "usage"), ("session_id", "sessionId")];
-/// The maximum number of bytes of the agent's answer that an error message quotes.
+/// An error message quotes at most this many bytes of the agent's answer.
 const MESSAGE_BYTES_MAX: usize = 2048;
 
 /// Formats the agent's messages and tool calls as readable text. Other lines are returned unchanged.
@@ -63,7 +63,7 @@ impl ResultMessage {
         }
     }
 
-    /// The agent's cost, turns, usage and session.
+    /// Returns the agent's cost, number of turns, usage and session id.
     pub(super) fn metadata(&self) -> Map<String, Value> {
         let field = |(theirs, ours): (&str, &str)| {
             let value = self.0.get(theirs).filter(|value| !value.is_null())?;

@@ -34,7 +34,7 @@ fn script_printing(lines: &[Value]) -> String {
 }
 
 /// Installs a script as an executable file, using a child shell to write it. If this process wrote the file,
-/// programs spawned by other tests could inherit the open descriptor. The script could then not be executed.
+/// programs spawned by other tests could inherit the open descriptor. Executing the script would then fail.
 fn install(program: &Path, script: &str) {
     let write = "printf '%s' \"$1\" > \"$0\" && chmod +x \"$0\"";
     let status = Command::new("sh").args(["-c", write]).arg(program).arg(script).status();

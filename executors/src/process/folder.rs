@@ -1,5 +1,5 @@
 //! Each attempt gets a temporary folder, which is locked while in use and removed afterwards. A killed worker
-//! leaves unlocked folders behind. The next worker on the machine removes them.
+//! leaves unlocked folders behind. The next worker on the machine removes those folders.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -10,10 +10,10 @@ use orc_client::TaskError;
 use tempfile::TempDir;
 
 /// The prefix of folder names. Workers of the first release do not lock their folders, so this prefix must
-/// differ from theirs.
+/// differ from the prefix that they use.
 const PREFIX: &str = "orc-attempt-";
-/// Folders younger than this are never removed as abandoned, because their worker may not have locked them
-/// yet.
+/// The minimum age at which a folder can be removed as abandoned. A newer folder may belong to a worker that
+/// has not locked it yet.
 const ABANDONED_AGE_MIN: Duration = Duration::from_secs(60);
 
 pub(crate) struct Folder {
@@ -29,7 +29,7 @@ impl Folder {
         let dir = tempfile::Builder::new().prefix(PREFIX).tempdir().map_err(|error| {
             TaskError::new("NO_FOLDER", format!("no temporary folder could be made: {error}"))
         })?;
-        // On file systems without locks, no folder is ever recognized as abandoned.
+        // Abandoned folders can be detected only on file systems that support locks.
         let lock = File::open(dir.path()).ok().filter(|folder| folder.try_lock().is_ok());
         Ok(Self { dir, _lock: lock })
     }
@@ -39,7 +39,7 @@ impl Folder {
     }
 }
 
-/// Removes the folders of killed workers, once per process and in the background.
+/// Removes the folders left behind by killed workers. The cleanup runs in the background, once per process.
 pub(crate) fn remove_abandoned() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -56,8 +56,8 @@ fn remove_abandoned_in(parent: &Path, age_min: Duration) {
     }
 }
 
-/// Removes a folder that is not locked and has not changed for the given time. The folder is locked during
-/// the removal.
+/// Removes a folder if it is unlocked and has been unchanged for the given duration. The folder is locked
+/// during the removal.
 pub(crate) fn remove_unused(path: &Path, unchanged: Duration) {
     let of = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_dir);
     let age = of.and_then(|of| of.modified().ok()?.elapsed().ok());

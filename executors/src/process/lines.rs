@@ -39,7 +39,7 @@ impl Lines {
         }
     }
 
-    /// Logs the lines that `chunk` completes. Waits while the log buffer is full.
+    /// Appends `chunk` and logs every complete line. Waits while the log buffer is full.
     pub(super) async fn push(&mut self, chunk: &[u8]) {
         for (index, piece) in chunk.split(|&byte| byte == b'\n').enumerate() {
             if index > 0 {

@@ -1,5 +1,5 @@
-//! Runs the program of an attempt, logs its output and keeps the last part of that output. No process that
-//! the program started outlives the attempt, even if the future is dropped.
+//! Runs the program of an attempt, logs its output and keeps the last part of that output. All processes
+//! started by the program are killed when the attempt ends, even if the future is dropped.
 
 mod folder;
 mod lines;

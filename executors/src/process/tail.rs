@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use super::lines::Lines;
 
 const CHUNK_BYTES: usize = 16 * 1024;
-/// The maximum number of switches between reading and logging after the program has exited. This is enough to
-/// empty the pipe.
+/// How many times the reader may switch between reading and logging after the program has exited. This number
+/// is enough to empty the pipe.
 const SWITCHES_MAX: u32 = 256;
 
 /// After truncation, a partial first line is dropped if it is shorter than this.
@@ -38,9 +38,9 @@ impl Tail {
         self.truncated || self.bytes.len() > count
     }
 
-    /// Returns at most the last `count` bytes as text. After truncation, the partial first line is dropped
-    /// unless it is long. That line could start in the middle of a secret, and a partial secret cannot be
-    /// masked.
+    /// Returns up to `count` bytes from the end of the stream, as text. After truncation, the partial first
+    /// line is dropped unless it is long. That line could start in the middle of a secret, and a partial
+    /// secret cannot be masked.
     pub(crate) fn last(&self, count: usize) -> String {
         let skipped = self.bytes.len().saturating_sub(count);
         let bytes: Vec<u8> = self.bytes.iter().skip(skipped).copied().collect();
@@ -98,7 +98,8 @@ impl Reader {
     }
 
     /// Waits for the end of the stream and returns its tail. The wait continues while lines are being logged.
-    /// It stops if no data arrives for `grace`, because an untracked process may be keeping the stream open.
+    /// The method gives up if no data arrives for `grace`, because an untracked process may be keeping the
+    /// stream open.
     pub(super) async fn finish(mut self, grace: Duration) -> Tail {
         let begun = self.switches.load(Ordering::Relaxed);
         let mut before = begun;

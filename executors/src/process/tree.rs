@@ -2,7 +2,7 @@
 //!
 //! A process is recognized by its process group, by a marker in its initial environment, or by its parent.
 //! The marker catches processes that left the group with `setsid` or a double fork. A process that escapes
-//! all three checks cannot be found without privileges.
+//! all three checks can be found only with elevated privileges.
 
 use std::collections::HashSet;
 use std::fs;
@@ -63,8 +63,8 @@ impl Tree {
     }
 
     fn signal(&self, members: &HashSet<Pid>, signal: Signal) {
-        // Signal the group first, which includes processes forked since the search. Errors mean that a
-        // process has already exited.
+        // Send the signal to the group first, to reach processes that were forked after the search. Errors
+        // mean that a process has already exited.
         kill_process_group(self.group, signal).ok();
         for &member in members {
             kill_process(member, signal).ok();

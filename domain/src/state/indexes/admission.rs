@@ -31,7 +31,8 @@ pub(crate) struct Candidate {
 enum Phase {
     /// The run has not started and is queued at this position.
     Queued(Place),
-    /// The run released its slot and is queued for a new one. It still counts towards its concurrency group.
+    /// The run released its slot and is queued for a new one. The run still counts towards its concurrency
+    /// group.
     Woken(Place),
     /// The run holds a slot.
     Executing,
@@ -67,8 +68,8 @@ struct Group {
     /// The runs that have started, including suspended runs.
     active: BTreeSet<RunId>,
     /// The queued runs with their group limits: top-level runs at index 0, child runs at index 1. A single
-    /// queue could deadlock, because a top-level run may need the run slot of a parent whose child is queued
-    /// behind it.
+    /// queue could deadlock. A top-level run at the front could be waiting for a parent's run slot, while
+    /// that parent waits for a child further back.
     waiting: [BTreeMap<(Place, RunId), u32>; 2],
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct RunEntries {
     pub approvals: Vec<(RunId, StepIx)>,
     pub event_waits: Vec<(RunId, StepIx)>,
     pub idle: IdleEntry,
-    /// The workflow name and `dedupe` key, as long as this run suppresses duplicates.
+    /// The workflow name and `dedupe` key. Set only while this run suppresses duplicates.
     pub dedupe: Option<(Text, Text)>,
 }
 

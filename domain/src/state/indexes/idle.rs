@@ -1,4 +1,4 @@
-//! Tracks idle runs. A run is idle if it only waits for approvals, events, signals, timers or idle child
+//! Tracks idle runs. A run is idle if it is only waiting for approvals, events, signals, timers or idle child
 //! runs. The index is empty under [`Rules::V0`].
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,8 @@ pub(crate) struct IdleEntry {
     run: RunId,
     /// True if the run is only waiting, either for external input or for child runs.
     is_idle: bool,
-    /// The parent of this run, if this run is busy and so prevents the parent from being suspended.
+    /// The parent of this run. Set only while this run is busy, which prevents the parent from being
+    /// suspended.
     busy_parent: Option<RunId>,
 }
 

@@ -20,10 +20,10 @@ pub(crate) struct Messages {
 struct Queue {
     waiting: BTreeSet<u64>,
     in_flight: BTreeSet<u64>,
-    /// The messages that are waiting for a redelivery delay. They also block the messages behind them.
+    /// The messages that are waiting for a redelivery delay to expire. They also block all later messages.
     delayed: BTreeSet<u64>,
-    /// The messages that have failed before. While such a message is in flight, no later message is
-    /// delivered, so a repeated failure affects only that message.
+    /// The messages that have failed before. While such a message is in flight, all later messages are held
+    /// back, so a repeated failure affects only that message.
     suspect: BTreeSet<u64>,
 }
 

@@ -49,7 +49,7 @@ pub(crate) enum Due {
     Message(MessagePlace),
 }
 
-/// Position in a queue: the lowest is first. Each level of priority adds a head start.
+/// A position in a queue. Lower values come first. Each priority level adds a head start.
 pub(crate) type Place = u64;
 
 /// Tasks with the same action, labels and priority are in the same queue.
@@ -82,7 +82,7 @@ pub(crate) struct Indexes {
     pub(crate) outputs: Outputs,
     pub(crate) messages: Messages,
     keys_present: usize,
-    /// Deleted state keys by the log index of their deletion.
+    /// The deleted state keys, sorted by the log index of their deletion.
     keys_deleted: BTreeSet<(u64, StateKey)>,
 }
 
@@ -117,7 +117,7 @@ pub struct Counts {
 
 fn place(ready_at: Timestamp, priority: Priority, head_start: Duration) -> Place {
     let start = u64::try_from(head_start.as_millis()).unwrap_or(u64::MAX);
-    // Lower priorities are moved back instead of moving higher ones forward, so that no position is negative.
+    // Move lower priorities back, because moving higher priorities forward could make a position negative.
     ready_at.0.saturating_add(start.saturating_mul(u64::from(5 - priority.level())))
 }
 
@@ -181,7 +181,7 @@ impl Indexes {
         self.definition_users.len()
     }
 
-    /// Replaces the index entries of a run if they differ. Most changes to a run leave them the same.
+    /// Replaces the index entries of a run if they differ. Most changes to a run do not affect its entries.
     pub(crate) fn move_run(&mut self, before: &RunEntries, after: RunEntries) {
         if *before != after {
             self.leave_run(before);
@@ -350,8 +350,8 @@ impl Indexes {
         self.keys_present
     }
 
-    /// Returns the oldest deleted key if there are more than `max`. Keys that were deleted at log index `rev`
-    /// are exempt.
+    /// Returns the oldest deleted key if the number of deleted keys exceeds `max`. Keys that were deleted at
+    /// log index `rev` are exempt.
     pub(crate) fn key_to_evict(&self, max: u32, rev: u64) -> Option<&StateKey> {
         let too_many = self.keys_deleted.len() > max as usize;
         self.keys_deleted.first().filter(|(ended, _)| too_many && *ended < rev).map(|(_, key)| key)
@@ -405,7 +405,7 @@ impl Indexes {
         })
     }
 
-    /// When the first task of each queue became ready, by action.
+    /// Returns, for each queue, the action and the time at which the first task became ready.
     pub(crate) fn waiting_since(&self) -> impl Iterator<Item = (&ActionName, Timestamp)> {
         self.queues.iter().filter_map(|((action, ..), queue)| Some((action, queue.first()?.0)))
     }
@@ -425,7 +425,7 @@ impl Indexes {
         self.admission.executing().iter().copied()
     }
 
-    /// The started and the waiting runs of a concurrency group.
+    /// Returns the started runs and the queued runs of a concurrency group.
     pub(crate) fn group(&self, workflow: &Text, name: &Text) -> (Vec<RunId>, Vec<RunId>) {
         self.admission.group(workflow, name)
     }
@@ -440,7 +440,7 @@ impl Indexes {
         self.children.get(run).into_iter().flatten().copied()
     }
 
-    /// Steps that wait for an approval, beginning at `from`.
+    /// Iterates over the steps that are waiting for an approval. Iteration begins at `from`.
     pub(crate) fn approvals(&self, from: (RunId, StepIx)) -> impl Iterator<Item = (RunId, StepIx)> + '_ {
         self.approvals.range(from..).copied()
     }

@@ -23,7 +23,7 @@ mod p14_never_early;
 mod p15_nothing_starts_after_a_stop;
 mod p16_decided_once;
 
-/// The number of runs that each property is checked with.
+/// The number of runs used to check each property.
 const RUNS: usize = 10_000;
 /// The number of runs in one history.
 const RUNS_OF_ONE: usize = 40;
@@ -167,7 +167,7 @@ pub(super) fn holds<P: Property>() {
     }
 }
 
-/// Checks that the property fails within a few histories if a rule is broken, and returns the violation.
+/// Injects a bug and checks that the property detects it within a few histories. Returns the violation.
 pub(super) fn breaks<P: Property>(plant: Plant) -> String {
     for seed in 0..20 {
         // The injected bug may also trigger an assertion in the state machine. Such a panic does not count as

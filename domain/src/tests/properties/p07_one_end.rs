@@ -1,4 +1,4 @@
-//! P7: every run reaches exactly one terminal status, and nothing happens to it afterwards.
+//! P7: every run reaches exactly one terminal status, and nothing happens to the run afterwards.
 
 use alloc::collections::BTreeSet;
 

@@ -9,9 +9,9 @@ use crate::tests::properties::*;
 #[derive(Default)]
 struct NeedsFirst {
     definitions: BTreeMap<RunId, (Arc<Definition>, BlockIx)>,
-    /// Steps that do not block those after them.
+    /// Steps that allow their dependants to start.
     passed: BTreeSet<(RunId, StepIx)>,
-    /// Steps that a condition blocked.
+    /// Steps that were blocked by a condition.
     gated: BTreeSet<(RunId, StepIx)>,
     /// Steps that are the target of a false condition's `goto`.
     gone_to: BTreeSet<(RunId, StepIx)>,

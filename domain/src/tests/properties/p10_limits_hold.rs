@@ -1,5 +1,5 @@
-//! P10: no concurrency limit is exceeded after any event. This covers executing runs, running attempts,
-//! worker slots, concurrency groups and `foreach` items.
+//! P10: all concurrency limits hold after every event. This covers executing runs, running attempts, worker
+//! slots, concurrency groups and `foreach` items.
 //!
 //! Since `Rules::V1`, suspended and paused runs hold no run slot. If such a run is stopped, its cleanup may
 //! exceed the limit, but no other run starts while the limit is exceeded.

@@ -1,5 +1,5 @@
-//! P12: a task never has more attempts than its retry policy allows. If the policy retries neither failed nor
-//! lost attempts, the task runs at most once.
+//! P12: a task never has more attempts than its retry policy allows. If the policy disables retries for both
+//! failed and lost attempts, the task runs at most once.
 
 use alloc::collections::BTreeMap;
 

@@ -55,7 +55,7 @@ impl NeverEarly {
                 }
             }
             Event::TaskRequeued { task } => not_before("a pause was over", self.pauses.remove(task), at)?,
-            // The clock of the time limit stops while the run waits or is paused.
+            // The timeout clock stops while the run is suspended or paused.
             Event::RunStarted { run } | Event::RunResumed { run } | Event::RunContinued { run } => {
                 if let Some(deadline) = state.runs.latest(run).and_then(Run::running_deadline) {
                     self.deadlines.insert(*run, deadline);

@@ -14,7 +14,8 @@ struct NothingStarts {
 }
 
 impl NothingStarts {
-    /// Returns the reason why the run may not start attempts, which can be its own status or an ancestor's.
+    /// Returns the reason why the run may not start attempts. The reason is the status of either the run or
+    /// an ancestor.
     fn held(&self, run: RunId) -> Option<String> {
         let mut at = run;
         loop {
@@ -26,8 +27,8 @@ impl NothingStarts {
             }
             match self.parents.get(&at) {
                 Some((parent, handler)) => {
-                    // A handler runs because its parent was stopped. Only a pause of the parent holds it
-                    // back.
+                    // A handler runs because its parent was stopped, so the handler is blocked only if the
+                    // parent is paused.
                     if *handler {
                         return self.paused.contains(parent).then(|| format!("{parent} is paused"));
                     }
