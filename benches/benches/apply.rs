@@ -1,5 +1,6 @@
-//! Benchmarks of `domain::apply` by command, with 100, 10,000 and 100,000 live runs. With a thousand times
-//! more runs, a command may take at most 50 % longer. Each benchmark cleans up outside of the measured time.
+//! Benchmarks of `domain::apply` for each kind of command, with 100, 10,000 and 100,000 live runs. A command
+//! may take at most 50 % longer with 100,000 runs than with 100. Each benchmark cleans up outside of the
+//! measured time.
 //!
 //! In the group `at_rest`, the live runs are inactive. In `backlog`, all runs are queued for the same few
 //! slots, and each command touches the least recently changed row. The group `grows` has commands whose cost
@@ -35,11 +36,11 @@ use crate::{
 const LIVE: [usize; 3] = [100, 10_000, 100_000];
 /// The number of commands in one log entry.
 const RECORD: u64 = 64;
-/// The measurement time is short, because unmeasured setup and cleanup add to it.
+/// The measurement time is kept short, because setup and cleanup take additional time.
 const MEASURED: Duration = Duration::from_millis(400);
 
-/// Applies this many commands of one kind, reverts their effects, and returns the time that the commands
-/// took.
+/// Applies the given number of commands of one kind, and then reverts their effects. Returns the time spent
+/// on applying the commands.
 type Kind = fn(&mut Cluster, usize) -> Duration;
 
 const AT_REST: [(&str, Kind); 11] = [
@@ -69,8 +70,9 @@ fn main() {
 fn kinds(criterion: &mut Criterion, name: &str, populate: fn(usize) -> Cluster, kinds: &[(&str, Kind)]) {
     let mut group = criterion.benchmark_group(name);
     group.warm_up_time(MEASURED / 4).measurement_time(MEASURED);
-    // Clusters are created lazily, because the command line may select only some benchmarks. All sizes of one
-    // command run back to back, because the speed of a shared machine changes within minutes.
+    // Clusters are created lazily, because the command line may select only some benchmarks. Each command is
+    // measured at all cluster sizes back to back, because the speed of a shared machine changes within
+    // minutes.
     let mut clusters = LIVE.map(|live| (live, None));
     for (kind, run) in kinds {
         for (live, cluster) in &mut clusters {
@@ -168,7 +170,8 @@ fn advance(cluster: &mut Cluster, count: usize) -> Duration {
     cluster.record(vec![Command::AdvanceTime; count])
 }
 
-/// Creates runs with one timer each, a millisecond apart. Each measured command ends one of them.
+/// Creates runs that each wait for one timer. The timers are a millisecond apart, and each measured command
+/// fires one timer.
 fn advance_to_timers(cluster: &mut Cluster, count: usize) -> Duration {
     let delay = Duration::from_millis(RECORD);
     let definition = in_a_row(9, vec![StepKind::Delay { duration: delay }]);

@@ -1,5 +1,5 @@
-//! Benchmarks of encoding and decoding: proposals, append requests of 64 entries with their frames, and the
-//! stored form of a run and a task with envelope and checksum. Everything stays in memory.
+//! Benchmarks of in-memory encoding and decoding. They cover proposals, framed append requests of 64 entries,
+//! and the stored form of a run and a task, including the envelope and checksum.
 
 #[path = "shared/proposals.rs"]
 mod proposals;
@@ -115,7 +115,7 @@ fn stored<T: Stored>(criterion: &mut Criterion, name: &str, row: &T) {
     });
 }
 
-/// A run of three steps whose first step is being executed, and the task of that step.
+/// Returns a three-step run that is executing its first step, together with that step's task.
 fn rows() -> (Run, Task) {
     let mut state = State::default();
     let definition = three_tasks(1, "echo");

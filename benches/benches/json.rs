@@ -1,5 +1,6 @@
-//! Benchmarks of JSON with the API's types. They cover parsing request bodies, and writing and parsing
-//! answers. The gateway's other work (checking depth, compiling definitions, rendering rows) is not included.
+//! Benchmarks of JSON with the API's types. They parse request bodies, and they serialize and parse
+//! responses. The gateway's other work (checking depth, compiling definitions, rendering rows) is not
+//! included.
 
 #[path = "shared/quick.rs"]
 mod quick;

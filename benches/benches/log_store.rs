@@ -1,6 +1,6 @@
-//! Benchmarks of the log on disk. One appends and syncs a single entry at a time, like a leader with one
-//! entry in flight. Another reads 256 entries, as replication and startup do. Sync times depend on the disk,
-//! so compare only results from the same machine.
+//! Benchmarks of the log on disk. One benchmark appends and syncs a single entry at a time, like a leader
+//! with one entry in flight. Another reads 256 entries, as replication and startup do. Sync times depend on
+//! the disk, so compare only results from the same machine.
 
 #[path = "shared/proposals.rs"]
 mod proposals;

@@ -1,7 +1,7 @@
-//! Benchmarks of the row store through its public interface. They measure flushing 1,000 changed rows, but
-//! not changing them. A flush takes the rows from the apply thread, encodes them with their events, writes
-//! one unsynced batch, and evicts ended rows from memory. Further benchmarks read one row and a page of 50
-//! rows, from memory and from disk.
+//! Benchmarks of the row store through its public interface. They measure the time to flush 1,000 changed
+//! rows, excluding the time to make the changes. A flush takes the rows from the apply thread, encodes them
+//! with their events, writes one unsynced batch, and evicts ended rows from memory. Further benchmarks read
+//! one row and a page of 50 rows, from memory and from disk.
 
 #[path = "shared/quick.rs"]
 mod quick;
@@ -79,7 +79,7 @@ fn id(number: u64) -> Uuid {
     Uuid::from_u64_pair(number, number.wrapping_mul(0x9E37_79B9_7F4A_7C15))
 }
 
-/// Runs with three steps that wait for a long timer, without tasks.
+/// Returns commands that create three-step runs. Each run waits for a long timer and has no tasks.
 fn live_runs() -> Vec<Command> {
     let definition = in_a_row(1, vec![StepKind::Delay { duration: LONG }; 3]);
     (0..ROWS).map(|number| create_run(id(number), &definition)).collect()

@@ -2,9 +2,9 @@
 //! P16). The dependencies and attempt limits of steps are checked only if a [`Plans`] file lists them. A
 //! completion event carries no token, so it is attributed to the running attempt.
 //!
-//! Events lack the data to check waiting times (P8), although work that never ends is reported. They also
-//! lack the data to check the priority and aging of queued tasks (P13), the result of a condition (P16), and
-//! delays or timeouts that appear only in the workflow definition.
+//! Some properties cannot be checked, because events lack the data. These are waiting times (P8), the
+//! priority and aging of queued tasks (P13), the result of a condition (P16), and delays or timeouts that
+//! appear only in the workflow definition. Work that never ends is still reported.
 
 mod attempts;
 pub(crate) mod fields;
@@ -55,7 +55,7 @@ pub struct StepPlan {
 #[derive(Debug, Default)]
 pub struct Expected {
     pub plans: Plans,
-    /// All runs and tasks had enough time to end.
+    /// Whether all runs and tasks had enough time to end.
     pub everything_ended: bool,
 }
 

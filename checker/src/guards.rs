@@ -32,7 +32,8 @@ pub struct Injection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OperationsMin {
-    /// The minimum before the first fault. Without faults, it applies to the whole recording.
+    /// The minimum before the first fault. If there are no faults, this minimum applies to the whole
+    /// recording.
     pub before: u64,
     /// The minimum between the start of the first fault and the end of the last fault.
     pub during: u64,

@@ -1,6 +1,5 @@
 //! The history of client operations, with one line for each call and one for its outcome. Times are
-//! nanoseconds on a monotonic clock that all processes share. No two operations may write the same value to
-//! the same key.
+//! nanoseconds on a monotonic clock that all processes share. Every write to a key must use a distinct value.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -45,7 +44,7 @@ pub enum Call {
     /// Reports the result of an attempt.
     Report {
         task: String,
-        /// The token in the call, which may be wrong on purpose.
+        /// The token sent with the call. A test may deliberately send a wrong token.
         token: u64,
         /// The output or the error message. It also serves as the idempotency key, so repeated calls take
         /// effect only once.
@@ -79,7 +78,7 @@ impl Call {
         }
     }
 
-    /// The key that identifies repetitions of this call. Together they take effect only once.
+    /// The key that identifies repetitions of this call. Calls that share this key take effect only once.
     pub fn deduplication_key(&self) -> Option<&str> {
         match self {
             Call::Start { idempotency_key, .. } => Some(idempotency_key),
@@ -129,7 +128,7 @@ pub enum Outcome {
         #[serde(default)]
         conflict: bool,
     },
-    /// The operation may or may not have taken effect, or may still do so.
+    /// The operation may have taken effect, may take effect later, or may never take effect.
     Unknown,
 }
 
@@ -138,7 +137,7 @@ pub enum Outcome {
 pub struct Op {
     /// The client process.
     pub process: String,
-    /// Increases with each call of the process.
+    /// A sequence number that increases with each call that the process makes.
     pub number: u64,
     /// The node that received the call.
     pub node: String,
@@ -197,7 +196,8 @@ struct Line {
     outcome: Option<Outcome>,
 }
 
-/// Writes a history. Each line takes a single write, so killing the recorder can damage only the last line.
+/// Writes a history. Each line is written in a single call, so killing the recorder can damage only the last
+/// line.
 pub struct Recorder<W> {
     sink: Mutex<W>,
 }
@@ -208,7 +208,7 @@ impl<W: Write> Recorder<W> {
         Recorder { sink: Mutex::new(sink) }
     }
 
-    /// Records that an operation is about to be called at the time `at`, in nanoseconds of the caller's
+    /// Records that an operation is about to be called. `at` is the time in nanoseconds on the caller's
     /// clock.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! A black-box linearizability check for each state key. It searches for an order of the operations that
 //! respects real time and explains every answer. The check uses neither the log nor revs. It implements the
-//! algorithm of Wing and Gong with Lowe's cache. A write with an unknown outcome may take effect at any later
-//! time.
+//! algorithm of Wing and Gong, extended with Lowe's cache. A write with an unknown outcome may take effect at
+//! any later time.
 
 mod register;
 mod search;
@@ -30,8 +30,8 @@ impl Default for Limits {
     }
 }
 
-/// Checks each key separately. `skipped` must exclude the keys that had changes besides the recorded
-/// operations.
+/// Checks each key separately. `skipped` must return true for every key that was changed by anything other
+/// than the recorded operations.
 pub fn check(history: &History, skipped: &dyn Fn(&str) -> bool, limits: Limits, findings: &mut Findings) {
     let mut of_key: BTreeMap<&str, Vec<&Op>> = BTreeMap::new();
     for op in &history.ops {
@@ -81,7 +81,7 @@ fn intervals<'a>(ops: &[&'a Op]) -> (Vec<&'a Op>, Vec<Interval>) {
 
 /// Sets the order in which the search tries operations. Similar writes are interchangeable if their outcomes
 /// are unknown and no read returned their values. If only some of these writes took effect, the search can
-/// assume that the earliest did.
+/// assume that they were the earliest ones.
 fn rank(intervals: &mut [Interval]) {
     let seen: HashSet<u32> = intervals.iter().filter_map(|one| one.action.read_value()).collect();
     let mut last: HashMap<Action, usize> = HashMap::new();

@@ -38,7 +38,7 @@ pub enum TornLine {
     Refused,
 }
 
-/// The file name as reports show it.
+/// The file name that appears in reports.
 pub fn name_of(path: &Path) -> Arc<str> {
     path.file_name().map_or_else(|| "?".into(), |name| name.to_string_lossy().into())
 }
@@ -81,7 +81,7 @@ pub fn read_whole<T: DeserializeOwned>(path: &Path) -> Result<T> {
     serde_json::from_slice(&text).with_context(|| name_of(path).to_string())
 }
 
-/// A line that a report quotes. Long lines are truncated.
+/// A line quoted in a report. Long lines are truncated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Quote {
     /// The file and line, such as `history-1.jsonl:17`.

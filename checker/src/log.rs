@@ -88,7 +88,7 @@ pub fn check_time(at: &str) -> Result<()> {
     Ok(())
 }
 
-/// The longest log of all nodes.
+/// The longest log that any node exported.
 #[derive(Debug, Default)]
 pub struct Log {
     /// The events, sorted by sequence number.
@@ -169,7 +169,7 @@ impl Log {
         self.events.partition_point(|event| event.seq <= seq)
     }
 
-    /// The line of an event for a report.
+    /// Quotes the event's line for use in a report.
     pub fn quote(&self, index: usize) -> Quote {
         Quote::new(&self.files[index], &self.events[index])
     }
@@ -206,7 +206,7 @@ fn sequence_violations(earlier: &Event, event: &Event) -> Vec<(Rule, String)> {
 /// The hash of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateHash {
-    /// The log index that the state stands for.
+    /// The log index that the state corresponds to.
     pub rev: u64,
     /// The hash, treated as an opaque string.
     pub hash: String,

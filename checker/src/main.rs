@@ -19,9 +19,9 @@ struct Cli {
 enum Command {
     /// Check a recorded folder
     ///
-    /// It reads history*.jsonl, events-<node>.jsonl, watch-*.jsonl, receipts*.jsonl, injections.jsonl,
-    /// hashes*.json, guards.json and plans.json.
-    /// Exit code 0: valid, 1: a promise was broken, 2: the input cannot be read, 3: void or undecided.
+    /// This command reads history*.jsonl, events-<node>.jsonl, watch-*.jsonl, receipts*.jsonl,
+    /// injections.jsonl, hashes*.json, guards.json and plans.json. Exit code 0: valid, 1: a promise was
+    /// broken, 2: the input cannot be read, 3: void or undecided.
     Replay {
         /// The folder with the recording
         dir: PathBuf,

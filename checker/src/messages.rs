@@ -15,7 +15,7 @@ use crate::{
     verdict::{Findings, Harm, Rule},
 };
 
-/// An acknowledged message is missing in the log, or has another rev.
+/// An acknowledged message is missing from the log, or appears at a different rev.
 pub const LOST_MESSAGE: Rule = Rule::new(1, "lost message").harms(Harm::Lost);
 /// A rejected message is in a queue.
 pub const REJECTED_MESSAGE: Rule = Rule::new(3, "rejected message appears");
@@ -49,7 +49,7 @@ struct Message {
     dead_lettered: bool,
 }
 
-/// Checks every message whose payload is a text.
+/// Checks every message whose payload is a string.
 ///
 /// # Errors
 /// Fails if the data of an event cannot be parsed.

@@ -46,14 +46,14 @@ pub struct Receipt {
 }
 
 impl Receipt {
-    /// The line for a report.
+    /// Quotes the receipt's line for use in a report.
     pub fn quote(&self) -> Quote {
         let Receipt { component, at, got, place } = self.clone();
         Quote::new(&place, &Line { component, at, got })
     }
 }
 
-/// Writes receipts. Each line takes a single write.
+/// Writes receipts. Each line is written in a single call.
 pub struct Recorder<W> {
     sink: Mutex<W>,
 }

@@ -1,7 +1,7 @@
-//! Checks the results that components reported against the log (P11). An acknowledged result must be in the
-//! log exactly once, at the rev of the answer. A result for an attempt that has ended must be rejected. Every
-//! attempt that a component received must be in the log. Each result has a unique output or error message,
-//! called its mark.
+//! Compares the log with the results that components reported (P11). An acknowledged result must be in the
+//! log exactly once, at the rev given in the answer. A result for an attempt that has ended must be rejected.
+//! Every attempt that a component received must be in the log. Each result has a unique output or error
+//! message, called its mark.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -18,7 +18,7 @@ use crate::{
     verdict::{Findings, Harm, Rule},
 };
 
-/// An acknowledged result is missing in the log, or has another rev.
+/// An acknowledged result is missing from the log, or appears at a different rev.
 pub const LOST_RESULT: Rule = Rule::new(1, "lost result").harms(Harm::Lost);
 /// A rejected result is in the log.
 pub const REJECTED_RESULT: Rule = Rule::new(3, "rejected result appears");
@@ -70,7 +70,7 @@ struct Attempt {
 struct Effect {
     index: usize,
     task: String,
-    /// The token of the attempt that the event ended.
+    /// The token of the attempt that ended with this event.
     token: Option<u64>,
 }
 

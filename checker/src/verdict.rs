@@ -1,5 +1,5 @@
-//! Collects the results of all checks in one report. Each violation names the broken promise and quotes the
-//! lines that prove it.
+//! Collects the results of all checks in one report. Each violation identifies the broken promise and quotes
+//! the lines that prove it.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -13,7 +13,7 @@ const EXAMPLES_MAX: usize = 10;
 /// The effect of a violation on users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
-    /// Something acknowledged was lost.
+    /// An acknowledged effect was lost.
     Lost,
     /// Something happened more often than it should.
     Duplicated,
@@ -28,7 +28,7 @@ pub enum Harm {
 pub struct Rule {
     /// The number of the promise, such as 1 for P1.
     pub promise: u8,
-    /// The violation in a few words.
+    /// A short description of the violation.
     pub name: &'static str,
     pub harm: Harm,
 }
@@ -86,7 +86,7 @@ pub struct Counts {
     pub stale: u64,
     /// Acknowledged results of attempts.
     pub results: u64,
-    /// Results of attempts for which another result had already been reported.
+    /// Results that were reported for an attempt that already had a reported result.
     pub repeated: u64,
     /// Results reported for attempts that had certainly ended or never existed.
     pub stale_offered: u64,
@@ -101,7 +101,8 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Writes a line about results and one about messages, if there were any.
+    /// Writes one summary line for results and one for messages. A line is omitted if there is nothing to
+    /// report.
     fn write_work(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Counts { results, repeated, stale_offered, stale_refused, stale_accepted, .. } = self;
         if results + repeated + stale_offered > 0 {
@@ -195,7 +196,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// The exit code of the program. 2 is reserved for input that cannot be read.
+    /// The exit code of the program. Exit code 2 is reserved for input that cannot be read.
     pub fn exit_code(self) -> u8 {
         match self {
             Verdict::Valid => 0,

@@ -22,9 +22,9 @@ pub const GAP: Rule = Rule::new(17, "gap in an event stream").harms(Harm::Lost);
 /// An event was delivered twice, either on one connection or after the client had resumed past it.
 pub const TWICE: Rule = Rule::new(17, "delivered twice").harms(Harm::Duplicated);
 pub const REORDERED: Rule = Rule::new(17, "delivered out of order");
-/// An event was delivered that was never committed.
+/// The stream delivered an event that was never committed.
 pub const NOT_IN_THE_LOG: Rule = Rule::new(17, "delivered but not in the log");
-/// An event was delivered with other content than in the log.
+/// A delivered event differs from its copy in the log.
 pub const DIFFERS_FROM_LOG: Rule = Rule::new(17, "delivered with other content than in the log");
 pub const NOT_ASKED_FOR: Rule = Rule::new(17, "delivered but not asked for");
 /// The stream was followed to the end, but events are missing.
@@ -44,14 +44,15 @@ pub enum Line {
     Reset(u64),
 }
 
-/// The request that opened a stream. Without `since` and `rev`, the stream begins with the next event.
+/// The request that opened a stream. If neither `since` nor `rev` is set, the stream begins with the next
+/// event.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Open {
     pub node: String,
-    /// Only events after this number.
+    /// Selects the events after this sequence number.
     pub since: Option<u64>,
-    /// Only events after this rev, which may be in the future.
+    /// Selects the events after this revision. The cluster need not have reached the revision yet.
     pub rev: Option<u64>,
     /// Event types or patterns. An empty list selects all types.
     pub types: Vec<String>,
@@ -120,7 +121,8 @@ pub fn check(path: &Path, log: &Log, to_the_end: bool, findings: &mut Findings) 
 struct Stream<'a> {
     log: &'a Log,
     open: Open,
-    /// The number up to which all requested events were delivered, or `None` if the start is not known yet.
+    /// The stream has delivered all requested events up to this sequence number. The value is `None` while
+    /// the starting position is unknown.
     after: Option<u64>,
 }
 
@@ -183,7 +185,7 @@ impl<'a> Stream<'a> {
         self.reach(first_seq - 1, first_seq, quoted, findings);
     }
 
-    /// Checks that no requested event is missing at the end.
+    /// Checks that the stream delivered every requested event before it ended.
     fn end(&self, findings: &mut Findings) {
         let from = self.log.count_up_to(self.after.unwrap_or(0));
         let mut left =

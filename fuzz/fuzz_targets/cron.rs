@@ -1,4 +1,4 @@
-//! Parses arbitrary text as a cron pattern, and computes the next times of valid ones.
+//! Parses arbitrary text as a cron pattern. If the pattern is valid, computes its next firing times.
 
 #![no_main]
 

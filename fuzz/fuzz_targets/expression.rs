@@ -1,4 +1,4 @@
-//! Parses arbitrary text as an expression, and evaluates valid ones over a small event.
+//! Parses arbitrary text as an expression. If the expression is valid, evaluates it against a small event.
 
 #![no_main]
 

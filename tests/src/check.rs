@@ -1,5 +1,5 @@
-//! Checks that must hold after every fault: accepted runs complete, each result counts once, and all nodes
-//! have the same state.
+//! Verifies the conditions that must hold after every fault: every accepted run completes, each result is
+//! counted once, and all nodes have the same state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,7 @@ use futures::{StreamExt, stream};
 use orc_client::{Client, RunStatus, wire};
 use tokio::time::{Instant, sleep};
 
-/// The number of log lines that show a panic with its backtrace.
+/// The number of log lines to show for a panic, including its backtrace.
 const PANIC_LINES: usize = 80;
 
 /// The log files in a folder.
@@ -45,7 +45,8 @@ pub fn keep_logs(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Waits until every accepted run has completed. Fails at the first run that ended otherwise.
+/// Waits until every accepted run has completed. Fails as soon as a run is found to have ended with a
+/// different status.
 pub async fn every_run_completed(client: &Client, ids: &[String], within: Duration) -> Result<()> {
     let check = |id: String| {
         let run = client.runs().handle(id.clone());
@@ -67,7 +68,8 @@ pub async fn every_run_completed(client: &Client, ids: &[String], within: Durati
     Ok(())
 }
 
-/// Checks in the events that each run has exactly one result for each of its `steps` steps.
+/// Uses the events to check that every run has exactly one result per step. `steps` is the number of steps in
+/// a run.
 pub async fn counted_once(client: &Client, ids: &[String], steps: usize) -> Result<usize> {
     let mut counts: BTreeMap<(String, String), u32> = BTreeMap::new();
     let mut since = 0;
@@ -94,8 +96,8 @@ pub async fn counted_once(client: &Client, ids: &[String], steps: usize) -> Resu
     Ok(counts.len())
 }
 
-/// Waits until each event of this type has started exactly one run of the workflow. Fails if any run has
-/// another trigger. Returns the number of events.
+/// Waits until each event of this type has started exactly one run of the workflow. Fails if any run has a
+/// different trigger. Returns the number of events.
 pub async fn started_once(client: &Client, kind: &str, workflow: &str, within: Duration) -> Result<usize> {
     let (deadline, mut events, mut since) = (Instant::now() + within, BTreeSet::new(), 0);
     loop {

@@ -13,14 +13,14 @@ use crate::{
 
 #[derive(Clone, Default)]
 pub struct Options {
-    /// Additional arguments of every `orc server`.
+    /// Additional arguments to pass to every `orc server` process.
     pub arguments: Vec<String>,
     /// If set, each node gets a simulated machine. The value holds two alternating file systems and the disk
     /// size in MiB. If unset, all nodes use the loopback interface.
     pub machines: Option<([FileSystem; 2], u64)>,
     /// The clocks that tests can set, separately for each node.
     pub clocks: clock::Clocks,
-    /// The number of additional machines without a node at the start.
+    /// The number of spare machines, which initially host no node.
     pub spares: u64,
     /// The program that the nodes run at first. The default is the current build.
     pub program: Option<PathBuf>,
@@ -35,7 +35,8 @@ struct Member {
     process: Option<Process>,
     /// The program that the node runs. The default is the current build.
     program: Option<PathBuf>,
-    /// Whether the node bootstraps the cluster instead of joining it when it has no data.
+    /// Whether the node bootstraps a new cluster when it starts without data. Otherwise, the node joins the
+    /// existing cluster.
     bootstraps: bool,
 }
 
@@ -65,11 +66,11 @@ pub struct Cluster {
 }
 
 const READY_WITHIN: Duration = Duration::from_secs(30);
-/// The ports on a simulated machine: for clients, and for other nodes.
+/// The two ports on a simulated machine: one for clients and one for other nodes.
 const PORTS: [u16; 2] = [7420, 7520];
 
 impl Cluster {
-    /// Starts the nodes 1 to `count` and waits until all of them are ready and vote.
+    /// Starts the nodes 1 to `count` and waits until every node is ready and has become a voter.
     pub async fn start(name: &str, count: u64, options: Options) -> Result<Self> {
         let mut cluster = Self::launch(name, count, options)?;
         for id in 1..=count {
@@ -128,7 +129,7 @@ impl Cluster {
         self.machines.as_ref().context("the nodes have no machines of their own")
     }
 
-    /// The command that runs a node's program, on the node's machine if it has one.
+    /// The command that runs a node's program. If the node has a simulated machine, the program runs there.
     fn command(&self, id: u64) -> Result<Command> {
         let member = self.members.iter().find(|member| member.id == id);
         let program = member.and_then(|member| member.program.clone()).map_or_else(binary, Ok)?;
@@ -152,7 +153,7 @@ impl Cluster {
         self.folder.path().join(format!("clock-{}", self.machine(id)))
     }
 
-    /// Sets a node's clocks `ahead` seconds ahead of the real ones.
+    /// Sets a node's clocks to the real time plus `ahead` seconds.
     pub fn set_clock(&mut self, id: u64, ahead: i64) -> Result<()> {
         ensure!(clock::uses_own_clock(self.process(id)?.pid())?, "node {id} has no clock of its own");
         clock::set(&self.clock(id), ahead)
@@ -187,7 +188,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Deletes the data of a node that does not run.
+    /// Deletes the data of a stopped node.
     pub fn wipe_node(&mut self, id: u64) -> Result<()> {
         self.member(id)?.bootstraps = false;
         Ok(std::fs::remove_dir_all(self.data(id))?)
@@ -207,7 +208,7 @@ impl Cluster {
         self.members.iter_mut().find(|member| member.id == id).with_context(|| format!("no node {id}"))
     }
 
-    /// Starts a node that does not run.
+    /// Starts a stopped node.
     pub fn start_node(&mut self, id: u64) -> Result<()> {
         self.start_node_with(id, &[])
     }
@@ -237,7 +238,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Removes a node from the cluster with the command line.
+    /// Removes a node from the cluster by using the CLI.
     pub async fn remove_node(&self, id: u64) -> Result<()> {
         let mut command = self.removal(id)?;
         let output = command.output().await?;
@@ -288,13 +289,13 @@ impl Cluster {
         self.member(id)?.process.as_mut().with_context(|| format!("node {id} does not run"))
     }
 
-    /// The address of a node for clients.
+    /// The address at which a node serves clients.
     pub fn url(&self, id: u64) -> String {
         let member = self.members.iter().find(|member| member.id == id);
         format!("http://{}", member.map_or("", |member| &member.http))
     }
 
-    /// The addresses of all nodes for clients.
+    /// The client-facing addresses of all nodes.
     pub fn urls(&self) -> Vec<String> {
         self.members.iter().map(|member| self.url(member.id)).collect()
     }
@@ -350,7 +351,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until the cluster has exactly `count` nodes and all of them vote.
+    /// Waits until the cluster has exactly `count` nodes and all of them are voters.
     pub async fn voters(&self, count: usize) -> Result<()> {
         let votes =
             |node: &wire::ClusterNode| matches!(node.role, wire::NodeRole::Leader | wire::NodeRole::Follower);

@@ -1,5 +1,5 @@
-//! A cluster under `orc dev`, which restarts dead nodes. The process ids and addresses of the nodes are read
-//! from its output.
+//! A cluster managed by `orc dev`, which restarts dead nodes. The process ids and addresses of the nodes are
+//! read from the output of `orc dev`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,7 +12,7 @@ use crate::{
     process::{Process, TempDir, free_ports, is_ready, send},
 };
 
-/// An `orc dev --nodes N` with separate workers.
+/// An `orc dev --nodes N` process, with workers that run as separate processes.
 pub struct DevCluster {
     supervisor: Process,
     workers: Vec<Process>,
@@ -22,7 +22,7 @@ pub struct DevCluster {
 
 impl DevCluster {
     /// Starts the cluster with data in a temporary folder, and waits until every node is ready. Dead nodes
-    /// are restarted only after 5 s, so that the others must elect a new leader.
+    /// are restarted only after 5 s, so that the surviving nodes must elect a new leader.
     pub async fn start(nodes: u64) -> Result<Self> {
         let folder = TempDir::new("dev")?;
         let port = free_ports(1)?[0].min(60_000);
@@ -62,7 +62,7 @@ impl DevCluster {
         Ok(cluster)
     }
 
-    /// The last printed process id and address of each node.
+    /// The process id and address that `orc dev` last printed for each node.
     fn nodes(&self) -> BTreeMap<u64, (u32, String)> {
         let mut nodes = BTreeMap::new();
         for line in self.supervisor.output().lines() {
@@ -81,7 +81,7 @@ impl DevCluster {
         nodes
     }
 
-    /// The addresses of all nodes for clients.
+    /// The client-facing addresses of all nodes.
     pub fn urls(&self) -> Vec<String> {
         self.urls.clone()
     }
@@ -101,8 +101,8 @@ impl DevCluster {
         Ok(())
     }
 
-    /// Waits until all nodes follow a leader, and kills the leader with SIGKILL. Returns its id and term, and
-    /// the time of the kill.
+    /// Waits until all nodes follow a leader, and kills the leader with SIGKILL. Returns the leader's id and
+    /// term, and the time of the kill.
     pub async fn kill_leader(&self, client: &Client) -> Result<((u64, u64), Instant)> {
         let deadline = Instant::now() + Duration::from_secs(30);
         loop {
@@ -123,7 +123,7 @@ impl DevCluster {
         }
     }
 
-    /// Stops everything with SIGTERM, as a user would, and waits for the end.
+    /// Stops everything with SIGTERM, as a user would, and waits for `orc dev` to exit.
     pub async fn stop(mut self) -> Result<()> {
         for worker in &mut self.workers {
             worker.signal("TERM")?;

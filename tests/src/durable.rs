@@ -1,5 +1,5 @@
-//! Generates a load of durable messages and checks that they all arrive in order. Several senders number
-//! their messages, and one component records the arrivals.
+//! Generates a load of durable messages and checks that they all arrive in order. Several clients send
+//! numbered messages, and one component records the arrivals.
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +18,7 @@ use tokio::{
 
 const COMPONENT: &str = "inbox";
 
-/// The received messages as sender and number, in the order of their arrival.
+/// The sender and number of each received message, in order of arrival.
 type Arrivals = Arc<Mutex<Vec<(u32, u32)>>>;
 
 /// The running senders and the component.
@@ -38,13 +38,13 @@ pub struct DurableReport {
     pub sent: u32,
     /// The number of redeliveries.
     pub doubled: usize,
-    /// The time from the first sent to the last received message.
+    /// The time from sending the first message to receiving the last one.
     pub lasted: Duration,
 }
 
 impl DurableLoad {
-    /// Starts the senders and the receiving component. Every sender sends `each` messages in sequence. The
-    /// component connects through the client `worker`.
+    /// Starts the senders and the receiving component. `each` is the number of messages that every sender
+    /// sends in sequence. The component connects through the client `worker`.
     pub async fn start(client: Client, worker: Client, senders: u32, each: u32) -> Result<Self> {
         client.components().register(COMPONENT, &Default::default()).await?;
         client.cluster().set_config(&json!({"components": {"maxQueueSize": senders * each}})).await?;
@@ -58,7 +58,7 @@ impl DurableLoad {
         let (stop, stopped) = oneshot::channel::<()>();
         let worker = tokio::spawn(async move {
             let ended = worker.run(async move {
-                // A dropped sender stops the worker too.
+                // Dropping the channel's sender also stops the worker.
                 let _ = stopped.await;
             });
             ended.await.expect("the worker ends well");
@@ -82,7 +82,7 @@ impl DurableLoad {
         self.arrivals.lock().expect("no thread panics while it has the lock").len()
     }
 
-    /// Waits until all messages were sent and received, and checks their order.
+    /// Waits until all messages have been sent and received, and checks their order.
     pub async fn finish(mut self, within: Duration) -> Result<DurableReport> {
         let senders = u32::try_from(self.senders.len())?;
         for sender in self.senders.drain(..) {
@@ -105,8 +105,8 @@ impl DurableLoad {
     }
 }
 
-/// Checks that the messages of each sender arrived completely and in order, apart from redeliveries. Returns
-/// the number of redeliveries.
+/// Checks that all messages from each sender arrived in order, apart from redeliveries. Returns the number of
+/// redeliveries.
 fn in_order(arrivals: &[(u32, u32)], senders: u32, each: u32) -> Result<usize> {
     let mut next: BTreeMap<u32, u32> = BTreeMap::new();
     let mut doubled = 0;

@@ -5,7 +5,8 @@ use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-/// The path of an example of the current build. If it is missing, all examples are built.
+/// The path to an example program in the current build. If the program is missing, all examples are built
+/// first.
 pub fn example(name: &str) -> Result<PathBuf> {
     let own = std::env::current_exe().context("finding the running program")?;
     let folder = own.ancestors().nth(2).context("the program is in a folder of a build")?;
@@ -27,7 +28,7 @@ fn build(release: bool) -> Result<()> {
     Ok(())
 }
 
-/// Runs an example against a cluster and returns its output. Its exit code must be 0.
+/// Runs an example against a cluster and returns its output. The example must exit with code 0.
 pub async fn run_example(name: &str, urls: &[String]) -> Result<String> {
     let (path, urls) = (example(name)?, urls.join(","));
     let run = move || {

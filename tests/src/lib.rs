@@ -1,5 +1,6 @@
 //! The harness of the end-to-end tests: real nodes and workers as processes, load generators, and the checks
-//! that must hold after every fault. It uses the product only through its binary and its client library.
+//! that must hold after every fault. The harness accesses the product only through the binary and the client
+//! library.
 
 pub mod chaos;
 mod check;

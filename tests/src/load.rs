@@ -1,4 +1,4 @@
-//! Load generators: runs that are started at a fixed rate, and writes whose latency is measured.
+//! Two load generators. One starts runs at a fixed rate, and the other measures write latency.
 
 use std::{
     sync::{
@@ -33,7 +33,7 @@ pub struct Report {
     pub lasted: Duration,
 }
 
-/// Starts runs at a fixed rate until it is stopped.
+/// A load generator that keeps starting runs at a fixed rate until it is stopped.
 pub struct Load {
     stop: Arc<AtomicBool>,
     task: JoinHandle<Report>,
@@ -122,8 +122,8 @@ impl Probe {
         Ok(Probe { acknowledged, task })
     }
 
-    /// Waits for the first write that was called and acknowledged after `since`, and returns the time between
-    /// `since` and the acknowledgement.
+    /// Waits for the first acknowledgement of a write that began after `since`. Returns the time from `since`
+    /// to that acknowledgement.
     pub async fn next_after(&self, since: Instant, within: Duration) -> anyhow::Result<Duration> {
         let deadline = since + within;
         loop {

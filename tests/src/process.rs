@@ -1,5 +1,5 @@
-//! Processes of the product, which are killed when their handle is dropped. Also temporary folders and free
-//! ports.
+//! Runs the product as child processes, each killed when its handle is dropped. Also provides temporary
+//! folders and free ports.
 
 use std::{
     fs::{self, File},
@@ -48,7 +48,7 @@ pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }
 
-/// A folder that is removed on drop. If the test fails, it is kept for analysis.
+/// A folder that is removed on drop. If the test fails, the folder is kept for analysis.
 pub struct TempDir(PathBuf);
 
 impl TempDir {
@@ -114,7 +114,7 @@ impl Process {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// Sends SIGKILL and waits for the end.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) -> Result<ExitStatus> {
         self.child.kill()?;
         Ok(self.child.wait()?)
@@ -125,8 +125,8 @@ impl Process {
         send(self.pid(), signal)
     }
 
-    /// Stops the process, and waits until none of its threads is in a system call. The signal `CONT`
-    /// continues it.
+    /// Suspends the process, and waits until all of its threads have left their system calls. The signal
+    /// `CONT` resumes the process.
     pub async fn stand_still(&self) -> Result<()> {
         self.signal("STOP")?;
         let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;

@@ -1,6 +1,6 @@
-//! The architecture rules that a test can check in the text of this repository: permitted dependencies
-//! between crates, the length of files, their headers, and words that are reserved for certain places.
-//! The checks and their own tests are in `architecture/`.
+//! Checks the files of this repository against the architecture rules. The rules cover dependencies between
+//! crates, file lengths, file headers, and words that are reserved for certain places. The checks and their
+//! own tests are in `architecture/`.
 
 #[path = "architecture/manifest.rs"]
 mod manifest;
@@ -15,7 +15,8 @@ mod wording;
 
 use tree::{File, crate_of, root, rust_files, text_files};
 
-/// For each crate folder: the workspace packages it may depend on, and those that only its tests may use.
+/// Each entry lists a crate folder, the workspace packages that the crate may depend on, and the packages
+/// that only its tests may use.
 const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 14] = [
     ("domain", &[], &[]),
     ("runtime", &[], &[]),
@@ -57,7 +58,8 @@ const RESERVED_PACKAGES: [(&str, &[&str]); 6] = [
     ("warp", &["gateway"]),
 ];
 
-/// The JavaScript API that `orc` covers, and the test of each part.
+/// The document that lists each part of the JavaScript API that `orc` covers, along with the test for that
+/// part.
 const JAVASCRIPT_API: &str = "docs/internals/javascript-api.md";
 
 const LINES_MAX: usize = 800;

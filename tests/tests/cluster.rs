@@ -1,4 +1,4 @@
-//! Tests of a real three-node cluster on the loopback interface, each with a fault.
+//! Tests that each inject a fault into a real three-node cluster on the loopback interface.
 
 use std::{future::IntoFuture, time::Duration};
 
@@ -75,7 +75,7 @@ async fn each_event_starts_one_run_across_leader_changes() -> Result<()> {
     let listener = json!({"name": "listener", "triggers": {"event": {"type": "load.*"}},
                           "steps": [{"name": "it", "delay": "1ms"}]});
     client.workflows().apply(&listener, None).await?;
-    // The burst emits all events at once, so that the leader dies while their runs are in progress.
+    // The burst emits all events at once, so that the leader dies while the triggered runs are in progress.
     let emits: Vec<_> =
         (0..200).map(|at| json!({"id": format!("t{at}"), "emit": {"type": "load.told"}})).collect();
     let burst = json!({"name": "burst", "steps": [{"name": "all", "parallel": emits}]});
@@ -346,12 +346,12 @@ async fn task_logs_are_readable_on_any_node() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_waits_for_one_run_need_few_threads() -> Result<()> {
     const WAITS: usize = 4_000;
-    // The thread pools for the runtime, reads and evaluations grow with the number of cores.
+    // The runtime, read and evaluation thread pools all grow with the number of cores.
     let threads_max = 24 + 4 * std::thread::available_parallelism()?.get();
     let mut cluster = Cluster::start("waits", 3, Options::default()).await?;
     let leader = cluster.leader().await?;
     let node = format!("/proc/{}/task", cluster.process(leader)?.pid());
-    // All waits share one connection.
+    // All waiting calls share one connection.
     let client = cluster.client_of(leader)?;
     let nap = json!({"name": "nap", "steps": [{"name": "it", "delay": "8s"}]});
     let run = client.runs().start(Workflow::definition(&nap)).send().await?;

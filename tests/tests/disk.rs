@@ -1,5 +1,5 @@
-//! Tests a node whose disk fills up. It must reject new work, then exit cleanly, and recover once there is
-//! space again.
+//! Tests a node whose disk fills up. The node must reject new work, then exit cleanly, and recover once there
+//! is space again.
 
 use std::{
     fs::{self, File},
@@ -49,7 +49,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // The node may still be running; the lazy unmount completes when it has exited.
+        // The node may still be running. The lazy unmount completes once the node has exited.
         let _ = Command::new("umount").arg("-l").arg(&self.0).status();
     }
 }
@@ -62,7 +62,8 @@ fn free(folder: &Path) -> Result<u64> {
     Ok(bytes / MIB)
 }
 
-/// Waits until a node accepts new state, or rejects it with this code.
+/// Waits until a state write has the expected result: success if `code` is `None`, and otherwise a rejection
+/// with that code.
 async fn until_write_returns(client: &Client, code: Option<&str>) -> Result<()> {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
@@ -108,7 +109,7 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
         .and_then(|error| error.problem().cloned())
         .context("the request is rejected")?;
     ensure!((refused.status, refused.executed) == (507, Some(false)), "{refused:?}");
-    // Running work can complete, and data can be deleted.
+    // Work in progress can still complete, and data can still be deleted.
     fs::write(&gate, "")?;
     ensure!(run.wait().timeout(Duration::from_secs(30)).await.is_ok(), "the run completes");
     client.state().delete("disk", None).await?;

@@ -1,5 +1,5 @@
-//! Tests that the data of released versions (`tests/stored`) can still be opened: reads return the same
-//! answers as then, with the old and the new rules, and unfinished work completes.
+//! Tests that data written by released versions (`tests/stored`) can still be opened. Reads must return the
+//! originally recorded answers under both the old and the new rules, and unfinished work must complete.
 
 use std::{
     collections::BTreeMap,
@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep};
 /// Fields whose values depend on the time of the request.
 const TIME_DEPENDENT_FIELDS: [&str; 8] =
     ["next", "missed", "waitingFor", "age", "lastSeen", "plannedAt", "nextAt", "durationMs"];
-/// The wall clock starts this many seconds after the data was stored. With the real time, timeouts and
-/// retention would apply.
+/// The wall clock starts this many seconds after the data was stored. If the node used the real time,
+/// timeouts and retention periods would expire.
 const CLOCK_OFFSET_SECONDS: i64 = 60;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -37,7 +37,7 @@ struct Stored {
     tasks: BTreeMap<String, String>,
 }
 
-/// A node with stored data, whose wall clock shows the time of that data.
+/// A node that runs on stored data. The node's wall clock is set back to when the data was stored.
 struct Node {
     folder: PathBuf,
     url: String,
@@ -89,7 +89,7 @@ impl Node {
         Ok(())
     }
 
-    /// Provides what the unfinished work is waiting for, and waits for its end.
+    /// Unblocks the unfinished work, and waits for that work to complete.
     async fn completes(&self, stored: &Stored) -> Result<()> {
         let actions = [
             "--allow=echo,run",
@@ -131,7 +131,7 @@ fn run(folder: &Path, clock: &Path, name: &str, arguments: &[&str]) -> Result<Pr
     Process::run(folder, name, command.args(arguments))
 }
 
-/// Lists everything in the old answer that the new one lacks or changes.
+/// Lists the parts of the old answer that are missing or different in the new answer.
 fn missing(old: &Value, new: &Value, place: &str) -> Vec<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
@@ -161,7 +161,7 @@ fn seconds(time: &str) -> Result<i64> {
     Ok(String::from_utf8(output.stdout)?.trim().parse()?)
 }
 
-/// Creates the data folder of a release, from its data or by restoring its backup.
+/// Creates a data folder for a release, either from the release's stored data or by restoring its backup.
 fn data_of(release: &Path, folder: &Path, kind: &str) -> Result<PathBuf> {
     let data = folder.join("data");
     let mut command = match kind {

@@ -1,5 +1,6 @@
-//! A state with a clock and a log. It applies entries of commands and measures their time. The other work of
-//! the apply thread (publishing rows and handing over changes) happens outside of the measured time.
+//! A state with a clock and a log. Applies commands as log entries and measures how long each entry takes.
+//! The other work of the apply thread (publishing rows and handing over changes) happens outside of the
+//! measured time.
 
 use std::{
     collections::VecDeque,
@@ -39,19 +40,19 @@ impl Cluster {
         cluster
     }
 
-    /// Returns a new id. Ids increase, like those of the gateway.
+    /// Returns a new id. Ids increase, just like the ids that the gateway generates.
     pub fn id(&mut self) -> Uuid {
         self.ids += 1;
         let scattered = self.ids.wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(32);
         Uuid::from_u64_pair(self.ids, scattered)
     }
 
-    /// Lets time pass. Each log entry also takes a millisecond.
+    /// Advances the clock. Each log entry also advances it by one millisecond.
     pub fn pass(&mut self, time: Duration) {
         self.clock = self.clock + time;
     }
 
-    /// Applies one log entry and returns the time that this took. A rejected command aborts the benchmark.
+    /// Applies one log entry and returns the elapsed time. A rejected command aborts the benchmark.
     pub fn record(&mut self, commands: Vec<Command>) -> Duration {
         self.rev += 1;
         self.pass(Duration::from_millis(1));

@@ -13,11 +13,11 @@ use crate::{
 
 /// The number of commands in one log entry while a cluster is filled.
 const CHUNK: usize = 256;
-/// The workers that keep a third of the runs busy, and their slots.
+/// The number of workers that keep a third of the runs busy, and the number of slots per worker.
 const BUSY: (usize, u32) = (40, 1_000);
 /// The number of state keys. All versions of each key are kept.
 pub const KEYS: u64 = 1_000;
-/// The number of attempts that the worker of a backlog executes at once.
+/// The number of attempts that the worker executes concurrently in the backlog benchmarks.
 pub const BACKLOG_SLOTS: u32 = 64;
 /// A component that never gets a task.
 pub const VISITOR: &str = "visitor";
@@ -27,8 +27,9 @@ pub fn echoes() -> Arc<Definition> {
     three_tasks(1, "echo")
 }
 
-/// Runs that no benchmark changes: a third with running attempts, a third queued, and a third waiting for a
-/// timer. [`WORKER`] has free slots, and [`VISITOR`] is connected.
+/// Creates a cluster with runs that stay unchanged during the benchmarks. A third of the runs have running
+/// attempts, a third are queued, and a third wait for a timer. [`WORKER`] has free slots, and [`VISITOR`] is
+/// connected.
 pub fn at_rest(live: usize) -> Cluster {
     let mut cluster = Cluster::new();
     for number in 0..BUSY.0 {
@@ -55,8 +56,8 @@ pub fn at_rest(live: usize) -> Cluster {
     cluster
 }
 
-/// A cluster whose runs all wait for the few slots of [`WORKER`]. They are spread evenly over the three
-/// steps.
+/// Creates a cluster in which every run waits for one of the few slots of [`WORKER`]. The runs are spread
+/// evenly over the three steps.
 pub fn backlog(live: usize) -> Cluster {
     let mut cluster = Cluster::new();
     let slots = u32::try_from(live).expect("a sensible number");
@@ -72,7 +73,8 @@ pub fn backlog(live: usize) -> Cluster {
             cluster.record(result);
         }
     }
-    // The worker disconnects, so all attempts are lost and queued again. It reconnects with few slots.
+    // The worker disconnects, so all attempts are lost and queued again. The worker then reconnects with only
+    // a few slots.
     cluster.attempts.clear();
     let end = SessionEnd::Closed;
     cluster.record(vec![Command::EndSession { component: named(WORKER), session, end }]);
@@ -115,7 +117,7 @@ pub fn set(key: u64, value: u64) -> Command {
     }
 }
 
-/// Sets the current settings again.
+/// A command that reapplies the current settings.
 pub fn configure() -> Command {
     no_limits()
 }

@@ -1,6 +1,6 @@
-//! Models the rows that readers share with the state, which `raft` publishes after each log entry. A shared
-//! row is copied the first time that an entry changes it. Without readers, `apply` would seem faster than it
-//! is.
+//! Models the rows that readers share with the state. The `raft` crate publishes these rows after each log
+//! entry. A shared row is copied the first time that an entry changes it. Without readers, `apply` would seem
+//! faster than it is.
 
 use std::{collections::BTreeMap, sync::Arc};
 

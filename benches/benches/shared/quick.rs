@@ -1,5 +1,5 @@
-//! The common setup of all benchmarks: short times, so that the whole set can run before a commit, and the
-//! allocator of the server. Options such as `--measurement-time 5` override the times.
+//! The common setup of all benchmarks. It uses the server's allocator, and keeps measurement times short
+//! enough to run all benchmarks before a commit. Options such as `--measurement-time 5` override these times.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Opens the store of one node, without a network, on the disk of the build folder.
+//! Opens the store of a single node that has no network. The data is on the same disk as the build folder.
 
 use std::{path::Path, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Creates commands that register and connect a worker, and a workflow of three tasks for it.
+//! Creates the commands that register and connect a worker, as well as a three-task workflow for that worker.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::workflow::in_a_row;
 
-/// Three tasks for the same action, one after another. `number` distinguishes definitions.
+/// A workflow of three sequential tasks that use the same action. `number` distinguishes definitions.
 pub fn three_tasks(number: u8, action: &str) -> Arc<Definition> {
     let config = Json::from(r#"{"text":"hello","tries":3}"#);
     let kind = StepKind::Task { action: action.into(), config, templated: false };

@@ -8,10 +8,10 @@ use orc_domain::{
 };
 use uuid::Uuid;
 
-/// Longer than any benchmark, so that timers fire only on purpose.
+/// A duration longer than any benchmark, so that no timer fires by accident.
 pub const LONG: Duration = Duration::from_secs(60 * 86_400);
 
-/// Steps that run one after another.
+/// A workflow whose steps execute sequentially.
 pub fn in_a_row(number: u8, kinds: Vec<StepKind>) -> Arc<Definition> {
     let last = StepIx::try_from(kinds.len()).expect("a few steps") - 1;
     let steps = (0..).zip(kinds).map(|(place, kind)| step(place, last, kind)).collect();
@@ -30,7 +30,8 @@ fn step(place: StepIx, last: StepIx, kind: StepKind) -> StepDef {
     }
 }
 
-/// A command that starts a run. It includes the definition, because the state may not have it yet.
+/// A command that starts a run. It includes the definition, because the state may not contain that definition
+/// yet.
 pub fn create_run(id: Uuid, definition: &Arc<Definition>) -> Command {
     Command::CreateRun(Box::new(CreateRun {
         body: Some(definition.clone()),

@@ -1,7 +1,7 @@
 //! Checks tasks and their attempts. A task runs one attempt at a time and accepts no result from a lost
-//! attempt (P11). It stays within its attempt limit (P12). An attempt starts only on a free slot (P10), after
-//! the task's dependencies (P9), and after the retry delay (P14). The task of a step begins with its first
-//! attempt and ends when the step ends.
+//! attempt (P11). It stays within its attempt limit (P12). An attempt starts only when a slot is free (P10),
+//! the task's dependencies have completed (P9), and the retry delay has passed (P14). The task of a step
+//! begins with its first attempt and ends when the step ends.
 
 use std::collections::HashMap;
 
@@ -27,7 +27,7 @@ pub const TOO_MANY_RUNNING: Rule = Rule::new(10, "more at once than the limit al
 pub const TWO_AT_ONCE: Rule = Rule::new(11, "two attempts at once").harms(Harm::Duplicated);
 /// A fencing token must be greater than all earlier ones.
 pub const TOKEN_DOES_NOT_RISE: Rule = Rule::new(11, "token does not rise");
-/// A result was accepted that did not belong to the running attempt.
+/// The cluster accepted a result that did not belong to the running attempt.
 pub const STALE_RESULT: Rule = Rule::new(11, "result of a lost attempt");
 /// An attempt started although the task had reached its attempt limit.
 pub const TOO_MANY_ATTEMPTS: Rule = Rule::new(12, "more attempts than the limit allows");
@@ -51,7 +51,7 @@ struct Task {
     started: u64,
     failed: u64,
     lost: u64,
-    /// The work is done, but the outputs of the step may not be evaluated yet.
+    /// The work is done, but the outputs of the step may still need to be evaluated.
     done: bool,
     ended: Option<(usize, Ending)>,
 }

@@ -34,7 +34,7 @@ pub(crate) struct EventData {
     pub(crate) manual: bool,
     pub(crate) work: Option<String>,
     pub(crate) config: Option<Box<RawValue>>,
-    /// The version of the rules that applies from this event on.
+    /// The rules version that takes effect with this event.
     pub(crate) rules: Option<u64>,
 }
 
@@ -59,18 +59,18 @@ pub(crate) fn concerns(kind: &str) -> bool {
 }
 
 impl EventData {
-    /// The cluster settings that apply from this event on.
+    /// The cluster settings that take effect with this event.
     pub(crate) fn settings(&self, kind: &str) -> Option<Settings> {
         let config = self.config.as_ref().filter(|_| kind == "cluster.configured")?;
         serde_json::from_str(config.get()).ok()
     }
 
-    /// The run, and the index of the step in it.
+    /// The run id and the index of the step within that run.
     pub(crate) fn step(&self) -> Option<(&str, u64)> {
         Some((self.run_id.as_deref()?, self.step?))
     }
 
-    /// The task of an event. The task of a step is named after its run and index.
+    /// The task that the event refers to. A step's task is identified by the run id and the step index.
     pub(crate) fn task(&self) -> Option<String> {
         if let Some(task) = &self.task_id {
             return Some(task.clone());

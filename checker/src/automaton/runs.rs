@@ -22,7 +22,7 @@ pub const AFTER_ITS_END: Rule = Rule::new(7, "changed after its end");
 pub const NEVER_CREATED: Rule = Rule::new(7, "event of an object that was never created");
 /// A run was created, or a step started, a second time.
 pub const STARTED_TWICE: Rule = Rule::new(7, "started twice").harms(Harm::Duplicated);
-/// Work that has not ended although it had enough time.
+/// Some work has not ended, although it had enough time.
 pub const NEVER_ENDED: Rule = Rule::new(8, "never ended");
 /// The cluster itself reported work that can never make progress.
 pub const NOTHING_CAN_WAKE: Rule = Rule::new(8, "stuck without a wake-up");
@@ -74,7 +74,7 @@ impl Runs {
         }
         self.paused_runs_are_exempt |= kind == "cluster.rulesRaised" && fields.rules > Some(0);
         let Some(id) = fields.run_id.as_deref() else { return };
-        // These events name a run, but do not change it.
+        // These events refer to a run without changing it.
         if kind.starts_with("schedule.") || kind.starts_with("error") {
             return;
         }
@@ -183,7 +183,7 @@ impl Run {
             let rule = match ending(kind) {
                 Some(Ending::Completed) if how == Ending::Completed => COMPLETED_TWICE,
                 Some(_) => ENDED_TWICE,
-                // This event follows in the same log entry that completes the step.
+                // This event follows the step's completion within the same log entry.
                 None if kind == "step.outputKept" => return,
                 None => AFTER_ITS_END,
             };

@@ -1,6 +1,6 @@
 //! Checks that timers do not fire early, according to the timestamps in the log (P14). This module covers
 //! waiting steps, schedules, and the grace period of lost components. The `attempts` module checks retry
-//! delays and attempt deadlines, and `keys` checks key expiry.
+//! delays and attempt deadlines, and the `keys` module checks key expiry.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Tests that a history can be written and read again, and that invalid files are rejected with the line
+//! Tests that a history can be written and read back, and that invalid files are rejected with the line
 //! number.
 
 use super::*;

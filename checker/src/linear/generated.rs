@@ -186,7 +186,7 @@ fn the_search_agrees_with_brute_force() {
         let legal = by_brute_force(&sorted(&made.ops), Register::default());
         illegal += u32::from(!legal);
         assert_eq!(by_search(&made.ops), legal, "SEED={seed}");
-        // The witness check does not verify the reason of a rejection.
+        // The witness check does not verify why an operation was rejected.
         for op in made.ops.iter_mut().filter(|op| matches!(op.outcome, Outcome::Rejected { .. })) {
             op.outcome = Outcome::Rejected { conflict: false };
         }

@@ -15,7 +15,7 @@ pub enum Action {
         /// The version that was created.
         version: Option<u64>,
     },
-    /// A write that required the expected version.
+    /// A write that is conditional on the key's version.
     CompareAndSet {
         /// The expected version, or 0 if the key had to be absent.
         expected: u64,

@@ -1,5 +1,5 @@
 //! A backtracking search for a valid order of operations, with limits on time and memory. A linked list holds
-//! the remaining calls and returns, and a stack holds the operations placed so far. A cache prevents the
+//! the remaining call and return events, and a stack holds the operations placed so far. A cache prevents the
 //! search from visiting the same state twice.
 
 use std::{
@@ -22,7 +22,8 @@ pub struct Interval {
     /// The latest time at which the operation can have taken effect, or `None` if its outcome is unknown.
     pub returned_at: Option<u64>,
     /// Lower ranks are tried first. Operations that change nothing have rank 0, and acknowledged writes have
-    /// rank 1. Writes with an unknown outcome follow, starting with those least likely to fit elsewhere.
+    /// rank 1. Writes with an unknown outcome have higher ranks. Among them, the writes that are least likely
+    /// to fit elsewhere come first.
     pub rank: u8,
     /// An earlier operation that is interchangeable with this one and must be placed first. Both have an
     /// unknown outcome.
@@ -43,7 +44,7 @@ pub struct Limits {
 pub enum Verdict {
     Valid,
     Invalid(Stuck),
-    /// The search gave up at a limit, which the text names. This does not count as a pass.
+    /// The search reached a limit and gave up. The string says which limit. This does not count as a pass.
     Undecided(&'static str),
 }
 
@@ -81,10 +82,10 @@ struct Search<'a> {
     ops: &'a [Interval],
     list: List,
     cache: Cache,
-    /// The value of each version, where an answer reports it. A write of another value cannot have created
-    /// that version.
+    /// The value of each version, if an answer reported it. Only a write of that value can have created the
+    /// version.
     known_values: HashMap<u64, Option<u32>>,
-    /// The placed operations, each with the state before it.
+    /// The operations placed so far, each paired with the preceding register state.
     placed: Vec<(usize, Register)>,
     state: Register,
     /// The position in the list, and the rank that is being tried.
@@ -120,8 +121,8 @@ impl<'a> Search<'a> {
                     self.list.lift(op);
                     (self.at, self.rank) = (self.list.first(), 0);
                 }
-                // Placing an operation that changes nothing never rules out a valid order. This placement has
-                // failed before, so the alternatives would fail too.
+                // It is always safe to place an operation that leaves the state unchanged. This placement has
+                // already failed, so the alternatives would fail too.
                 Some(next) if next == self.state => return self.backtrack(),
                 Some(_) | None => self.at = self.list.next[self.at],
             }
@@ -138,7 +139,7 @@ impl<'a> Search<'a> {
         self.backtrack()
     }
 
-    /// The state after an operation, if it can be placed next.
+    /// Returns the state after `op`, or `None` if `op` cannot be placed next.
     fn after(&self, op: usize) -> Option<Register> {
         let Interval { action, rank, twin, .. } = self.ops[op];
         if rank != self.rank || twin.is_some_and(|twin| !self.cache.covers(twin)) {
@@ -151,8 +152,8 @@ impl<'a> Search<'a> {
         (!contradicts).then_some(next)
     }
 
-    /// Undoes placements until it has undone one that changed the state. The search then tries the next
-    /// candidate for that position.
+    /// Undoes placements, up to and including the latest one that changed the state. The search then tries
+    /// the next candidate for that position.
     fn backtrack(&mut self) -> bool {
         while let Some((op, before)) = self.placed.pop() {
             self.cache.backtrack(op, before, self.state);
@@ -174,7 +175,7 @@ struct Entry {
     is_return: bool,
 }
 
-/// The calls and returns of operations that are not placed, sorted by time. Entry 0 is the head of the list.
+/// The call and return events of the unplaced operations, sorted by time. Entry 0 is the head of the list.
 struct List {
     entries: Vec<Entry>,
     next: Vec<usize>,
@@ -189,7 +190,8 @@ impl List {
         let calls = ops.iter().enumerate().map(|(op, one)| (one.called_at, false, op));
         let ends = ops.iter().enumerate().filter_map(|(op, one)| Some((one.returned_at?, true, op)));
         let mut times: Vec<(u64, bool, usize)> = calls.chain(ends).collect();
-        // At equal times, calls sort before returns, so the operations count as overlapping.
+        // If the times are equal, a call is sorted before a return, so the two operations count as
+        // overlapping.
         times.sort_unstable();
         let mut of_op = vec![(0, None); ops.len()];
         let mut entries = vec![Entry { op: usize::MAX, is_return: false }];
@@ -248,14 +250,14 @@ impl List {
     }
 }
 
-/// The visited search states. Each consists of the register and a bit set of the placed operations. Leading
-/// words of ones and trailing words of zeros are not stored, so most bit sets stay small even in a long
-/// history.
+/// The visited search states. Each consists of the register and a bit set of the placed operations. A bit set
+/// is stored without its leading all-one words and trailing all-zero words, so most bit sets stay small even
+/// in a long history.
 struct Cache {
     /// The bit set of placed operations. It also includes compare-and-sets that expect an outdated version,
     /// because they cannot affect the rest of the search.
     covered: Vec<u64>,
-    /// Compare-and-sets with an unknown outcome, by the version that they expect.
+    /// Compare-and-set operations with an unknown outcome, indexed by expected version.
     bound_to: HashMap<u64, Vec<usize>>,
     /// The number of leading words in `covered` that have all bits set.
     full: usize,

@@ -1,4 +1,5 @@
-//! Tests with fixed histories of one key. A history must be accepted exactly if a register can produce it.
+//! Tests with fixed histories of one key. A history must be accepted if and only if a register can produce
+//! it.
 
 use super::*;
 use crate::testing::*;
@@ -20,7 +21,7 @@ fn refused(ops: Vec<Op>) {
     assert_eq!(verdict(ops), WRONG);
 }
 
-/// An answer without rev and version, as a black box would give it.
+/// A black-box answer, which contains neither a rev nor a version.
 fn yes() -> Outcome {
     Outcome::Ok(crate::history::Answer::default())
 }

@@ -1,4 +1,5 @@
-//! Tests that valid logs are accepted, and that gaps, decreasing revs or times and differing nodes are found.
+//! Tests that the check accepts valid logs and detects gaps, decreasing revs or times, and differences
+//! between nodes.
 
 use super::*;
 use crate::testing::{Folder, LogBuilder};

@@ -7,7 +7,7 @@ use crate::{
     testing::{Folder, LogBuilder, REJECTED, done, history, op, report, write},
 };
 
-/// A task whose first attempt times out and whose second attempt completes it.
+/// The log of a task whose first attempt times out and whose second attempt succeeds.
 const GOOD: &str = r#"
 3 task.created {"taskId":"task_9","name":"t"}
 3 task.assigned {"taskId":"task_9","componentId":"c","token":1}

@@ -1,4 +1,5 @@
-//! Patterns for dotted names: `*` matches one part or a piece of it, `**` any number of parts.
+//! Patterns for dotted names. `*` matches all or part of one segment, and `**` matches any number of
+//! segments.
 
 pub fn matches(pattern: &str, name: &str) -> bool {
     let (pattern, name): (Vec<&str>, Vec<&str>) = (pattern.split('.').collect(), name.split('.').collect());

@@ -1,6 +1,6 @@
-//! Checks writes of state keys. An acknowledged write must happen exactly once, at the rev of its answer, and
-//! its condition must hold. A rejected write must not happen. Every change must belong to a recorded
-//! operation.
+//! Checks the writes to state keys. An acknowledged write must happen exactly once, at the rev given in its
+//! answer, and its condition must hold. A rejected write must not happen. Every change must belong to a
+//! recorded operation.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -14,7 +14,7 @@ use crate::{
     verdict::{Findings, Harm, Rule},
 };
 
-/// An acknowledged write is missing in the log.
+/// An acknowledged write is missing from the log.
 pub const LOST_WRITE: Rule = Rule::new(1, "lost write").harms(Harm::Lost);
 /// The write is in the log, but its rev or version differs from the answer.
 pub const MISPLACED_WRITE: Rule = Rule::new(1, "write at another rev or version than answered");
@@ -77,7 +77,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Checks one write. `places` has the indexes of the changes that stored its value.
+    /// Checks one write. `places` holds the indexes of the changes that stored the written value.
     fn value(&mut self, op: &Op, value: &Value, places: &[usize]) {
         if places.len() > 1 {
             self.violated(
@@ -143,7 +143,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Whether a change has the rev and version of the operation's answer.
+    /// Whether the rev and version of a change match the operation's answer.
     fn is_of(&self, at: usize, op: &Op) -> bool {
         let change = &self.changes[at];
         op.ok().is_some_and(|answer| {

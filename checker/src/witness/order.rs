@@ -1,6 +1,6 @@
-//! Checks that revs respect real-time order. If operation A ended before operation B was called, the rev of B
-//! must not be lower than the rev of A. If both are writes, it must be higher. A read counts with the rev of
-//! the state that it returned.
+//! Checks that revs respect real-time order. If operation A ended before operation B was called, B's rev must
+//! be at least A's rev. If both operations are writes, B's rev must be strictly higher. For a read, the check
+//! uses the rev of the returned state.
 
 use std::collections::HashMap;
 
@@ -42,7 +42,7 @@ pub(super) fn check(history: &History, log: &Log, keys: &Keys, findings: &mut Fi
 }
 
 /// The time of the first call with each idempotency key. A repeated call returns the original answer, so it
-/// counts as starting at that time.
+/// is treated as having started with the first call.
 fn begins(history: &History) -> HashMap<&str, u64> {
     let mut begins = HashMap::new();
     for op in &history.ops {
@@ -94,8 +94,8 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
-    /// Returns the position of an operation in the log. This is the rev of its answer, but a read may be
-    /// placed earlier.
+    /// Returns the position of an operation in the log. The position is the rev in the answer, except that a
+    /// read may be placed earlier.
     fn place(&mut self, placed: &Placed<'_>) -> u64 {
         let Placed { op, rev, .. } = *placed;
         let own = self.newest.of_process.get(op.process.as_str());

@@ -1,6 +1,6 @@
 //! Checks runs and tasks that were started with an idempotency key. All calls with the same key must get the
 //! same answer and take effect only once. Creation events are matched by the id in the answer and by the key.
-//! A run carries the key in its label `key`, and a task in its name.
+//! A run carries the key in its label `key`, and a task carries the key in its name.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -13,9 +13,9 @@ use crate::{
     verdict::{Findings, Harm, Rule},
 };
 
-/// An acknowledged start is missing in the log, or has another rev.
+/// An acknowledged start is missing from the log, or appears at a different rev.
 pub const LOST_START: Rule = Rule::new(1, "lost start").harms(Harm::Lost);
-/// A rejected start happened.
+/// A run or task was started although the request was rejected.
 pub const REJECTED_START: Rule = Rule::new(3, "rejected start appears");
 /// Calls with the same idempotency key took effect twice.
 pub const DOUBLED_START: Rule = Rule::new(4, "two effects of one key").harms(Harm::Duplicated);
@@ -59,7 +59,7 @@ impl Effects {
     }
 }
 
-/// Checks the calls of every key.
+/// Checks the calls that were made with each idempotency key.
 pub(super) fn check(history: &History, log: &Log, findings: &mut Findings) -> Result<()> {
     let mut calls: BTreeMap<&str, Vec<(Started, &Op)>> = BTreeMap::new();
     for op in &history.ops {

@@ -1,5 +1,5 @@
-//! Draws the faults of a simulation from its seed: their kinds, times, nodes and durations. A minority of the
-//! nodes may stay down until the other nodes have shown that they work without them.
+//! Generates the faults of a simulation. The seed determines the kind, time, target nodes and duration of
+//! each fault. A minority of the nodes may stay down until the majority has shown that it can work alone.
 
 use std::{collections::BTreeSet, rc::Rc, time::Duration};
 
@@ -20,7 +20,8 @@ use crate::{
 const PAUSE: std::ops::Range<u64> = 200..3000;
 const LASTS: std::ops::Range<u64> = 100..6000;
 /// The duration of a long fault, and the time within which the cluster must recover from it. The fault lasts
-/// twice the recovery time, so a write just after its start cannot pass for a recovery.
+/// twice the recovery time, so a write that succeeds just after the fault begins cannot be mistaken for a
+/// recovery.
 const LONG: Duration = Duration::from_secs(16);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
 const LATENCY_MAX: Duration = Duration::from_millis(3);
@@ -39,7 +40,7 @@ struct Active {
     nodes: Vec<u64>,
     since: u64,
     until: Duration,
-    /// For a flapping link: whether it is cut now, and when that changes.
+    /// Whether a flapping link is currently cut, and when the link next changes state.
     flap: (bool, Duration),
 }
 
@@ -73,7 +74,7 @@ impl Faults {
         kinds.retain(|kind| *kind != Kind::Bridge || harness.nodes >= 5);
         rng.shuffle(&mut kinds);
         kinds.truncate(rng.usize(1..=5).max(only.len()));
-        // Without an election no node votes, so add a fault that forces elections.
+        // Nodes vote only during elections, so add a fault that forces elections.
         if kinds == [Kind::PowerAtVote] {
             kinds.push(Kind::Kill);
         }
@@ -138,7 +139,8 @@ impl Faults {
             Kind::Cut | Kind::Flapping | Kind::Bridge => vec![node, other],
             _ => vec![node],
         };
-        // The cluster must overcome a long fault, so no other fault may happen at the same time.
+        // The cluster must recover while a long fault is still active, so no other fault may happen at the
+        // same time.
         let changing = self.change.is_some();
         let crowded = kind.is_exclusive() && !self.active.is_empty()
             || kind.is_long() && (changing || leader != Some(node));
@@ -211,7 +213,7 @@ impl Faults {
         tracing::info!(?kind, ?nodes, "a fault ends");
         match kind {
             Kind::Kill | Kind::Power | Kind::PowerAll => {
-                // Nodes that were removed and switched off meanwhile are not restarted.
+                // Do not restart nodes that have since been removed and switched off.
                 let members = self.harness.members();
                 nodes.iter().filter(|node| members.contains(node)).for_each(|node| sim.bounce(host(*node)));
                 if kind == Kind::PowerAll && 2 * self.nodes.wrong_clocks() >= self.harness.nodes {
@@ -240,7 +242,7 @@ impl Faults {
                 "P20: under {kind:?} of node-{} no write was acknowledged for {longest:?}, the last one at {last:?}",
                 nodes[0]
             );
-            // The node cannot receive from the others, but it must notice that it has no quorum.
+            // The node cannot receive packets from its peers, but it must notice that it has no quorum.
             let refused = self.harness.refused.borrow().get(&format!("node-{}", nodes[0])).copied();
             ensure!(
                 kind != Kind::Unheard || refused.is_some_and(|last| last > began + RECOVERY_TIMEOUT),
@@ -271,7 +273,7 @@ impl Faults {
         let mut all = self.harness.members();
         all.iter().for_each(|node| self.nodes.skew(*node, 0));
         let minority = (self.harness.nodes - 1) / 2;
-        // A node that is about to be removed may still be needed for the change.
+        // A node that is about to be removed may still be needed for the membership change.
         if self.rng.u32(..3) == 0 && self.change.is_none() {
             self.rng.shuffle(&mut all);
             all.truncate(minority);
@@ -307,7 +309,7 @@ impl Faults {
         Ok(())
     }
 
-    /// Adds a node. The simulated operator then removes another one.
+    /// Adds a node. The simulated operator then removes a different node.
     fn begin_change(&mut self, sim: &mut Sim<'_>, members: &[u64], now: Duration) {
         let new = self.harness.add_member();
         nodes::add(sim, &self.nodes, new, members);

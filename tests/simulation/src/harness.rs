@@ -23,19 +23,19 @@ use orc_check::{
 pub enum Phase {
     /// The cluster is being bootstrapped.
     Bootstrap,
-    /// Load and faults.
+    /// Clients generate load while faults are injected.
     Faults,
     /// The load continues. A majority of the nodes has no faults.
     Recovery,
     /// The load has stopped, and all remaining work must end.
     Ending,
-    /// All nodes run again, and their states must converge.
+    /// All nodes are running again, and their states must converge.
     Convergence,
     /// The simulation has ended.
     Over,
 }
 
-/// A membership change for the simulated operator.
+/// A membership change that the simulated operator must carry out.
 #[derive(Debug, Clone, Copy)]
 pub struct Replacement {
     /// The joining node. Once it is a voter, another node is removed.
@@ -44,7 +44,7 @@ pub struct Replacement {
     pub removes_leader: bool,
 }
 
-/// An acknowledged cancel, pause or resume of a run.
+/// An acknowledged request to cancel, pause or resume a run.
 #[derive(Debug)]
 pub struct Interrupted {
     pub run: String,
@@ -63,7 +63,7 @@ pub struct Harness {
     phase: Cell<Phase>,
     /// The size of the cluster when no membership change is in progress.
     pub nodes: usize,
-    /// The nodes that run or may run again, including those that are joining or leaving.
+    /// The nodes that are running or may be restarted, including nodes that are joining or leaving.
     members: RefCell<Vec<u64>>,
     /// The highest node number so far.
     newest: Cell<u64>,
@@ -73,18 +73,19 @@ pub struct Harness {
     pub removed: Cell<Option<u64>>,
     /// The last known leader.
     pub leader: Cell<Option<u64>>,
-    /// The started runs.
+    /// The runs that have been started.
     pub started: RefCell<Vec<String>>,
-    /// The acknowledged cancels, pauses and resumes.
+    /// The acknowledged requests to cancel, pause or resume a run.
     pub interrupted: RefCell<Vec<Interrupted>>,
-    /// The time of the last acknowledged write, and the longest time without one since the last fault began.
+    /// The time of the last acknowledged write, and the longest gap between acknowledged writes since the
+    /// last fault began.
     pub written: Cell<(Duration, Duration)>,
     /// When each node last rejected a write because there was no leader.
     pub refused: RefCell<BTreeMap<String, Duration>>,
     /// For each run with a wait step, the time when the preceding step was first reported as completed. The
     /// wait is measured from this time.
     pub paused: RefCell<BTreeMap<String, Duration>>,
-    /// Whether all nodes restarted while most wall clocks were wrong. In that case the cluster cannot know
+    /// Whether all nodes restarted while most wall clocks were wrong. In that case, the cluster cannot know
     /// how long it was down.
     pub time_lost: Cell<bool>,
     /// Descriptions of violations that were observed.
@@ -164,7 +165,7 @@ impl Harness {
         self.members.borrow().len() > self.nodes
     }
 
-    /// Removes a node for good.
+    /// Removes a node permanently.
     pub fn remove_member(&self, node: u64) {
         self.members.borrow_mut().retain(|member| *member != node);
     }

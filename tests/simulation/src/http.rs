@@ -1,5 +1,5 @@
-//! An HTTP client for the simulated network, with one connection for each node and one request at a time on
-//! it.
+//! An HTTP client for the simulated network. The client keeps one connection per node and sends one request
+//! at a time on each connection.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -19,11 +19,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 struct Paused {
     run: String,
     until: Instant,
-    /// Whether the pause was acknowledged. If not, it may still take effect.
+    /// Whether the pause was acknowledged. An unacknowledged pause may still take effect.
     known: bool,
 }
 
-/// Interrupts runs until the faults are over, and resumes all paused ones.
+/// Interrupts runs until the faults are over, and then resumes all paused runs.
 pub async fn interrupt(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
     let (mut http, mut paused): (Http, Vec<Paused>) = (Http::default(), Vec::new());
     while harness.phase() <= Phase::Ending {

@@ -8,38 +8,39 @@ use crate::nodes::host;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 #[value(rename_all = "verbatim")]
 pub enum Kind {
-    /// A node's process is killed and starts again.
+    /// A node's process is killed and then restarted.
     Kill,
     /// A node loses power, and restarts without its unsynced data.
     Power,
-    /// All nodes lose power at once.
+    /// All nodes lose power simultaneously.
     PowerAll,
-    /// A node cannot communicate with the others.
+    /// A node cannot communicate with its peers.
     Isolate,
-    /// A node's packets to the others are lost.
+    /// The packets that a node sends to its peers are lost.
     Mute,
     /// Packets to a node are lost.
     Deaf,
     /// Two nodes cannot communicate with each other.
     Cut,
-    /// All packets to and from a node are delayed: it seems to hang.
+    /// All packets to and from a node are delayed, so the node appears to hang.
     Stall,
     /// A link fails and recovers repeatedly.
     Flapping,
-    /// A wall clock jumps, sometimes with the monotonic clock.
+    /// A node's wall clock jumps. Sometimes its monotonic clock jumps too.
     Clock,
-    /// All packets take longer.
+    /// All packets take longer to arrive.
     Slow,
     /// Packets between nodes are lost at random. Each loss breaks the affected connection.
     Loss,
-    /// Writes to a node's disk take longer.
+    /// A node's disk is slow to complete writes.
     SlowDisk,
     /// A node loses power at the moment when it votes.
     PowerAtVote,
-    /// The leader can send but not receive for a long time. The other nodes must elect a new leader.
+    /// For a long time, the leader can send packets but cannot receive any. The other nodes must elect a new
+    /// leader.
     Unheard,
-    /// For a long time, the leader can reach only one follower, which can reach all nodes. The other nodes
-    /// must elect a new leader. Needs five nodes.
+    /// For a long time, the leader can reach only one follower. That follower can still reach all nodes. The
+    /// other nodes must elect a new leader. This fault requires five nodes.
     Bridge,
     /// A node joins, and then another node (often the leader) is removed. Other faults may happen meanwhile.
     Members,
@@ -96,7 +97,7 @@ pub fn link(sim: &Sim<'_>, kind: Kind, one: &str, other: &str, cut: bool) {
     }
 }
 
-/// Loses packets between these nodes at the given rate.
+/// Drops packets between these nodes at the given rate.
 pub fn lose(sim: &mut Sim<'_>, nodes: &[u64], rate: f64) {
     for (place, node) in nodes.iter().enumerate() {
         for other in &nodes[place + 1..] {

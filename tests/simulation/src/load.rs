@@ -1,5 +1,5 @@
 //! Simulated clients that use keys, start runs and follow streams. Each value is written only once. Each
-//! start has its own idempotency key and is sent by several callers.
+//! start request has its own idempotency key and is sent by several callers.
 
 use std::{io::Write as _, rc::Rc, time::Duration};
 
@@ -21,7 +21,7 @@ use crate::{
 };
 
 const KEYS: u64 = 6;
-/// The maximum number of times that a start is sent while its outcome is unknown.
+/// The maximum number of times that a start request is sent while its outcome is unknown.
 const TRIES_MAX: u32 = 4;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -54,7 +54,7 @@ pub fn outcome(
     }
 }
 
-/// Reads, writes, compares and deletes a few keys until the faults are over. Without a `home`, the client
+/// Reads, writes, compares and deletes a few keys until the faults are over. If `home` is `None`, the client
 /// uses all nodes.
 pub async fn keys(harness: Rc<Harness>, name: String, home: Option<u64>, mut rng: Rng) -> Result<()> {
     let (mut http, mut op) = (Http::default(), 0);
@@ -124,7 +124,7 @@ pub async fn call_key(
     harness.recorded(process, op, &Harness::node(node), call, asked).await
 }
 
-/// Starts runs until the faults are over.
+/// Keeps starting new runs until the faults are over.
 pub async fn starts(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()> {
     let mut callers: Vec<Http> = (0..3).map(|_| Http::default()).collect();
     let (mut number, mut again) = (0u64, None);
@@ -156,7 +156,7 @@ pub async fn starts(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<
     Ok(())
 }
 
-/// Watches keys until all nodes run again. Each connection goes to a random node.
+/// Watches keys until all nodes are running again. Each connection goes to a random node.
 pub async fn watch(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()> {
     let (mut record, mut last) = (harness.file(&format!("watch-{name}.jsonl"))?, 0);
     let path = format!("/state/watch?pattern={PATTERN}");

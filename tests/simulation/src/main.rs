@@ -37,7 +37,7 @@ pub struct Args {
     /// Simulate this seed, in this process
     #[arg(long)]
     seed: Option<u64>,
-    /// The number of seeds, with one process for each
+    /// The number of seeds to simulate. Each seed runs in its own process
     #[arg(long, default_value_t = 64, conflicts_with = "seed")]
     seeds: u64,
     /// The first seed
@@ -50,7 +50,7 @@ pub struct Args {
     /// The duration of the faults, in simulated seconds
     #[arg(long, default_value_t = LASTS)]
     lasts: u64,
-    /// The folder for histories, logs and traces of failures
+    /// The folder for the histories, logs and traces of failed seeds
     #[arg(long, default_value = "target/simulation")]
     out: PathBuf,
     /// Inject only these kinds of faults, such as Power,Isolate. The default is a random mix of all kinds
@@ -59,7 +59,7 @@ pub struct Args {
     /// Plant this bug, to see whether the simulation finds it (needs a build of the patched source)
     #[arg(long)]
     bug: Option<String>,
-    /// Plant one bug after another, each with up to this many seeds, and report which were found
+    /// Plant each bug in turn, try up to this many seeds per bug, and report which bugs were found
     #[arg(long, value_name = "SEEDS")]
     mutants: Option<u64>,
     /// Simulate the first seed again at the end, and check that the result is identical

@@ -1,5 +1,5 @@
-//! Runs many seeds, each in its own process, several at once, and stops at the first failure.
-//! On request, the first seed is repeated at the end, and must give the same result.
+//! Simulates many seeds in parallel, each in its own process, and stops at the first failure. Optionally
+//! repeats the first seed at the end and checks that the result is the same.
 
 use std::{
     process::{Child, Command, Output, Stdio},
@@ -77,7 +77,7 @@ fn options(args: &Args, bug: Option<&str>, faults: &[Kind]) -> Vec<String> {
     [lasts, bug, kinds].into_iter().flatten().collect()
 }
 
-/// The reason why a seed fails, in one line, or `None` if it passes.
+/// Returns a one-line reason if the seed fails, or `None` if the seed passes.
 pub fn fails(args: &Args, seed: u64, bug: Option<&str>, faults: &[Kind]) -> Result<Option<String>> {
     let output = start(args, seed, bug, faults)?.wait_with_output()?;
     if passed(&output).is_some() {

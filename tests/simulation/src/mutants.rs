@@ -1,4 +1,4 @@
-//! Plants bugs on purpose and checks that the simulation finds each of them within a number of seeds.
+//! Plants bugs on purpose and checks that the simulation finds each of them within a limited number of seeds.
 
 use std::time::Instant;
 
@@ -13,27 +13,27 @@ const BUGS: [(&str, &[Kind]); 16] = [
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
     ("bug_vote_unsynced", &[Kind::PowerAtVote, Kind::Kill, Kind::Isolate]),
-    // Log entries count before they are on disk.
+    // Log entries are treated as durable before they reach the disk.
     ("bug_ack_before_commit", &[Kind::SlowDisk, Kind::PowerAll]),
     // A read returns the state of this node without a proof of leadership.
     ("bug_stale_read", &[]),
-    // A proof of leadership serves reads that began after it.
+    // A proof of leadership is reused for reads that began later.
     ("bug_readindex_reuse", &[]),
     // A result is accepted with any fencing token.
     ("bug_no_fencing", &[]),
-    // The answer for an idempotency key is stored after the log entry with the effect.
+    // The answer for an idempotency key is stored only after the log entry that caused the effect.
     ("bug_idem_not_atomic", &[]),
     // Watchers receive a change before it is committed.
     ("bug_publish_uncommitted", &[]),
-    // A watcher that reads too slowly misses events and continues.
+    // A slow watcher misses events, but its stream continues.
     ("bug_watch_skip_on_slow", &[]),
-    // A component receives an attempt before it is committed.
+    // A component receives an attempt before the assignment is committed.
     ("bug_dispatch_before_commit", &[]),
-    // A limit admits one more than it should.
+    // A limit is off by one and admits one item too many.
     ("bug_limit_off_by_one", &[]),
     // Timers follow the wall clock of the leader.
     ("bug_timer_wall_clock", &[Kind::Clock]),
-    // The effect of a log entry depends on more than the state.
+    // The effect of a log entry depends on data outside the state.
     ("bug_nondeterministic_apply", &[]),
     // An installed snapshot lacks the running attempts.
     ("bug_snapshot_misses_leases", &[]),
@@ -53,7 +53,7 @@ pub fn plant(name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Plants all bugs, or the one that was named. Fails if one was not found.
+/// Plants each bug in turn, or only the bug named on the command line. Fails if any bug goes undetected.
 pub fn run(args: &Args, seeds: u64) -> Result<()> {
     plant(args.bug.as_deref().unwrap_or(BUGS[0].0))?;
     let bugs: Vec<_> =

@@ -28,14 +28,14 @@ pub struct Nodes {
     runtimes: RefCell<BTreeMap<u64, Id>>,
     /// The skew of each wall clock, in milliseconds.
     skews: RefCell<BTreeMap<u64, i64>>,
-    /// The longest duration of a write to each disk, in milliseconds.
+    /// The maximum write latency of each disk, in milliseconds.
     delays: RefCell<BTreeMap<u64, u64>>,
     /// Chooses the version that each node runs, if the cluster begins with an old version.
     programs: RefCell<Option<Programs>>,
 }
 
-/// Each node starts with an old version. After a restart it usually runs the new version, but sometimes the
-/// old one.
+/// Each node starts with an old version. After a restart, the node usually runs the new version, but
+/// sometimes the old one.
 struct Programs {
     rng: Rng,
     started: BTreeSet<u64>,
@@ -50,7 +50,7 @@ impl Nodes {
         }
     }
 
-    /// Makes the monotonic clock of a node jump forward, if the node runs.
+    /// Makes the monotonic clock of a node jump forward, if the node is running.
     pub fn leap(&self, node: u64, by: Duration) {
         if let Some(runtime) = self.runtimes.borrow().get(&node) {
             system::leap(*runtime, by);
@@ -62,7 +62,7 @@ impl Nodes {
         self.skews.borrow().values().filter(|millis| **millis != 0).count()
     }
 
-    /// Makes writes to a node's disk take up to `millis` milliseconds.
+    /// Slows down a node's disk, so that each write takes up to `millis` milliseconds.
     pub fn slow_disk(&self, node: u64, millis: u64) {
         self.delays.borrow_mut().insert(node, millis);
     }
@@ -102,7 +102,8 @@ pub fn host(node: u64) -> String {
     format!("n{node}")
 }
 
-/// Adds a node to the simulation. It joins the given nodes, or bootstraps the cluster if there are none.
+/// Adds a node to the simulation. The new node joins the given nodes. If no nodes are given, it bootstraps
+/// the cluster.
 pub fn add(sim: &mut Sim<'_>, nodes: &Rc<Nodes>, node: u64, joins: &[u64]) {
     let nodes = nodes.clone();
     let joins: Vec<String> = joins.iter().map(|other| format!("{}:7520", host(*other))).collect();

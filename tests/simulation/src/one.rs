@@ -53,7 +53,7 @@ impl fmt::Display for Passed {
     }
 }
 
-/// Simulates a seed. The recorded files are kept if it fails, or on request.
+/// Simulates a seed. The recorded files are kept if the seed fails or `--keep` is set.
 pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     panics::begin();
     let folder = args.out.join(format!("seed-{seed}"));
@@ -92,7 +92,7 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     Ok(Passed { seed, trace, simulated, faults, report })
 }
 
-/// The disks of a process, in memory if possible. They are removed when this is dropped.
+/// The simulated disks of a process, stored in memory if possible. Dropping this value removes the disks.
 pub struct Disks(PathBuf);
 
 impl Disks {
@@ -124,7 +124,7 @@ struct Simulated {
     lasted: Duration,
     /// A node that was a member at the end.
     member: u64,
-    /// The acknowledged cancels, pauses and resumes of runs.
+    /// The acknowledged requests to cancel, pause or resume a run.
     interrupted: Vec<Interrupted>,
 }
 

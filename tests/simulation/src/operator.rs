@@ -1,5 +1,5 @@
-//! The simulated operator of a cluster, who changes its membership and upgrades its rules. When a new node
-//! has become a voter, the operator removes another node.
+//! A simulated operator who changes the cluster's membership and upgrades its rules. When a new node has
+//! become a voter, the operator removes another node.
 
 use std::{rc::Rc, time::Duration};
 

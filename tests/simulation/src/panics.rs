@@ -1,5 +1,5 @@
-//! Records the first panic of this process. A server survives most panics, but a simulation with a panic
-//! fails.
+//! Records the first panic of this process. A server survives most panics, but any panic fails the
+//! simulation.
 
 use std::{
     panic,
@@ -8,7 +8,7 @@ use std::{
 
 static FIRST: Mutex<Option<String>> = Mutex::new(None);
 
-/// Records the first panic from now on. All panics are still printed.
+/// Installs a hook that records the first panic. All panics are still printed.
 pub fn begin() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
@@ -17,7 +17,7 @@ pub fn begin() {
     }));
 }
 
-/// The place and message of the first panic, if there was one.
+/// The location and message of the first panic, if there was one.
 pub fn first() -> Option<String> {
     FIRST.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }

@@ -1,7 +1,6 @@
-//! The disks of simulated nodes, which lose unsynced data in a power cut. A file keeps everything up to its
-//! last sync, and possibly a part of later writes. Creations, renames and deletions survive only if the
-//! folder was synced afterwards. This model works only for append-only files, such as those of RocksDB and
-//! the server.
+//! Simulated disks that lose unsynced data in a power cut. A file keeps everything up to its last sync, and
+//! possibly a part of later writes. Creations, renames and deletions survive only if the folder was synced
+//! afterwards. This model works only for append-only files, such as those of RocksDB and the server.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -134,9 +133,9 @@ impl Disks {
                     let file = fs::OpenOptions::new().write(true).open(&path)?;
                     let (length, synced) =
                         (file.metadata()?.len(), self.lengths.get(&number).copied().unwrap_or(0));
-                    // A part of the last write may survive. RocksDB deletes old files at any time, so the
-                    // random numbers depend on the file's name and not on the order of files. The `LOG` files
-                    // differ between runs and are never torn.
+                    // A part of the last write may survive. RocksDB deletes old files at unpredictable times,
+                    // so the random numbers are derived from the file's name rather than from the order of
+                    // files. The `LOG` files differ between runs and are never torn.
                     let mut random = Rng::with_seed(
                         name.bytes()
                             .fold(seed, |sum, byte| sum.wrapping_mul(31).wrapping_add(u64::from(byte))),

@@ -1,5 +1,5 @@
-//! Checks rules that `orc-check` does not cover: only one run of a simulated concurrency group is active at a
-//! time (P10), and every acknowledged cancel, pause and resume took effect (P1, P15).
+//! Checks two rules that `orc-check` does not cover. A simulated concurrency group has at most one active run
+//! at a time (P10). Every acknowledged request to cancel, pause or resume a run must take effect (P1, P15).
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -38,14 +38,14 @@ pub fn check(folder: &Path, node: u64, interrupted: &[Interrupted]) -> Result<()
     Ok(())
 }
 
-/// Whether an acknowledged request took effect. `events` has the type and rev of each event of the run.
+/// Whether an acknowledged request took effect. `events` lists the run's events by type and rev.
 fn took_effect(interruption: &Interrupted, events: &[(String, u64)]) -> bool {
     let then = |name: &str| events.iter().any(|(kind, rev)| kind == name && *rev == interruption.rev);
     match interruption.what {
         "pause" => then("workflow.paused"),
         "resume" => then("workflow.resumed"),
-        // A second cancel has no event of its own. A run that reaches its timeout ends as timed out, even if
-        // it was cancelled.
+        // A repeated cancellation produces no event. A run that reaches its timeout ends as timed out, even
+        // if it was cancelled.
         _ => {
             let by_then = events
                 .iter()

@@ -30,8 +30,8 @@ use crate::{
 
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 const BEFORE_FAULTS: Duration = Duration::from_secs(3);
-/// The cluster must accept writes within this time after the faults (P20). The simulated network does not
-/// retransmit, so a connection that lost a packet must first time out.
+/// The cluster must accept writes within this time after the faults have ended (P20). The simulated network
+/// does not retransmit, so a connection that lost a packet must first time out.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(8);
 const AFTER_FAULTS: Duration = Duration::from_secs(4);
 const ENDED_WITHIN: Duration = Duration::from_secs(90);
@@ -72,7 +72,7 @@ pub fn guards(faults: BTreeSet<String>) -> Guards {
     Guards { operations_min, work_min, faults, everything_ended: true, ..Guards::default() }
 }
 
-/// Starts the load. The clients that start runs are returned separately, because they end first.
+/// Starts the load. The clients that create runs are returned separately, because they finish first.
 fn begin_load(harness: &Rc<Harness>, rng: &mut Rng) -> (JoinSet<Result<()>>, JoinSet<Result<()>>) {
     let (mut load, mut starts) = (JoinSet::new(), JoinSet::new());
     for number in 0..6 {
@@ -167,12 +167,12 @@ async fn written(harness: &Harness) -> Result<()> {
     }
 }
 
-/// The nodes that are not down.
+/// The nodes that are up.
 fn up(harness: &Harness) -> Vec<u64> {
     harness.members().into_iter().filter(|node| !harness.down.borrow().contains(node)).collect()
 }
 
-/// Waits until every run has ended, including those whose start was not acknowledged.
+/// Waits until every run has ended, including runs whose start request was not acknowledged.
 async fn ended(harness: &Harness, http: &mut Http) -> Result<()> {
     let deadline = Instant::now() + ENDED_WITHIN;
     let path = "/runs?status=queued,running,waiting,paused,cancelling&limit=1";
@@ -213,7 +213,7 @@ async fn visit_all(harness: &Harness) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the cluster lists no components besides the simulated workers.
+/// Checks that the cluster lists only the simulated workers as components.
 async fn only_registered_components(harness: &Harness) -> Result<()> {
     let node = harness.members()[0];
     let asked = Http::default().call(&Harness::http(node), ApiRequest::new(Method::GET, "/components")).await;

@@ -1,6 +1,6 @@
-//! Replaces functions of libc for the simulation: time, random numbers, and syncs of files. Only the
-//! simulating thread is affected; the threads of RocksDB use the system's functions.
-//! This is the only module with `unsafe`, because the replaced functions are linked by name.
+//! Replaces the libc functions for time, random numbers and file syncing with simulated versions. Only the
+//! simulating thread is affected; the threads of RocksDB use the system's functions. This is the only module
+//! with `unsafe`, because the replaced functions are linked by name.
 
 #![allow(unsafe_code)]
 
@@ -21,7 +21,7 @@ const BEGINNING: Duration = Duration::from_secs(1_790_000_000);
 
 thread_local! {
     static ON: Cell<bool> = const { Cell::new(false) };
-    /// Set while the time is computed, because the computation itself may ask for the time.
+    /// True while the simulated time is being computed. The computation may itself read the clock.
     static ANSWERING: Cell<bool> = const { Cell::new(false) };
     static ZERO: Cell<Option<Instant>> = const { Cell::new(None) };
     static LAST: Cell<Duration> = const { Cell::new(Duration::ZERO) };
@@ -30,7 +30,7 @@ thread_local! {
     static LEAPS: RefCell<Option<HashMap<Id, Duration>>> = const { RefCell::new(None) };
 }
 
-/// Switches this thread to simulated time and to random numbers that follow from the seed.
+/// Switches this thread to simulated time and to random numbers derived from the seed.
 pub fn begin(seed: u64) {
     RANDOM.set(Some(Rng::with_seed(seed)));
     ON.set(true);
@@ -52,7 +52,7 @@ pub fn leap(runtime: Id, by: Duration) {
     LEAPS.with_borrow_mut(|leaps| *leaps.get_or_insert_default().entry(runtime).or_default() += by);
 }
 
-/// The time since a runtime started, on its own clock.
+/// The time since a runtime started, according to that runtime's clock.
 fn since_boot() -> Duration {
     let Some(zero) = ZERO.get() else { return Duration::ZERO };
     let Ok(runtime) = Handle::try_current() else { return Duration::ZERO };

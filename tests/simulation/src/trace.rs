@@ -41,7 +41,7 @@ impl Trace {
         Ok(trace)
     }
 
-    /// The hash and number of all lines.
+    /// Returns the hash of all lines and the line count.
     pub fn end(&self) -> io::Result<(u64, u64)> {
         let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         inner.file.flush()?;

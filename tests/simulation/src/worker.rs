@@ -18,14 +18,15 @@ use crate::{
 };
 
 const SLOTS: u32 = 8;
-/// How early a wait may end. This allows for one simulation step plus 1/2,000 of the longest wait.
+/// The maximum amount by which a wait may end early. This allows for one simulation step plus 1/2,000 of the
+/// longest wait.
 const EARLY_MAX: Duration = Duration::from_millis(102);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Durations in milliseconds that exceed the attempt timeout. The result then arrives while the next attempt
 /// may be running.
 const TOO_LONG: std::ops::Range<u64> = 5_100..6_200;
 
-/// Executes attempts until all nodes run again.
+/// Executes attempts until all nodes are running again.
 pub async fn work(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()> {
     let (mut http, mut registered, mut received) = (Http::default(), false, 0u64);
     let component = format!("/components/{name}");
@@ -33,13 +34,13 @@ pub async fn work(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()
     while harness.phase() <= Phase::Ending {
         let node = Harness::http(harness.random_member(&mut rng));
         if !registered {
-            // The display name does not identify a component; its id does.
+            // A component is identified by its id, not by its display name.
             let body =
                 json!({"type": "worker", "name": "impostor", "capabilities": ["work"], "slots": SLOTS});
             let asked = http.call(&node, ApiRequest::new(Method::PUT, &component).json(body)).await;
             registered = asked.is_ok_and(|reply| reply.status.is_success());
         }
-        // Stay with a node until it fails, to keep the session.
+        // Use the same node until it fails, so that the session stays open.
         while registered && harness.phase() <= Phase::Ending {
             let Ok(reply) =
                 http.call(&node, ApiRequest::new(Method::POST, &path).json(json!({"wait": "1s"}))).await
@@ -134,7 +135,7 @@ async fn attempt(
     Ok(())
 }
 
-/// Retries the report of a result until a node answers. `mark` serves as the idempotency key.
+/// Reports a result, and retries until a node answers. `mark` serves as the idempotency key.
 async fn report(
     harness: &Harness,
     task: &str,

@@ -20,7 +20,7 @@ use orc_tests::{
 struct Arguments {
     /// The faults to inject. The default is every fault that needs no special build.
     faults: Vec<String>,
-    /// How often each fault is injected.
+    /// How many times each fault is injected.
     #[arg(long, default_value_t = 3)]
     rounds: u32,
     /// The seed for all random choices.
@@ -35,15 +35,15 @@ struct Arguments {
     /// Also compares the states of all nodes after each fault.
     #[arg(long)]
     alike: bool,
-    /// Fails if a client that retries with its Idempotency-Key has no success within 30 s.
+    /// Fails if a call has not succeeded after 30 s of retries with the same Idempotency-Key.
     #[arg(long)]
     no_failed_calls: bool,
     /// Limits for the time without an acknowledged write, as PERCENTILE=SECONDS. Percentile 100 limits the
     /// longest outage.
     #[arg(long, value_parser = bound, value_delimiter = ',')]
     no_write_max: Vec<(usize, f64)>,
-    /// A bug to plant into the nodes (see `tests/mutants/bugs.patch`; `make chaos-mutants` builds such
-    /// nodes). Every fault must reveal it.
+    /// A bug to plant in the nodes (see `tests/mutants/bugs.patch`; `make chaos-mutants` builds such nodes).
+    /// Each fault scenario must detect the planted bug.
     #[arg(long, env = "PLANTED_BUG", hide_env = true)]
     bug: Option<String>,
     /// Lists the faults and exits.
@@ -163,7 +163,7 @@ fn print_results(fault: &Fault, outcomes: &Outcomes) {
     );
 }
 
-/// Describes everything that was wrong after a fault.
+/// Describes every problem that was found after a fault.
 fn wrong(fault: &Fault, outcomes: &Outcomes, arguments: &Arguments) -> Vec<String> {
     let Outcomes { report, outages, without_writes, retrying, timers, .. } = outcomes;
     let own = fault.outage_max.map(|most| (100, most.as_secs_f64()));

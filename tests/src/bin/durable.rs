@@ -17,7 +17,7 @@ struct Arguments {
     /// The number of senders, each with its own sequence of numbers.
     #[arg(long, default_value_t = 64)]
     senders: u32,
-    /// How often the leader is killed.
+    /// How many times the leader is killed.
     #[arg(long, default_value_t = 3)]
     kills: u32,
 }

@@ -12,10 +12,10 @@ use tokio::time::Instant;
 /// Kills the leader repeatedly under load.
 #[derive(Parser)]
 struct Arguments {
-    /// How often the leader is killed.
+    /// How many times the leader is killed.
     #[arg(long, default_value_t = 20)]
     kills: u32,
-    /// Runs started per second.
+    /// The number of runs to start per second.
     #[arg(long, default_value_t = 200)]
     rate: u32,
     /// The longest permitted time from a kill to the next acknowledged write, in milliseconds.

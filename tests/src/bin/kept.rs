@@ -1,5 +1,6 @@
-//! `kept`: creates snapshots of many state keys while clients write. It prints the latency of writes with and
-//! without snapshots. It exits with an error if restoring a snapshot does not reproduce the original keys.
+//! `kept`: creates snapshots of many state keys while clients are writing. It prints the latency of writes
+//! with and without snapshots. It exits with an error if restoring a snapshot does not reproduce the original
+//! keys.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +23,7 @@ use orc_client::{
 use orc_tests::{Cluster, Options};
 use tokio::time::{Instant, sleep};
 
-/// Creates snapshots of many keys while clients write.
+/// Creates snapshots of many keys while clients are writing.
 #[derive(Parser)]
 struct Arguments {
     /// The number of keys.
@@ -34,7 +35,7 @@ struct Arguments {
     /// The duration of each measurement, in seconds.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
-    /// How often to measure with and without snapshots.
+    /// How many times to measure with and without snapshots.
     #[arg(long, default_value_t = 3)]
     rounds: u32,
 }
@@ -99,7 +100,7 @@ async fn fill(client: &Client, keys: u32) -> Result<()> {
     Ok(())
 }
 
-/// Writes to all keys while `meanwhile` runs, and returns the latencies.
+/// Writes to all keys while the `meanwhile` future is running, and returns the latencies.
 async fn writing(
     client: &Client,
     arguments: &Arguments,
@@ -137,7 +138,8 @@ fn percentiles(sorted: &[f64]) -> (f64, f64) {
     (at(0.5), at(0.99))
 }
 
-/// Creates a snapshot, changes, adds and deletes keys, restores the snapshot, and compares all keys.
+/// Creates a snapshot and then changes, adds and deletes some keys. Finally, restores the snapshot and
+/// compares all keys.
 async fn restored(client: &Client, arguments: &Arguments) -> Result<()> {
     let snapshots = client.state().snapshots();
     let before = all_keys(client).await?;

@@ -1,4 +1,4 @@
-//! `limits`: overloads three nodes at all of their limits at once, while also making ordinary calls. It
+//! `limits`: pushes three nodes past all of their limits simultaneously, while also making ordinary calls. It
 //! prints memory use, rejections, and the latency of accepted calls with and without the overload. It exits
 //! with an error if a limit did not hold.
 
@@ -9,10 +9,10 @@ use clap::Parser;
 use orc_tests::limits::round::{Plan, run};
 use tokio::runtime::{Builder, Runtime};
 
-/// The lowest priority of `nice`.
+/// The `nice` value for the lowest priority.
 const NICEST: i32 = 19;
 
-/// Keeps three nodes at all of their limits at once.
+/// Keeps three nodes at all of their limits simultaneously.
 #[derive(Parser)]
 struct Arguments {
     /// The duration of the overload, in minutes.

@@ -25,7 +25,7 @@ pub enum CatchUpFault {
 }
 
 impl Injector<'_> {
-    /// Cuts a follower off until it needs a snapshot, and reconnects it.
+    /// Disconnects a follower until it needs a snapshot, and then reconnects it.
     pub(super) async fn fall_behind(&mut self, node: u64, extra_fault: CatchUpFault) -> Result<()> {
         let mut offset = self.cluster.output(node)?.len();
         let leader = self.miss(node).await?;
@@ -47,7 +47,8 @@ impl Injector<'_> {
         self.cluster.ready(node).await
     }
 
-    /// Cuts a follower off until it has missed enough log entries, and returns the leader at that time.
+    /// Disconnects a follower until it has missed enough log entries. Returns the node that is then the
+    /// leader.
     async fn miss(&mut self, node: u64) -> Result<u64> {
         let others: Vec<u64> = self.cluster.ids().into_iter().filter(|other| *other != node).collect();
         let machine = |node| self.cluster.machine(node);
@@ -59,7 +60,7 @@ impl Injector<'_> {
         leader.with_context(|| format!("only the isolated node-{node} leads"))
     }
 
-    /// Waits until a node logs the arrival of a snapshot. Output before `offset` is ignored.
+    /// Waits until a node's output shows that a snapshot has arrived. Output before `offset` is ignored.
     async fn gets_snapshot(&self, node: u64, offset: usize) -> Result<()> {
         let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
         while !self.cluster.output(node)?.split_off(offset).contains("a snapshot arrives") {

@@ -1,4 +1,4 @@
-//! Faults of clocks, for nodes whose clocks can be set.
+//! Clock faults. These require nodes whose clocks can be set.
 
 use anyhow::Result;
 use tokio::time::{Duration, sleep};
@@ -17,7 +17,7 @@ impl Injector<'_> {
     }
 
     /// Makes all clocks of a node jump ahead. The jump is permanent, because monotonic clocks cannot go back.
-    /// If the node is a follower, the leader is then killed to give the node a chance of being elected.
+    /// If the node is a follower, the leader is then killed to give that follower a chance of being elected.
     pub(super) async fn jump(&mut self, node: u64, leader: u64, lasts: Duration) -> Result<()> {
         let before = self.term().await?;
         self.cluster.set_clock(node, HOUR * i64::from(self.round))?;

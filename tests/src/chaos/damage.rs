@@ -17,7 +17,7 @@ use crate::machines::corruption::{self, FILE_DAMAGES, FileDamage};
 
 /// The time limit for a node under load to create files of every kind.
 const FILES_WITHIN: Duration = Duration::from_secs(30);
-/// The minimum size of a log file to damage. It ensures that intact entries follow the damaged bytes.
+/// A log file is damaged only if it has at least this size, so that intact entries follow the damaged bytes.
 const LOG_MIN: u64 = 64 << 10;
 /// How long the test reads from a running node to make it detect the damage.
 const FOUND_WITHIN: Duration = Duration::from_secs(3);
@@ -31,9 +31,9 @@ pub enum Part {
     Log,
     /// An SST file of the state database.
     Rows,
-    /// The manifest of the log's or the state's database.
+    /// The manifest of the log database or the state database.
     Manifest,
-    /// A file of the newest snapshot. It may be shared with the state.
+    /// A file of the newest snapshot. The state database may share this file.
     Snapshot,
 }
 
@@ -71,9 +71,9 @@ impl Part {
         }
     }
 
-    /// Whether a node reads all of these files at startup. It loads only the live rows of the state, so
-    /// damage to other rows or to obsolete SST files may go unnoticed. It reads a snapshot only when another
-    /// node needs one.
+    /// Whether a node reads all of these files at startup. A node loads only the live rows of the state, so
+    /// damage to other rows or to obsolete SST files may go unnoticed. A node reads a snapshot only when
+    /// another node needs one.
     fn is_read_at_start(self) -> bool {
         match self {
             Part::Log | Part::Manifest => true,
@@ -132,7 +132,7 @@ impl fmt::Display for Damage {
 }
 
 impl Injector<'_> {
-    /// Damages a node's files while it is stopped. The node must refuse to start with them.
+    /// Stops a node and damages its files. The node must then refuse to start.
     pub(super) async fn damage_stopped(&mut self, node: u64, part: Part) -> Result<()> {
         self.has_files(node, part).await?;
         self.cluster.kill_node(node)?;
@@ -153,7 +153,7 @@ impl Injector<'_> {
         self.refused_or_unread(node, damage).await
     }
 
-    /// Damages every new snapshot of a leader while another node needs one.
+    /// Damages each new snapshot on the leader while another node is waiting for a snapshot.
     pub(super) async fn damage_snapshots(&mut self, leader: u64) -> Result<()> {
         let (data, deadline) = (self.cluster.data(leader), Instant::now() + FILES_WITHIN);
         let mut damage: Option<Damage> = None;
@@ -181,7 +181,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Leaves an incomplete write at the end of a log, as a power loss does. The node must accept that.
+    /// Leaves an incomplete write at the end of a log, as a power loss does. The node must tolerate the
+    /// incomplete write.
     pub(super) async fn tear_logs(&mut self, node: u64) -> Result<()> {
         self.cluster.kill_node(node)?;
         let log = self.cluster.data(node).join("group-0/log");
@@ -191,7 +192,7 @@ impl Injector<'_> {
         self.cluster.ready(node).await
     }
 
-    /// Checks that the node has exited by itself, or has not read the damaged part.
+    /// Checks that the node has either exited by itself or never read the damaged part.
     async fn refused_or_unread(&mut self, node: u64, damage: Option<Damage>) -> Result<()> {
         let damage = damage.with_context(|| format!("node-{node} has no file to damage"))?;
         if !self.ends_before_ready(node).await? {
@@ -259,7 +260,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Follows the instructions in the error message of a node that refuses its data.
+    /// Recovers a node that has rejected its own data, by following the instructions in the node's error
+    /// message.
     async fn rejoin(&mut self, node: u64) -> Result<()> {
         self.cluster.remove_node(node).await?;
         let new = self.cluster.replace_node(node)?;

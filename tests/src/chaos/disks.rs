@@ -1,4 +1,4 @@
-//! Faults of disks: power loss, failing writes and syncs, frozen, slow and full disks.
+//! Disk faults: power loss, write errors, sync errors, and disks that are frozen, slow or full.
 
 use anyhow::{Result, ensure};
 use tokio::time::{Duration, sleep};
@@ -6,14 +6,15 @@ use tokio::time::{Duration, sleep};
 use super::injector::Injector;
 use crate::machines::{groups::Group, syncs::FailingSync};
 
-/// The thread of a node that writes its log.
+/// The name of the thread that writes a node's log.
 const LOG_THREAD: &str = "orc-log";
-/// Writes per second of a slow disk.
+/// The number of writes per second that a slow disk allows.
 const WRITES_MAX: u32 = 20;
 
 impl Injector<'_> {
-    /// Cuts the power of nodes. They are disconnected from the network first, so that no node receives an
-    /// answer about data that the disk has lost. See [`power_off`](crate::machines::Disk::power_off).
+    /// Cuts the power to the given nodes. The nodes are disconnected from the network first, so that no node
+    /// receives an answer about data that the disk has lost. See
+    /// [`power_off`](crate::machines::Disk::power_off).
     pub(super) async fn power(&mut self, nodes: &[u64], down: Duration) -> Result<()> {
         for node in nodes {
             let machines = self.cluster.machines()?;

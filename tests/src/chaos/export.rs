@@ -1,4 +1,4 @@
-//! Exports the final state of the nodes: the whole log and the state hash of each.
+//! Exports the complete log and the final state hash of each node.
 
 use std::{collections::BTreeMap, io::Write as _};
 
@@ -27,13 +27,13 @@ struct Numbered {
     seq: u64,
 }
 
-/// Writes a file of hashes when all nodes report their state hash at the same rev.
+/// Waits until all nodes report their state hash at the same rev, and writes the hashes to a file.
 pub async fn hashes(harness: &Harness, client: &Client, nodes: usize, file: &str) -> Result<()> {
     let hashes = equal_hashes(harness, client, nodes).await?;
     Ok(serde_json::to_writer(harness.file(file)?, &hashes)?)
 }
 
-/// Writes the log of each node at these addresses.
+/// Exports the logs of the nodes at the given addresses.
 pub async fn logs(harness: &Harness, urls: &[String]) -> Result<()> {
     for url in urls {
         let node = Harness::node(harness.place(url)?);

@@ -18,8 +18,8 @@ pub struct Fault {
     pub nodes: u64,
     /// The number of additional machines.
     pub spares: u64,
-    /// The longest permitted time without an acknowledged write, from the start of the fault. The fault lasts
-    /// longer than this, so that the cluster must recover by itself.
+    /// The longest permitted time without an acknowledged write, measured from the start of the fault. The
+    /// fault lasts longer than this, so that the cluster must recover by itself.
     pub outage_max: Option<Duration>,
     /// The shortest and longest duration, in milliseconds.
     pub(super) lasts_ms: (u64, u64),
@@ -306,7 +306,7 @@ pub fn fault(name: &str) -> Result<Fault> {
 }
 
 impl Fault {
-    /// Requires that writes continue within this time, and lets the fault last longer than that.
+    /// Requires the cluster to accept writes again within this time, and makes the fault outlast that limit.
     const fn within(self, seconds: u64) -> Fault {
         let lasts_ms = (seconds * 1_500, seconds * 2_000);
         Fault { outage_max: Some(Duration::from_secs(seconds)), lasts_ms, ..self }
@@ -337,7 +337,7 @@ impl Fault {
         }
     }
 
-    /// Whether the fault runs by default. Faults that need a special build do not.
+    /// Whether the fault is injected by default. This is false for faults that need a special build.
     pub fn runs_by_default(&self) -> bool {
         !matches!(self.kind, Kind::FailPoints | Kind::RollingUpgrade)
     }

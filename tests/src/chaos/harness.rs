@@ -1,5 +1,4 @@
-//! The shared state of a round: the folder of the records, the clock of the history, and the state of the
-//! load.
+//! The shared state of a round: the recording folder, the history's clock, and the load status.
 
 use std::{
     fs::File,
@@ -26,13 +25,13 @@ pub struct Harness {
     folder: PathBuf,
     began: Instant,
     load: watch::Sender<Load>,
-    /// True while components take no tasks.
+    /// True while the components' polling for tasks is paused.
     polling_paused: watch::Sender<bool>,
     history: Recorder<File>,
     receipts: receipts::Recorder<File>,
     /// All addresses at which a node may run.
     pub urls: Vec<String>,
-    /// The indexes into `urls` of the nodes that run at the end of the round.
+    /// The nodes that are running at the end of the round, as indexes into `urls`.
     last: OnceLock<Vec<usize>>,
 }
 
@@ -55,7 +54,7 @@ impl Harness {
         }))
     }
 
-    /// Nanoseconds since the start, on the clock that all parts share.
+    /// Nanoseconds since the start, on the clock that the whole test shares.
     pub fn now(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
@@ -65,7 +64,7 @@ impl Harness {
         Ok(File::create(self.folder.join(name))?)
     }
 
-    /// Pauses the load between two calls, or continues it.
+    /// Pauses or resumes the load. A pause takes effect between two calls.
     pub fn pause_load(&self, paused: bool) {
         self.load.send_replace(if paused { Load::Paused } else { Load::Running });
     }
@@ -86,7 +85,7 @@ impl Harness {
         self.load.send_replace(Load::Over);
     }
 
-    /// Stops the components once all work is done. `urls` has the addresses of the remaining nodes.
+    /// Stops the components once all work is done. `urls` lists the addresses of the remaining nodes.
     pub fn close(&self, urls: &[String]) -> Result<()> {
         let places = urls.iter().map(|url| self.place(url)).collect::<Result<Vec<usize>>>()?;
         // This is called only once.
@@ -95,30 +94,30 @@ impl Harness {
         Ok(())
     }
 
-    /// Picks a node that runs at the end of the round, and returns its index into `urls`. Consecutive numbers
-    /// cycle through these nodes.
+    /// Picks a node that is running at the end of the round, and returns its index into `urls`. Consecutive
+    /// numbers cycle through these nodes.
     pub fn last_place(&self, number: usize) -> usize {
         let places = self.last.get().filter(|places| !places.is_empty());
         places.map_or(number % self.urls.len(), |places| places[number % places.len()])
     }
 
-    /// Whether the load must end.
+    /// Whether the load must stop.
     pub fn is_over(&self) -> bool {
         matches!(*self.load.borrow(), Load::Over | Load::Closed)
     }
 
-    /// Whether components must end.
+    /// Whether the components must stop.
     pub fn is_closed(&self) -> bool {
         *self.load.borrow() == Load::Closed
     }
 
-    /// Waits until components must end.
+    /// Waits until the components must stop.
     pub async fn closed(&self) {
         // This cannot fail, because the sender exists as long as `self`.
         let _ = self.load.subscribe().wait_for(|load| *load == Load::Closed).await;
     }
 
-    /// Waits while the load is paused, and returns whether it continues.
+    /// Waits while the load is paused. Returns whether the load should continue.
     pub async fn should_continue(&self) -> bool {
         let mut load = self.load.subscribe();
         load.wait_for(|load| *load != Load::Paused).await.is_ok_and(|load| *load == Load::Running)

@@ -11,7 +11,7 @@ use serde_json::Value;
 const TIMEOUT: Duration = Duration::from_secs(3);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A client process in the history. Its calls share connections.
+/// A client process in the history. The client reuses connections across calls.
 #[derive(Clone)]
 pub struct PlainHttpClient {
     http: reqwest::Client,

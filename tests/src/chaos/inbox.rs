@@ -1,5 +1,6 @@
-//! Generates a load of durable messages. Clients retry each message with its own idempotency key until it is
-//! acknowledged. Components record each message before they process it, and sometimes reject one.
+//! Generates a load of durable messages. Each message has its own idempotency key, and clients retry until
+//! the message is acknowledged. Components record each message before processing it, and occasionally reject
+//! a message.
 
 use std::{sync::Arc, time::Duration};
 
@@ -83,7 +84,7 @@ pub async fn receive(harness: Arc<Harness>, client: Client, name: &'static str, 
     worker.run(async move { harness.closed().await }).await.context("a component that gets messages")
 }
 
-/// Waits until every message was acknowledged or dead-lettered.
+/// Waits until every message has been acknowledged or dead-lettered.
 pub async fn all_delivered(client: &Client) -> Result<()> {
     let deadline = Instant::now() + TAKEN_WITHIN;
     let query = MessagesQuery { limit: Some(1), ..MessagesQuery::default() };

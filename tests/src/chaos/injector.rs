@@ -18,7 +18,7 @@ pub const ENDS_WITHIN: Duration = Duration::from_secs(30);
 /// The exit code of a node that cannot trust its disk.
 pub const EXIT_DATA: i32 = 74;
 
-/// More successive elections than this count as an election storm.
+/// The maximum number of successive elections. Anything above this limit is an election storm.
 const ELECTIONS_MAX: u64 = 3;
 
 /// Everything that a fault needs.
@@ -29,12 +29,12 @@ pub struct Injector<'a> {
     pub rng: Rng,
     /// The file `injections.jsonl`.
     pub injections: File,
-    /// How often the fault has been started so far.
+    /// How many times the fault has been started so far.
     pub round: u32,
 }
 
 impl Fault {
-    /// Injects the fault once. Afterwards every node runs and can be reached.
+    /// Injects the fault once. Afterwards, every node is running and reachable.
     pub async fn inject(&self, injector: &mut Injector<'_>) -> Result<()> {
         injector.round += 1;
         let began = injector.harness.now();
@@ -124,12 +124,12 @@ impl Injector<'_> {
         self.cluster.kill_node(node)
     }
 
-    /// The current term, once there is a leader.
+    /// Waits for a leader and returns the current term.
     pub(super) async fn term(&self) -> Result<u64> {
         Ok(self.cluster.until("a leader", |status| status.leader.is_some()).await?.term)
     }
 
-    /// Checks that there were only a few elections since this term.
+    /// Checks that only a few elections have taken place since the given term.
     pub(super) async fn few_elections_since(&self, term: u64) -> Result<()> {
         let elections = self.term().await? - term;
         ensure!(elections <= ELECTIONS_MAX, "{elections} elections one after another");

@@ -1,5 +1,5 @@
-//! Faults of the network between machines: partitions of all shapes, in one or both directions, lost packets
-//! and slow links.
+//! Network faults between machines: one-way and two-way partitions of various shapes, packet loss, and slow
+//! links.
 
 use anyhow::Result;
 use tokio::time::{Duration, sleep};
@@ -10,7 +10,7 @@ use crate::machines::network::Filter;
 /// A network fault. Most kinds affect the links of one target node.
 #[derive(Debug, Clone, Copy)]
 pub enum Links {
-    /// The node and the others cannot reach each other.
+    /// The node and its peers cannot reach each other.
     Cut,
     /// Like `Cut`, but connections are reset instead of timing out.
     Reset,
@@ -18,19 +18,19 @@ pub enum Links {
     Unplugged,
     /// The node is unplugged repeatedly for a while.
     Flapping,
-    /// The node can reach only one other node, which can reach all.
+    /// The node can reach only one peer. That peer can still reach all nodes.
     Bridge,
     /// Each node can reach only its two neighbours.
     Ring,
     /// The other nodes can reach the target node, but not each other.
     Star,
-    /// The node does not receive packets from the others.
+    /// The node does not receive packets from its peers.
     Deaf,
-    /// The others do not receive packets from the node.
+    /// The packets that the node sends to its peers are lost.
     Mute,
-    /// One packet in ten is lost between all nodes.
+    /// Every link between nodes loses one packet in ten.
     Lossy,
-    /// The node sends slowly.
+    /// The node's outgoing bandwidth is limited.
     Slow,
 }
 
@@ -77,7 +77,7 @@ fn pairs(nodes: &[u64], selects: fn(usize, usize) -> bool) -> Vec<(u64, u64)> {
     found.map(|(from, to)| (nodes[from], nodes[to])).collect()
 }
 
-/// Whether two nodes at this distance are not neighbours in a ring of `count` nodes.
+/// Whether two nodes at this distance are non-adjacent in a ring of `count` nodes.
 fn are_apart(places: usize, count: usize) -> bool {
     places != 1 && places != count - 1
 }

@@ -1,5 +1,5 @@
 //! Starts and stops the load of a round. The clients stop first. The components stop when all work is done,
-//! and the watchers when they have received the last change.
+//! and the watchers stop when they have received the last change.
 
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ impl Load {
         Ok(Load { clients, retrying, timers, components, watchers })
     }
 
-    /// Waits for the clients, which end with the load.
+    /// Waits for the clients, which stop when the load ends.
     pub async fn finish(&mut self) -> Result<(Calls, Timers)> {
         ended(&mut self.clients, drop).await.context("a client")?;
         let (mut calls, mut timers) = (Calls::default(), Timers::default());

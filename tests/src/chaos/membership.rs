@@ -1,5 +1,5 @@
-//! Membership changes: a node joins, catches up and votes, and another one is removed, one change at a time.
-//! The cluster then has as many voters as before.
+//! Changes the membership, one change at a time. A node joins, catches up and becomes a voter, and then
+//! another node is removed. Afterwards, the cluster has as many voters as before.
 
 use std::process::Stdio;
 
@@ -11,7 +11,7 @@ use super::injector::{ENDS_WITHIN, Injector};
 
 /// The exit code of a node that the cluster rejects.
 const EXIT_REFUSED: i32 = 77;
-/// The time limit for a membership change, including everything it waits for.
+/// The time limit for a membership change, including all time spent waiting.
 const CHANGED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The kinds of membership changes.
@@ -23,7 +23,7 @@ pub enum Change {
     RemoveLeader,
     /// A node is killed in the middle of each change.
     KillDuring,
-    /// The joining node does not receive from the leader for a long time.
+    /// The joining node receives nothing from the leader for a long time.
     Lagging,
     /// A voter restarts without its disk.
     Wiped,
@@ -74,7 +74,7 @@ impl Injector<'_> {
         followers.first().copied().context("a follower beside the new node")
     }
 
-    /// Lets a removed node run for a while. It must not return outdated data to clients.
+    /// Lets a removed node run for a while. The node must not return outdated data to clients.
     async fn leaves(&mut self, old: u64) -> Result<()> {
         sleep(Duration::from_millis(self.rng.u64(0..1500))).await;
         self.cluster.forget_node(old)?;

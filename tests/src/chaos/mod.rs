@@ -1,5 +1,5 @@
-//! Chaos tests: real nodes on simulated machines under load, with real faults. `orc-check` verifies the
-//! recorded folder. See [`round::run`].
+//! Chaos tests, which inject real faults into a cluster under load. The nodes are real processes on simulated
+//! machines. `orc-check` verifies the recording. See [`round::run`].
 
 mod behind;
 mod clocks;

@@ -7,14 +7,15 @@ use tokio::time::{Duration, sleep};
 
 use super::injector::Injector;
 
-/// The workers of a round, and the slots of each.
+/// The names of a round's workers, and the number of slots per worker.
 pub const WORKERS: [&str; 2] = ["w-1", "w-2"];
 pub const SLOTS: u32 = 32;
 /// The minimum number of tasks that must be queued before the workers return.
 const WAITING_MIN: u32 = 100;
 
 impl Injector<'_> {
-    /// Kills all workers, stops the components from taking tasks, and then starts all of them again.
+    /// Kills all workers and stops the components from polling for tasks. Later, restarts the workers and
+    /// resumes polling.
     pub(super) async fn without_workers(&mut self, lasts: Duration) -> Result<()> {
         self.harness.pause_polling(true);
         WORKERS.iter().try_for_each(|name| self.cluster.kill_worker(name))?;

@@ -1,4 +1,4 @@
-//! Finds the times without an acknowledged write in a history.
+//! Finds the periods of a history in which no write was acknowledged.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ impl Outages {
         Outages { gaps: times.windows(2).map(|gap| (gap[0] * 1_000_000, gap[1] * 1_000_000)).collect() }
     }
 
-    /// The longest gap that overlaps each fault.
+    /// For each fault, returns the longest gap that overlaps the fault.
     pub fn around(&self, injections: &[Injection]) -> Vec<Duration> {
         let mut faults: Vec<(u64, u64)> =
             injections.iter().map(|fault| (fault.at, fault.end.unwrap_or(fault.at))).collect();

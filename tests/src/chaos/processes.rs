@@ -1,4 +1,4 @@
-//! Faults of processes: nodes are killed, paused, restarted, or starved of memory or CPU time.
+//! Process faults: nodes are killed, paused, restarted, or starved of memory or CPU time.
 
 use std::os::unix::process::ExitStatusExt as _;
 
@@ -9,7 +9,7 @@ use super::injector::{ENDS_WITHIN, Injector};
 use crate::machines::groups::Group;
 
 const SIGKILL: i32 = 9;
-/// The initial memory limit of a node, in bytes; it is then lowered step by step.
+/// The initial memory limit of a node, in bytes. The limit is then lowered step by step.
 const MEMORY_MAX: u64 = 64 << 20;
 
 impl Injector<'_> {
@@ -30,7 +30,7 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Lowers the memory limit of a node until the kernel kills it.
+    /// Lowers the memory limit of a node until the kernel kills the node.
     pub(super) async fn out_of_memory(&mut self, node: u64, down: Duration) -> Result<()> {
         let process = self.cluster.process(node)?;
         let group = Group::of_memory(process.pid())?;

@@ -1,5 +1,5 @@
-//! Clients that read, write, compare and delete a few state keys, and write each value only once. Some stay
-//! with one node, others use all nodes.
+//! Clients that read, write, compare and delete a few state keys. Each value is written only once. Some
+//! clients always use the same node, while others use all nodes.
 
 use std::sync::Arc;
 
@@ -120,7 +120,7 @@ impl Client {
             .await
     }
 
-    /// Reads the version of a key for a comparison. This read is not recorded.
+    /// Reads the version of a key to prepare a compare-and-set. This read is not recorded.
     async fn version(&self, place: usize, key: &str) -> Option<u64> {
         let path = format!("/state/keys/{key}?consistency=stale");
         let request = self.http.request(Method::GET, &self.harness.urls[place], &path);

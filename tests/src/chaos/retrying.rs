@@ -1,5 +1,5 @@
-//! Clients that retry each call with its `Idempotency-Key`, at one node after another, until it succeeds or
-//! has taken too long.
+//! Clients that retry each call until it succeeds or times out. Each retry goes to the next node and carries
+//! the same `Idempotency-Key`.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ impl Client {
         Ok(Client { harness, name, http: PlainHttpClient::new()?, rng, calls: Calls::default() })
     }
 
-    /// Writes keys and starts runs until the load ends.
+    /// Keeps writing keys and starting runs until the load ends.
     pub async fn work(mut self) -> Result<Calls> {
         while self.harness.should_continue().await {
             self.calls.made += 1;

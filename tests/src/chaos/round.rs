@@ -46,21 +46,21 @@ const RUNS_END_WITHIN: Duration = Duration::from_secs(60);
 /// The time that a component has to process a message.
 const MESSAGE_TIMEOUT_MS: u64 = 3_000;
 
-/// How often a fault is injected, and under which conditions.
+/// How many times a fault is injected, and under which conditions.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How often the fault is injected.
+    /// How many times the fault is injected.
     pub rounds: u32,
     /// The seed for all random choices.
     pub seed: u64,
-    /// The time with load between two faults, in milliseconds.
+    /// How long the load runs undisturbed between two faults, in milliseconds.
     pub calm: Range<u64>,
     /// Whether to pause the load after each fault and compare the state hashes of all nodes.
     pub alike: bool,
 }
 
 impl Plan {
-    /// The two file systems that alternate between the disks.
+    /// The two file systems to use. The disks alternate between them.
     fn file_systems(&self) -> [FileSystem; 2] {
         match self.seed.is_multiple_of(2) {
             true => [FileSystem::Ext4, FileSystem::Xfs],
@@ -75,13 +75,13 @@ pub struct Outcomes {
     pub disks: Vec<String>,
     /// The report of the checker.
     pub report: Report,
-    /// The times without an acknowledged write.
+    /// The periods in which no write was acknowledged.
     pub outages: Outages,
-    /// The longest time without an acknowledged write for each fault.
+    /// The longest write outage for each injected fault.
     pub without_writes: Times,
-    /// The calls of clients that retry.
+    /// Call statistics from the retrying clients.
     pub retrying: Calls,
-    /// The measured delays of runs.
+    /// The measurements of the runs' delay steps.
     pub timers: Timers,
     /// How long the checker took.
     pub check_duration: Duration,
@@ -199,7 +199,7 @@ async fn settle(
     export::hashes(harness, client, urls.len(), "hashes.json").await
 }
 
-/// Waits until every node answers and votes.
+/// Waits until every node responds and is a voter.
 async fn all_nodes_ready(cluster: &mut Cluster, nodes: u64) -> Result<()> {
     for node in cluster.ids() {
         cluster.ready(node).await?;
@@ -218,7 +218,7 @@ fn accepted(folder: &Path) -> Result<Vec<String>> {
     Ok(ids)
 }
 
-/// Waits until no run or task is live, including those whose start was not acknowledged.
+/// Waits until all runs and tasks have ended, even if their start requests were never acknowledged.
 async fn all_work_ended(client: &Client) -> Result<()> {
     let deadline = Instant::now() + RUNS_END_WITHIN;
     loop {

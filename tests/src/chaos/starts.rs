@@ -1,5 +1,5 @@
-//! Clients that start runs and tasks. Each start has its own idempotency key and may be sent through several
-//! nodes at once. It is retried if its outcome is unknown.
+//! Clients that start runs and tasks. Each start request has its own idempotency key and may be sent through
+//! several nodes concurrently. A request is retried if its outcome is unknown.
 
 use std::sync::Arc;
 
@@ -23,13 +23,13 @@ use crate::load::three_echo_steps;
 
 const PAUSE: Duration = Duration::from_millis(50);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// The maximum number of retries for a start with an unknown outcome.
+/// The maximum number of retries for a start request with an unknown outcome.
 const RETRIES_MAX: u32 = 10;
-/// The limit for failed and for lost attempts, higher than the tests ever reach.
+/// The limit on both failed and lost attempts. It is high enough that the tests never reach it.
 const ATTEMPTS_MAX: u64 = 100;
 const WORKFLOW: &str = "two judged steps";
 
-/// The work that is started.
+/// The kind of work to start.
 #[derive(Clone, Copy)]
 enum Work {
     /// A run of three steps for reliable workers.
@@ -89,7 +89,7 @@ pub fn plans() -> Plans {
     [(WORKFLOW.to_owned(), steps.into())].into()
 }
 
-/// Starts runs and tasks until the load ends.
+/// Keeps starting new runs and tasks until the load ends.
 pub async fn work(harness: Arc<Harness>, name: String, mut rng: Rng) -> Result<()> {
     let http_clients: Vec<PlainHttpClient> = (0..3).map(|_| PlainHttpClient::new()).collect::<Result<_>>()?;
     let (mut number, mut op) = (0u64, 0);
@@ -105,7 +105,7 @@ pub async fn work(harness: Arc<Harness>, name: String, mut rng: Rng) -> Result<(
             start(&harness, http, format!("{name}.{caller}"), op, place, work, &key)
         });
         let mut outcomes = try_join_all(calls).await?;
-        // A client that does not know whether the run exists calls again with the same key.
+        // If the client does not know whether the run was created, it retries with the same key.
         for _ in 0..RETRIES_MAX {
             if outcomes.iter().all(|outcome| *outcome != Outcome::Unknown) {
                 break;

@@ -2,7 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-/// The upper ends of the histogram's bins, in seconds.
+/// The upper bounds of the histogram's bins, in seconds.
 const BARS: [f64; 7] = [0.1, 0.5, 1.0, 1.5, 2.0, 3.0, 5.0];
 
 /// Sorted durations.
@@ -57,7 +57,8 @@ impl fmt::Display for Times {
 pub struct Bounds(pub Vec<(usize, f64)>);
 
 impl Bounds {
-    /// Describes the limits that these times exceed. Without any times, all limits count as exceeded.
+    /// Describes the limits that these times exceed. If there are no measurements, all limits count as
+    /// exceeded.
     pub fn broken_by(&self, what: &str, times: &Times) -> Vec<String> {
         let exceeds = |(percent, most): &(usize, f64)| match times.percentile(*percent) {
             Some(time) if time.as_secs_f64() <= *most => None,

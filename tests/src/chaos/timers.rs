@@ -1,6 +1,7 @@
-//! Clients that start runs with a delay step and measure how long the delay takes. They use this program's
-//! monotonic clock, which no fault affects. A delay must never end early, and only a write outage may make it
-//! very late. All nodes are polled at once, so a disconnected node does not distort the result.
+//! Clients that start runs with a delay step and measure how long the delay takes. The clients use this
+//! program's monotonic clock, which no fault affects. A delay must never end early, and only a write outage
+//! may make it very late. All nodes are polled concurrently, so a disconnected node does not distort the
+//! result.
 
 use std::sync::Arc;
 
@@ -14,25 +15,27 @@ use tokio::time::{Duration, Instant, sleep};
 use super::{harness::Harness, outages::Outages};
 
 const PAUSE: Duration = Duration::from_millis(100);
-/// If the start is not answered within this time, the run is not measured.
+/// A run is measured only if its start request is answered within this time.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time limit for a run. It exceeds any delay and any leaderless period.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The tolerated clock drift is one part in this number, because NTP adjusts clock rates.
+/// The tolerated clock drift is the duration divided by this number. Some drift is expected, because NTP
+/// adjusts clock rates.
 const DRIFT_DIVISOR: u32 = 500;
 /// How late a delay may end, not counting write outages.
 const LATE_MAX: Duration = Duration::from_secs(2);
-/// Shorter gaps between writes do not count as an outage, because clients pause between calls.
+/// The shortest gap between writes that counts as an outage. Shorter gaps are normal, because clients pause
+/// between calls.
 const OUTAGE_MIN: Duration = Duration::from_millis(250);
 
 /// A measured delay. Times are in nanoseconds.
 #[derive(Clone, Debug)]
 struct Delay {
     run: String,
-    /// When the request was sent, which is the earliest possible start.
+    /// When the request was sent. This is the earliest time at which the delay can have started.
     asked: u64,
-    /// When the request was answered, which is the latest possible start.
+    /// When the request was answered. This is the latest time at which the delay can have started.
     begun: u64,
     lasts: Duration,
     ended: u64,
@@ -86,7 +89,7 @@ impl Timers {
             .collect()
     }
 
-    /// Describes the delays that ended much too late, and those whose end was not observed.
+    /// Describes the delays that ended much too late or were never seen to end.
     pub fn late(&self, outages: &Outages) -> Vec<String> {
         let late = self.delays.iter().filter(|delay| beyond(delay, outages) > LATE_MAX);
         let messages = late.map(|delay| {

@@ -1,5 +1,5 @@
-//! Upgrades a cluster under load. It begins with the previous version of the program; the nodes are upgraded
-//! and downgraded one after another. At the end all nodes are upgraded and the version of the rules is
+//! Upgrades a cluster under load. The cluster starts on the previous version of the program, and its nodes
+//! are then upgraded and downgraded one at a time. Finally, all nodes are upgraded and the rules version is
 //! raised.
 
 use std::{fs, path::PathBuf};
@@ -10,7 +10,7 @@ use tokio::time::{Duration, sleep};
 use super::{export, injector::Injector};
 use crate::process::binary;
 
-/// The variable with the path of the previous version.
+/// The environment variable that holds the path to the previous version of the program.
 const BEFORE: &str = "ORC_BIN_BEFORE";
 
 /// The path of the previous version of the program.
@@ -46,7 +46,8 @@ impl Injector<'_> {
         self.record_hashes(&format!("hashes-rules-{now}.json")).await
     }
 
-    /// Restarts the nodes with a program, one after another. Afterwards all nodes must have the same state.
+    /// Restarts the nodes one at a time with the given program. Afterwards, all nodes must have the same
+    /// state.
     async fn run_all(&mut self, program: Option<PathBuf>) -> Result<()> {
         let mut nodes = self.cluster.ids();
         self.rng.shuffle(&mut nodes);

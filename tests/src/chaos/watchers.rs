@@ -16,7 +16,7 @@ use super::harness::Harness;
 const PATTERN: &str = "hot.*";
 /// This key is written last, when all other writes have ended.
 pub const LAST_KEY: &str = "hot.last";
-/// The time limit for the last change, counted from the end of all work.
+/// The last change must arrive within this time after all work has ended.
 const LAST_WITHIN: Duration = Duration::from_secs(30);
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ pub struct Watcher {
     home: usize,
     /// The number of the last event.
     last: u64,
-    /// The last change has arrived.
+    /// Whether the last change has arrived.
     has_ended: bool,
 }
 
@@ -42,7 +42,7 @@ impl Watcher {
         Ok(Watcher { harness, record, http, rng, home, last: 0, has_ended: false })
     }
 
-    /// Follows the changes until the last one arrives. At the end each watcher uses a different node, so the
+    /// Follows the changes until the last one arrives. At the end, each watcher uses a different node, so the
     /// last change is checked on several nodes.
     pub async fn work(mut self) -> Result<()> {
         let mut deadline = None;
@@ -76,8 +76,8 @@ impl Watcher {
         Ok(())
     }
 
-    /// Reads from a connection until it breaks, is silent for too long, or `until` is reached. Unless
-    /// `in_the_end` is set, reading also stops when the harness is closed.
+    /// Reads from a connection until it breaks, stays silent for too long, or reaches the deadline `until`.
+    /// Unless `in_the_end` is set, reading also stops when the harness is closed.
     async fn read(&mut self, response: Response, until: Instant, in_the_end: bool) -> Result<()> {
         let (mut body, mut text) = (response.bytes_stream(), String::new());
         let harness = self.harness.clone();

@@ -23,14 +23,14 @@ use super::{
     http::{PlainHttpClient, outcome},
 };
 
-/// The action of these components.
+/// The action that these components offer.
 pub const ACTION: &str = "judged";
 /// The timeout of an attempt.
 pub const ATTEMPT_MS: u64 = 2_000;
 
 const SLOTS: u32 = 16;
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// A component stops reporting a result after this time; the attempt then times out.
+/// How long a component keeps trying to report a result. If the component gives up, the attempt times out.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 pub struct Component {
@@ -97,8 +97,8 @@ impl Component {
         request.json(&body).send().await.is_ok_and(|response| response.status().is_success())
     }
 
-    /// Deregisters the component, so that the cluster loses its attempts. The component still reports their
-    /// results.
+    /// Deregisters the component, so that the cluster treats its attempts as lost. The component still
+    /// reports the results of those attempts.
     async fn deregister_component(&self, place: usize) {
         let request = self.http.request(Method::DELETE, &self.harness.urls[place], &self.path());
         // The next poll shows whether the request was executed.
@@ -155,7 +155,7 @@ struct Attempt {
     harness: Arc<Harness>,
     http: PlainHttpClient,
     rng: Rng,
-    /// A unique name for the attempt, which is also reported as its result.
+    /// A unique name for the attempt. The component also reports this name as the attempt's result.
     name: String,
     task: String,
     token: u64,
@@ -215,7 +215,7 @@ impl Attempt {
         Attempt { harness, http, rng, name, task: self.task.clone(), token: self.token }
     }
 
-    /// Reports a result until a node answers. Each call is recorded in the history.
+    /// Reports a result, and retries until a node answers. Each call is recorded in the history.
     async fn send_result(&mut self, mark: &str, how: &str, token: u64) -> Result<()> {
         let body = match how {
             "fail" => json!({"token": token, "error": {"code": "NO_LUCK", "message": mark}}),

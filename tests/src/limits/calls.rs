@@ -1,5 +1,5 @@
-//! Creates calls that stay unanswered for a long time. Their number slightly exceeds the limits per component
-//! and per connection.
+//! Creates calls that stay unanswered for a long time. The number of calls slightly exceeds the limits per
+//! component and per connection.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,12 +10,12 @@ use tokio::{task::JoinSet, time::sleep};
 
 use super::harness::{Harness, refusal};
 
-/// Components that receive messages and never reply. The first exceeds its queue limit. Calls to the others
-/// exhaust the limit of one connection.
+/// Components that receive messages and never reply. Messages to the first component overflow its queue.
+/// Messages to the other components exceed the limit on calls per connection.
 const MUTE: [&str; 6] = ["mute", "mute-1", "mute-2", "mute-3", "mute-4", "mute-5"];
 /// Slightly more than `components.maxQueueSize`.
 const MESSAGES: usize = 1_000 + 8;
-/// Slightly more than the limit of calls on one connection.
+/// Slightly more than the maximum number of calls per connection.
 const CALLS: usize = 4_096 + 8;
 /// The timeout of a call, in seconds. It varies, so that the calls do not end at the same time.
 const WAITS: std::ops::Range<u64> = 100..290;
@@ -55,7 +55,7 @@ pub async fn hold(harness: &Arc<Harness>, tasks: &mut JoinSet<()>) -> Result<()>
     Ok(())
 }
 
-/// Sends messages repeatedly, and counts the rejections. A missing reply does not count.
+/// Sends messages repeatedly, and counts the rejections. A missing reply is not counted as a rejection.
 async fn send(harness: Arc<Harness>, client: Client, mute: &'static str, limit: &'static str) {
     loop {
         let time_limit = Duration::from_secs(fastrand::u64(WAITS));

@@ -23,7 +23,7 @@ use super::harness::{Harness, refusal};
 pub const INBOX: &str = "inbox";
 /// The action of tasks that stay queued until the overload has ended.
 pub const LATER: &str = "later";
-/// More than any limit of a cluster.
+/// A number that exceeds every limit of the cluster.
 const ENOUGH: u64 = 1_000_000;
 const WITHIN: Duration = Duration::from_secs(300);
 const AT_ONCE: usize = 256;
@@ -33,7 +33,7 @@ pub fn short_run() -> Value {
     json!({"name": "short", "steps": [{"name": "rest", "type": "task", "config": {"action": "sleep", "ms": 500}}]})
 }
 
-/// Fills everything, one kind after another.
+/// Fills all queues and tables, one after another.
 pub async fn everything(harness: &Arc<Harness>) -> Result<()> {
     let client = harness.client()?;
     client.components().register(INBOX, &RegisterComponent::default()).await?;

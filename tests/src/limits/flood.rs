@@ -19,7 +19,7 @@ const BURST: usize = 90;
 const BETWEEN_BURSTS: Duration = Duration::from_secs(10);
 const PEER: u8 = 13;
 const KEYS: usize = 32;
-/// Just below the limit of a request body.
+/// A size just below the maximum size of a request body.
 const VALUE: usize = 1_040_000;
 const BETWEEN_BIG: Duration = Duration::from_secs(15);
 const BETWEEN_SMALL: Duration = Duration::from_millis(500);
@@ -27,7 +27,7 @@ const BETWEEN_SMALL: Duration = Duration::from_millis(500);
 /// The limits that this module exceeds, with the expected answers.
 pub const EXPECTED: [(&str, &str); 2] = [("connections in all", "503 OVERLOADED"), ("headers", "431")];
 
-/// Repeatedly opens many connections at once, to one node after another.
+/// Repeatedly opens a burst of connections. Each burst goes to the next node.
 pub async fn connections(harness: Arc<Harness>) {
     for node in 0.. {
         sleep(BETWEEN_BURSTS).await;

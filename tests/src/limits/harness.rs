@@ -82,7 +82,7 @@ impl Harness {
         self.http.request(method, format!("{}/api/v1{path}", self.url(turn)))
     }
 
-    /// A client of all nodes that reports rejections and does not retry.
+    /// A client that uses all nodes and reports rejections instead of retrying.
     pub fn client(&self) -> Result<Client> {
         let long = Duration::from_secs(400);
         let builder = Client::builder().nodes(self.urls.clone()).timeout(long).attempt_timeout(long);
@@ -90,7 +90,7 @@ impl Harness {
     }
 }
 
-/// The result of a call: its status with the error code, and its body.
+/// Sends a request. Returns the response status combined with the error code, and the response body.
 pub async fn answer(request: RequestBuilder) -> (String, Value) {
     match request.send().await {
         Ok(response) => {
@@ -113,7 +113,7 @@ pub fn refusal(error: &orc_client::Error) -> String {
     }
 }
 
-/// One of the loopback addresses, so that the nodes see several client addresses.
+/// Returns one of several loopback addresses, so that the clients appear to come from different hosts.
 pub fn address(number: u8) -> IpAddr {
     IpAddr::from([127, 0, 0, number])
 }

@@ -24,13 +24,13 @@ const PEERS: [(u8, usize); 2] = [(11, 720), (12, 600)];
 const PAUSE: Duration = Duration::from_secs(2);
 /// The pause before reconnecting, for clients that send a lot of data.
 const LONG_PAUSE: Duration = Duration::from_secs(20);
-/// The size of the receive buffer of a slow reader, in bytes.
+/// The size of a slow reader's receive buffer, in bytes.
 const SMALL: u32 = 4 << 10;
 /// How long a stalled reader reads nothing, in seconds. Nodes close such connections after 30 s.
 const STALLS: std::ops::Range<u64> = 45..95;
 /// More bytes than the kernel can buffer for one connection.
 const BUFFERED_MAX: usize = 1 << 20;
-/// A stream counts as broken if not even a heartbeat arrives within this time.
+/// A stream is considered broken after this much time without any data, including heartbeats.
 const SILENT_MAX: Duration = Duration::from_secs(40);
 /// The longest time that a client holds one connection before it starts over.
 const HOLD: Duration = Duration::from_secs(100);
@@ -49,7 +49,7 @@ pub const EXPECTED: [(&str, &str); 5] = [
     ("streams that are not read", "closed"),
 ];
 
-/// Fills the connections of all nodes.
+/// Opens connections until every node is at its connection limit.
 pub fn hold(harness: &Arc<Harness>, tasks: &mut JoinSet<()>) {
     for node in 0..harness.urls.len() {
         for (peer, count) in PEERS {
@@ -61,7 +61,7 @@ pub fn hold(harness: &Arc<Harness>, tasks: &mut JoinSet<()>) {
 }
 
 async fn hold_one(harness: Arc<Harness>, node: usize, peer: IpAddr, number: usize) {
-    // Spread the start of the clients.
+    // Stagger the clients' start times.
     sleep(Duration::from_millis(fastrand::u64(..5_000))).await;
     let url = harness.url(node).to_owned();
     loop {
@@ -90,7 +90,7 @@ type Held = Result<String>;
 /// Reads nothing for a long time, then reads what the system has buffered, and returns whether the node had
 /// closed the connection.
 async fn closed(stream: &mut TcpStream) -> Held {
-    // Spread the end of the stalls.
+    // Vary the duration, so that the stalls end at different times.
     sleep(Duration::from_secs(fastrand::u64(STALLS))).await;
     let rest = timeout(Duration::from_secs(5), sockets::take(stream, BUFFERED_MAX)).await;
     Ok(if matches!(rest, Ok(Ok(false) | Err(_))) { "closed" } else { "held" }.to_owned())
@@ -106,7 +106,7 @@ async fn stall(url: &str, peer: IpAddr, path: &str) -> Held {
 }
 
 async fn ask(stream: &mut TcpStream, path: &str) -> Held {
-    // A rejecting node may close the connection before the request is completely sent.
+    // A node that rejects the request may close the connection before the whole request has been sent.
     let sent = sockets::send(stream, sockets::get(path).as_bytes()).await;
     let status = sockets::answer(stream).await;
     sent.and(status)
@@ -139,14 +139,14 @@ async fn read(url: &str, peer: IpAddr, keys: &str, bytes_per_second: Option<usiz
     Ok("read".to_owned())
 }
 
-/// Sends one header line per second, without end.
+/// Sends one header line per second, indefinitely.
 async fn slow_head(url: &str, peer: IpAddr) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
     sockets::send(&mut stream, b"GET /healthz HTTP/1.1\r\nhost: x\r\n").await?;
     trickle(&mut stream, b"x-a: b\r\n", Duration::from_secs(1)).await
 }
 
-/// Sends most of a body at once, and then one byte every five seconds.
+/// Sends most of a body immediately, and then one byte every five seconds.
 async fn slow_body(url: &str, peer: IpAddr) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
     let length = 1_000_000;
@@ -191,7 +191,7 @@ async fn take_nothing(url: &str, peer: IpAddr) -> Held {
     }
 }
 
-/// A connection without a request.
+/// Opens a connection and never sends a request.
 async fn idle(url: &str, peer: IpAddr) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
     match timeout(HOLD, sockets::answer(&mut stream)).await {

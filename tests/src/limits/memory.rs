@@ -17,7 +17,7 @@ pub fn of(pid: u32) -> Result<Memory> {
     parse(&text).with_context(|| format!("no memory in /proc/{pid}/status"))
 }
 
-/// The load average of the last minute. If it exceeds the number of cores, measured times mean little.
+/// The load average of the last minute. If it exceeds the number of cores, the measured times are unreliable.
 pub fn load() -> Result<String> {
     let text = std::fs::read_to_string("/proc/loadavg")?;
     Ok(text.split(' ').next().unwrap_or_default().to_owned())

@@ -1,5 +1,6 @@
-//! Holds a cluster at all of its limits at once and measures ordinary calls meanwhile. Queues, tables and
-//! connections are refilled at a modest rate, so the load generator does not distort the measurement.
+//! Holds a cluster at all of its limits simultaneously while measuring the latency of ordinary calls. Queues,
+//! tables and connections are refilled at a modest rate, so the load generator does not distort the
+//! measurement.
 
 mod calls;
 mod fill;

@@ -1,4 +1,5 @@
-//! Measures ordinary calls, one of each kind at a time. Only accepted calls count.
+//! Measures the latency of ordinary calls, with one call of each kind in flight at a time. Only accepted
+//! calls are measured.
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +24,7 @@ use crate::chaos::statistics::Times;
 /// The interval between two calls of one kind.
 const INTERVAL: Duration = Duration::from_millis(50);
 const WRITE: &str = "write of a key";
-/// Once the queue is full, a start is accepted only after another run has ended.
+/// Once the queue is full, a new run is accepted only after another run has ended.
 const START: &str = "start of a run";
 /// The key that is written and read.
 pub const KEY: &str = "probe";

@@ -1,4 +1,4 @@
-//! Calls that exceed one limit each and must be rejected, sent repeatedly.
+//! Repeatedly sends requests that the cluster must reject. Each request exceeds one limit.
 
 use std::{sync::Arc, time::Duration};
 
@@ -50,7 +50,7 @@ pub const OVER_LIMIT_CALLS: [OverLimitCall; 19] = [
     OverLimitCall { limit: "kept events", expected: "410 EVENTS_COMPACTED", call: old_event },
 ];
 
-/// Repeats a call, at one node after another.
+/// Repeats a call, sending it to each node in turn.
 pub async fn send_repeatedly(harness: Arc<Harness>, over_limit: &'static OverLimitCall) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -92,7 +92,7 @@ fn durable(harness: &Harness, turn: usize) -> Option<RequestBuilder> {
 }
 
 fn signal(harness: &Harness, turn: usize) -> Option<RequestBuilder> {
-    // Use a run that stays queued until the end, because it does not consume signals.
+    // Use a run that stays queued until the end, because a queued run does not consume signals.
     let run = harness.queued.get()?;
     Some(post(harness, turn, &format!("/runs/{run}/signals/go"), &json!({"data": 1})))
 }

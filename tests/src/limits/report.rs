@@ -10,7 +10,7 @@ use super::{
 
 /// The memory limit of a node, in bytes.
 pub const MEMORY_MAX: u64 = 1 << 30;
-/// The highest permitted ratio of the latency under overload to the baseline latency.
+/// The maximum factor by which the latency under overload may exceed the baseline.
 const SLOWDOWN_MAX: f64 = 5.0;
 /// The minimum number of calls of each kind for a meaningful comparison.
 const CALLS_MIN: usize = 100;
@@ -35,7 +35,7 @@ pub fn expected() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 impl Report {
-    /// Prints the results and returns everything that was wrong.
+    /// Prints the results and returns all problems that were found.
     pub fn print(&self) -> Vec<String> {
         let mut wrong: Vec<String> = self.lost.iter().map(|error| format!("{error:#}")).collect();
         for (node, peak) in (1..).zip(&self.peaks) {

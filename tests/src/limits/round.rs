@@ -1,5 +1,5 @@
 //! Runs the overload test. It starts a cluster, measures baseline latencies, fills all queues, and applies
-//! the overload. Finally it checks that no accepted work was lost.
+//! the overload. Finally, it checks that no accepted work was lost.
 
 use std::{path::PathBuf, sync::Arc, sync::atomic::Ordering, time::Duration};
 
@@ -26,14 +26,14 @@ use crate::{
     cluster::{Cluster, Options},
 };
 
-/// The interval between two lines of progress.
+/// The interval between two progress reports.
 const LINE: Duration = Duration::from_secs(10);
 /// The time that the overload needs to build up.
 const RAMP: Duration = Duration::from_secs(15);
 /// Accepted work must end within this time after the overload.
 const END_WITHIN: Duration = Duration::from_secs(600);
 
-/// The number of clients that start runs, which keeps the queue full.
+/// The number of clients that keep the queue full by starting new runs.
 const REFILL: usize = 10;
 
 /// The settings of the test.
@@ -115,7 +115,7 @@ async fn start_overload(harness: Arc<Harness>) -> Result<JoinSet<()>> {
     refused::OVER_LIMIT_CALLS
         .iter()
         .for_each(|over_limit| drop(tasks.spawn(refused::send_repeatedly(harness.clone(), over_limit))));
-    // Runs end all the time, so the queue must be filled again.
+    // The queue must be refilled continually, because runs keep finishing.
     let runs = refused::OVER_LIMIT_CALLS.iter().find(|over_limit| over_limit.limit == "live runs");
     for _ in 0..REFILL {
         tasks.spawn(refused::send_repeatedly(harness.clone(), runs.context("a limit of live runs")?));
@@ -124,14 +124,14 @@ async fn start_overload(harness: Arc<Harness>) -> Result<JoinSet<()>> {
     tasks.spawn(flood::small_writes(harness.clone()));
     tasks.spawn(flood::headers(harness.clone()));
     calls::hold(&harness, &mut tasks).await?;
-    // The clients above must connect before the connections are filled.
+    // The clients above must connect before the nodes reach their connection limits.
     sleep(Duration::from_secs(3)).await;
     holders::hold(&harness, &mut tasks);
     tasks.spawn(flood::connections(harness.clone()));
     Ok(tasks)
 }
 
-/// Prints the progress until the time is over, and returns the accepted calls.
+/// Prints progress reports until the overload period ends. Returns the latencies of the accepted calls.
 async fn watch(
     plan: &Plan,
     cluster: &Cluster,
@@ -165,7 +165,7 @@ async fn watch(
     Ok(overload)
 }
 
-/// Checks that all accepted work still exists and ends.
+/// Checks that all accepted work still exists and eventually finishes.
 async fn nothing_is_lost(
     cluster: &mut Cluster,
     client: &Client,

@@ -1,4 +1,4 @@
-//! Plain TCP connections for clients that choose their address and read only as much as they want.
+//! Plain TCP connections for clients that need to control their source address and how much they read.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -11,7 +11,7 @@ use tokio::{
 
 use super::harness::socket_of;
 
-/// The time limit for connecting and for the head of an answer.
+/// The time limit for connecting and for receiving the response headers.
 const TIMEOUT: Duration = Duration::from_secs(75);
 
 /// Connects to a node from one of the loopback addresses, with a receive buffer of `room` bytes.

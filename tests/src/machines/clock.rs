@@ -32,7 +32,8 @@ pub fn use_clock(command: &mut Command, clock: &Path, clocks: Clocks) -> Result<
     Ok(())
 }
 
-/// Whether a running program has loaded libfaketime. A failure to load it would otherwise go unnoticed.
+/// Whether a running program has loaded libfaketime. A failure to load the library would otherwise go
+/// unnoticed.
 pub fn uses_own_clock(pid: u32) -> Result<bool> {
     Ok(fs::read_to_string(format!("/proc/{pid}/maps"))?.contains("libfaketime"))
 }

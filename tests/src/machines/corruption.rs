@@ -27,8 +27,8 @@ pub enum FileDamage {
 pub const FILE_DAMAGES: [FileDamage; 3] = [FileDamage::Flip, FileDamage::Cut, FileDamage::Zeros];
 
 impl FileDamage {
-    /// Damages the file at a random offset. `tenths` limits the offset, in tenths of the file's length.
-    /// Returns whether the content has changed.
+    /// Damages the file at a random offset. `tenths` is the range of possible offsets, in tenths of the
+    /// file's length. Returns whether the content has changed.
     pub fn apply(self, path: &Path, tenths: Range<usize>, rng: &mut Rng) -> Result<bool> {
         let before = fs::read(path)?;
         let (first, end) = (before.len() * tenths.start / 10, before.len() * tenths.end / 10);

@@ -1,4 +1,4 @@
-//! A simulated disk: a mounted file with a file system in it. Its power can fail, which removes all unsynced
+//! A simulated disk, backed by a mounted file system image. A simulated power failure discards all unsynced
 //! data.
 
 use std::{
@@ -64,19 +64,19 @@ impl Disk {
         run("mount", &["-o", "loop", text(&self.image)?, text(&self.mount)?]).map(drop)
     }
 
-    /// Cuts the power: from now on every write fails, and unsynced data is lost. For a sync in progress, ext4
-    /// may report success although its data is lost too.
+    /// Cuts the power: from now on every write fails, and unsynced data is lost. If a sync is in progress,
+    /// ext4 may report success even though the data of that sync is lost too.
     pub fn power_off(&self) -> Result<()> {
         run("xfs_io", &["-x", "-c", "shutdown", text(&self.mount)?]).map(drop)
     }
 
-    /// Unmounts the disk. No process may use it any more.
+    /// Unmounts the disk. All processes must have stopped using it.
     pub fn off(&self) -> Result<()> {
         run("umount", &[text(&self.mount)?]).map(drop)
     }
 
     /// Blocks all writes until the returned guard is dropped. The guard thaws the disk even if a test fails.
-    /// Otherwise blocked processes could not exit, and the disk could not be unmounted.
+    /// Otherwise, blocked processes could not exit, and the disk could not be unmounted.
     pub fn freeze(&self) -> Result<Frozen<'_>> {
         run("fsfreeze", &["-f", text(&self.mount)?])?;
         Ok(Frozen(self))

@@ -1,5 +1,4 @@
-//! Limits the processor time, disk writes and memory of processes, with control groups (version 1, needs
-//! root).
+//! Uses control groups (version 1) to limit the CPU time, disk writes and memory of processes. Requires root.
 
 use std::{
     fmt::Display,
@@ -21,7 +20,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// Limits the processes to `percent` percent of one processor together.
+    /// Limits the combined CPU usage of the processes to `percent` percent of one processor.
     pub fn of_processor(pids: &[u32], percent: u32) -> Result<Group> {
         let group = Group::of("cpu", pids)?;
         group.set("cpu.cfs_period_us", PERIOD_US)?;
@@ -29,14 +28,14 @@ impl Group {
         Ok(group)
     }
 
-    /// Limits the writes per second of a process to a disk.
+    /// Limits how many times per second a process can write to a disk.
     pub fn of_disk(pid: u32, disk: &str, writes: u32) -> Result<Group> {
         let group = Group::of("blkio", &[pid])?;
         group.set("blkio.throttle.write_iops_device", format!("{disk} {writes}"))?;
         Ok(group)
     }
 
-    /// Creates a group that counts the memory a process allocates from now on.
+    /// Creates a group that tracks all future memory allocations of a process.
     pub fn of_memory(pid: u32) -> Result<Group> {
         Group::of("memory", &[pid])
     }

@@ -1,6 +1,6 @@
 //! Simulated machines for nodes: each has a network namespace on a common bridge and its own disk. Links can
-//! be cut, and the power can fail.
-//! Everything ends with this process, which must first call [`enter`].
+//! be cut, and the power can fail. The machines disappear when this process exits. The process must first
+//! call [`enter`].
 
 pub mod clock;
 pub mod corruption;
@@ -24,7 +24,7 @@ pub use network::Network;
 
 const INSIDE: &str = "ORC_MACHINES";
 
-/// Restarts this program in its own namespaces for network, mounts and processes, and returns only in the
+/// Restarts this program in new network, mount and process namespaces. This function returns only in the
 /// restarted program. Everything created afterwards disappears when the program ends, for whatever reason.
 /// The outer process forwards SIGTERM and exits with the same code. Needs root.
 ///
@@ -41,7 +41,7 @@ pub fn enter() -> Result<()> {
     std::process::exit(status.code().unwrap_or(1));
 }
 
-/// Starts the inner program and waits for its end.
+/// Starts the inner program and waits for it to exit.
 async fn outside() -> Result<ExitStatus> {
     let own = std::env::current_exe().context("finding the running program")?;
     // The inner program is killed if this process dies, and all its namespaces disappear with it.
@@ -60,7 +60,7 @@ async fn outside() -> Result<ExitStatus> {
     }
 }
 
-/// Sends a signal to the first process in the namespaces, which is the child of `maker`.
+/// Sends a signal to the first process in the namespaces. That process is the child of `parent`.
 fn signal_first_process(parent: Option<u32>, signal: &str) -> Result<()> {
     let Some(parent) = parent else { return Ok(()) };
     let children = std::fs::read_to_string(format!("/proc/{parent}/task/{parent}/children"))?;
@@ -106,7 +106,7 @@ impl Machines {
     }
 }
 
-/// Runs a program to its end and returns its output.
+/// Runs a program to completion and returns its output.
 fn run(program: &str, arguments: &[&str]) -> Result<String> {
     finish(Command::new(program).args(arguments))
 }

@@ -1,5 +1,5 @@
-//! Network namespaces on a common bridge. Machine ID has the address 10.77.0.ID, and this process has
-//! 10.77.0.254.
+//! Network namespaces that are connected by a common bridge. Machine number N has the address 10.77.0.N, and
+//! this process has 10.77.0.254.
 
 use std::{
     io::{BufRead, BufReader},
@@ -80,7 +80,8 @@ impl Network {
         finish(self.on(id, Path::new(command[0]))?.args(&command[1..]))
     }
 
-    /// Filters packets from `from` to `to` from now on, but not in the other direction.
+    /// Starts filtering the packets that machine `from` sends to machine `to`. The opposite direction is
+    /// unaffected.
     pub fn filter(&self, from: u64, to: u64, filter: Filter) -> Result<()> {
         let source = Network::address(from);
         let rule = match filter {
@@ -110,7 +111,7 @@ impl Network {
         run("ip", &["link", "set", &cable(id), if plugged { "up" } else { "down" }]).map(drop)
     }
 
-    /// Removes all filters, limits and disconnections.
+    /// Removes all filters and rate limits, and reconnects all machines.
     pub fn heal(&self) -> Result<()> {
         for id in 1..=self.holders.len() as u64 {
             self.plug(id, true)?;
@@ -125,7 +126,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // Errors are ignored, because everything ends with this process anyway.
+        // Errors are ignored, because the network disappears anyway when this process exits.
         for (id, holder) in (1..).zip(&mut self.holders) {
             let _ = run("ip", &["link", "del", &cable(id)]);
             let _ = holder.kill();

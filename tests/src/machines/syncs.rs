@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::process::send;
 
-/// Makes the next sync of a thread fail. Dropping it detaches strace from the thread.
+/// Makes the next sync of a thread fail. Dropping this value detaches strace from the thread.
 #[must_use = "dropping this value ends the fault"]
 pub struct FailingSync {
     strace: Child,

@@ -4,7 +4,7 @@
 pub struct Dependency {
     /// The name of the package, even if the dependency is renamed.
     pub package: String,
-    /// Only tests, examples and benches can use it.
+    /// Whether the dependency is available only to tests, examples and benchmarks.
     pub dev: bool,
 }
 
@@ -18,7 +18,8 @@ pub fn members(root_manifest: &str) -> Vec<String> {
         .collect()
 }
 
-/// All dependencies: normal, dev, build, per target, inline or as a table of their own.
+/// Returns all normal, dev, build and per-target dependencies, whether declared inline or in a separate
+/// table.
 pub fn dependencies(manifest: &str) -> Vec<Dependency> {
     let mut found = Vec::new();
     let mut section = Section::Other;
@@ -55,7 +56,7 @@ pub fn forbidden_edges(folder: &str, found: &[Dependency], may: &[&str], tests_m
         .collect()
 }
 
-/// The external packages that a crate depends on although they are reserved for others.
+/// Finds a crate's dependencies on external packages that are reserved for other crates.
 pub fn misplaced_packages(folder: &str, found: &[Dependency], homes: &[(&str, &[&str])]) -> Vec<String> {
     let home = |name: &str| homes.iter().find(|(package, _)| *package == name).map(|(_, folders)| *folders);
     found

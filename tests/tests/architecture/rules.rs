@@ -1,4 +1,5 @@
-//! The rules about the text of a single file, one function each. Every finding begins with its line number.
+//! Rules that apply to the text of a single file. Each rule is one function. Every finding begins with its
+//! line number.
 
 pub fn too_long(text: &str, lines_max: usize) -> Vec<String> {
     let lines = text.lines().count();
@@ -25,8 +26,8 @@ pub fn is_no_std(lib: &str) -> bool {
     lib.lines().any(|line| forms.contains(&line.trim()))
 }
 
-/// Finds lines with one of the words. Only whole words count: `f64` is not in `of64`, nor `std::` in
-/// `my_std::`.
+/// Finds the lines that contain any of the given words. Only whole words match, so `f64` does not match
+/// `of64`, and `std::` does not match `my_std::`.
 pub fn mentions(text: &str, words: &[&str]) -> Vec<String> {
     let mut findings = Vec::new();
     for (index, line) in text.lines().enumerate() {
@@ -45,7 +46,7 @@ fn has_word(line: &str, word: &str) -> bool {
     })
 }
 
-/// The words between backticks in a document that can only be names of tests.
+/// Returns the backtick-quoted words in a document that look like test names.
 pub fn test_names(text: &str) -> Vec<&str> {
     let is_name = |word: &&str| {
         word.matches('_').count() > 1
@@ -54,7 +55,7 @@ pub fn test_names(text: &str) -> Vec<&str> {
     text.lines().flat_map(|line| line.split('`').skip(1).step_by(2)).filter(is_name).collect()
 }
 
-/// The names in the lists of `run_tests!(fixture; …)`.
+/// Returns the test names listed in invocations of `run_tests!(fixture; …)`.
 pub fn promises(text: &str) -> Vec<&str> {
     let lists = text.split("run_tests!(").skip(1).filter_map(|rest| rest.split(");").next());
     let names = lists.filter_map(|list| list.split_once(';')).flat_map(|(_, names)| names.split(','));

@@ -1,10 +1,9 @@
-//! Blanks out parts of Rust source to which the rules do not apply: comments, the content of literals, and
-//! tests.
-//! Line numbers are unchanged. This is a tokenizer, not a parser.
+//! Blanks out the parts of Rust source code that are exempt from the rules: comments, the content of
+//! literals, and tests. Line numbers are unchanged. This is a tokenizer, not a parser.
 
 use std::collections::BTreeSet;
 
-/// Returns the text with comments and the content of string and character literals blanked out.
+/// Blanks out comments and the contents of string and character literals, and returns the resulting text.
 pub fn code(text: &str) -> String {
     let chars: Vec<char> = text.chars().collect();
     let mut out = String::with_capacity(text.len());
@@ -70,7 +69,7 @@ fn test_modules(code: &str) -> Vec<String> {
     declared.filter_map(|item| item.rsplit_once("mod ").map(|(_, name)| name.trim().to_owned())).collect()
 }
 
-/// The folder of the modules that the file at `path` declares.
+/// The folder that contains the submodules of the file at `path`.
 fn module_folder(path: &str) -> String {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
     match name {
@@ -128,7 +127,7 @@ fn follows_name(chars: &[char], at: usize) -> bool {
     at > 0 && (chars[at - 1].is_alphanumeric() && chars[at - 1] != 'b' || chars[at - 1] == '_')
 }
 
-/// The position after `r"…"` or `r##"…"##`; none for a raw identifier such as `r#type`.
+/// The position after `r"…"` or `r##"…"##`, or `None` for a raw identifier such as `r#type`.
 fn raw_string_end(chars: &[char], start: usize) -> Option<usize> {
     let hashes = chars[start + 1..].iter().take_while(|&&c| c == '#').count();
     let open = start + 1 + hashes;

@@ -1,10 +1,10 @@
-//! Finds phrases that make comments, names of functions and the manual hard to read.
+//! Finds phrases that make comments, function names and the manual hard to read.
 
 const NO_SUBJECT: &str = "it hides who acts; name the node, caller, worker or user";
 const NO_NOUN: &str = "it describes a thing instead of naming it; use a noun";
 const HISTORY: &str = "it tells history, which belongs in a commit message; describe the program as it is";
 
-/// Each phrase with the reason to avoid it.
+/// The phrases to avoid, each with a reason.
 const AVOIDED: [(&str, &str); 11] = [
     ("whoever", NO_SUBJECT),
     ("nobody", NO_SUBJECT),
@@ -19,7 +19,7 @@ const AVOIDED: [(&str, &str); 11] = [
     ("an earlier program", HISTORY),
 ];
 
-/// Finds the avoided phrases outside quotes and code. Every finding begins with its line number.
+/// Finds the banned phrases outside quotes and code. Every finding begins with its line number.
 pub fn findings(path: &str, text: &str) -> Vec<String> {
     let mut findings = Vec::new();
     let mut in_code_block = false;
@@ -51,7 +51,8 @@ fn prose<'a>(path: &str, line: &'a str) -> Option<&'a str> {
     }
 }
 
-/// The words outside backticks and double quotes, in lower case, each between two spaces.
+/// Returns the words outside backticks and double quotes. Each word is lowercased and has a space on either
+/// side.
 fn unquoted_words(prose: &str) -> String {
     let without = |text: &str, quote: char| text.split(quote).step_by(2).collect::<Vec<_>>().join(" quote ");
     let unquoted = without(&without(prose, '`'), '"').to_lowercase();

@@ -1,5 +1,5 @@
-//! Tests of the JavaScript orchestrator API's configuration: every key with a value takes effect or is
-//! rejected with a reason.
+//! Tests of the JavaScript orchestrator API's configuration. Every key that is set must either take effect or
+//! be rejected with a reason.
 
 use std::path::PathBuf;
 
@@ -32,7 +32,7 @@ async fn the_configuration_works_as_documented() -> Result<()> {
     Ok(())
 }
 
-/// The basic and the advanced configuration in the API's documentation, merged.
+/// The basic and advanced configurations from the API's documentation, merged into one.
 fn documented_configuration() -> Value {
     json!({
         "maxConcurrentWorkflows": 10, "maxConcurrentTasks": 50,
@@ -91,8 +91,8 @@ async fn unsupported_settings_are_rejected_with_a_reason(fixture: &Fixture) -> R
     Ok(())
 }
 
-/// Waits for two counts in the status. Nodes update the status at most ten times a second, so it may be
-/// outdated.
+/// Waits until two counters in the status have the expected values. The status may lag, because nodes update
+/// it at most ten times a second.
 async fn until_status(fixture: &Fixture, component: &str, one: (&str, u64), two: (&str, u64)) -> Result<()> {
     until(&format!("{one:?} and {two:?} in the status"), async || {
         let status = fixture.get("/status").await?["components"][component].clone();

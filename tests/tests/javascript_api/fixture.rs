@@ -1,4 +1,4 @@
-//! The three-node cluster that the tests of a topic share, and the macro that runs them.
+//! Provides a three-node cluster that is shared by all tests of a topic, and a macro to run those tests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -122,7 +122,7 @@ pub async fn http(node: &str, method: &str, path: &str, body: Option<Value>) -> 
     Ok((status, body.to_owned()))
 }
 
-/// Waits for the first matching event, including past ones.
+/// Waits for the first matching event. Past events can match too.
 pub async fn wait_for_event(events: Events, fits: impl Fn(&Value) -> bool) -> Result<Value> {
     let mut events = events.since(0).stream().await?;
     let awaited = async {
@@ -199,7 +199,7 @@ pub fn echoing(worker: Worker) -> Worker {
     worker.task_fn("echo", |_: TaskCtx, given: Value| async move { Ok::<_, TaskError>(given) })
 }
 
-/// Adds the action `broken` to a worker. All of its attempts fail.
+/// Adds the action `broken` to a worker. Every attempt of this action fails.
 pub fn broken(worker: Worker) -> Worker {
     worker.task_fn("broken", |_: TaskCtx, _: Value| async {
         Err::<(), _>(TaskError::new("BROKEN", "it broke"))

@@ -1,5 +1,5 @@
-//! Tests reconnection to another node. A component must keep its running attempt, and a watch must miss no
-//! change.
+//! Tests reconnection to another node. A component must keep its running attempt, and a watch must receive
+//! every change.
 
 use anyhow::{Context, Result, ensure};
 use futures::StreamExt;
@@ -15,7 +15,7 @@ use crate::fixture::{Fixture, Gate, TIMEOUT, until};
 async fn a_component_that_changes_nodes_keeps_its_attempt() -> Result<()> {
     let mut fixture = Fixture::start("moved").await?;
     let gate = Gate::closed();
-    // First kill a follower to which the component is connected, then the leader.
+    // First kill the follower that the component is connected to, and then kill the leader.
     for (round, kill_leader) in [false, true].into_iter().enumerate() {
         let leader = fixture.cluster.leader().await?;
         let dies = if kill_leader { leader } else { leader % 3 + 1 };
@@ -59,7 +59,7 @@ async fn a_component_that_changes_nodes_keeps_its_attempt() -> Result<()> {
     Ok(())
 }
 
-/// How often the watch is interrupted.
+/// How many times the watch is interrupted.
 const INTERRUPTIONS: u64 = 50;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -72,8 +72,7 @@ async fn a_watch_resumed_on_random_nodes_sees_every_change_once() -> Result<()> 
         let writing = tokio::spawn(async move {
             let mut written = 0u64;
             while !*stopped.borrow() {
-                // Sometimes write another key, so that the next event is not always one that the watch
-                // requests.
+                // Occasionally write a different key, so that some events do not match the watch.
                 if written.is_multiple_of(3) {
                     orc.state().set("noise.n", written).await?;
                 }

@@ -1,5 +1,5 @@
-//! Checks the performance targets of the JavaScript API with short measurements on three nodes of a debug
-//! build. `docs/benchmarks.md` has the figures of a release build.
+//! Checks the performance targets of the JavaScript API with short measurements on a three-node cluster that
+//! runs a debug build. `docs/benchmarks.md` has the figures of a release build.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ async fn workflow_creation_takes_less_than_5_seconds(fixture: &Fixture) -> Resul
     Ok(())
 }
 
-/// Only nine in ten messages must be fast, because the machine may briefly be busy with other work.
+/// Only nine in ten messages need to be fast, because the machine may briefly be busy with other work.
 async fn component_communication_takes_less_than_100_ms(fixture: &Fixture) -> Result<()> {
     let mut took = Vec::new();
     for id in (1..=3).cycle().take(60) {

@@ -30,7 +30,7 @@ async fn disabled_features_are_off() -> Result<()> {
     Ok(())
 }
 
-/// The number of attempts of a task and of a step that always fail.
+/// Runs a task and a step that always fail, and returns the number of attempts for each.
 async fn attempts(fixture: &Fixture) -> Result<(u32, u32)> {
     let retry = json!({ "limit": 2, "delay": 10 });
     let id = fixture.schedule_task(json!({ "name": "Doomed", "type": "broken", "retry": retry })).await?;
@@ -59,7 +59,7 @@ async fn enable_retry_off_tries_no_step_again(fixture: &Fixture) -> Result<()> {
         .await
 }
 
-/// The highest number of steps in a run that were executed at the same time.
+/// Returns the peak number of steps that executed concurrently within one run.
 async fn at_once(fixture: &Fixture) -> Result<usize> {
     let (now, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let seen = Arc::clone(&most);
@@ -72,7 +72,7 @@ async fn at_once(fixture: &Fixture) -> Result<usize> {
             if count == 2 {
                 both.add_permits(2);
             }
-            // Wait briefly for the other step, and continue without it.
+            // Wait briefly for the other step, but continue even if that step has not started.
             let company = tokio::time::timeout(Duration::from_millis(300), both.acquire()).await;
             drop(company);
             now.fetch_sub(1, Ordering::SeqCst);

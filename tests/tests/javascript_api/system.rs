@@ -84,7 +84,8 @@ async fn monitoring_systems_read_the_metrics_of_every_node(fixture: &Fixture) ->
     Ok(())
 }
 
-/// After a shutdown, acknowledged data is still there, another node leads, and the node can be restarted.
+/// After a shutdown, acknowledged data is still there, another node is the leader, and the stopped node can
+/// be restarted.
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_hands_over_and_ends_with_0() -> Result<()> {
     let mut fixture = Fixture::start("shutdown").await?;

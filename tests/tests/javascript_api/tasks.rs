@@ -39,7 +39,7 @@ async fn schedule_task_returns_an_id_and_the_payload_reaches_a_component(fixture
 
 async fn task_priorities_decide_who_goes_first(fixture: &Fixture) -> Result<()> {
     let mut ids = Vec::new();
-    // The priorities as words and numbers. The least urgent tasks are scheduled first.
+    // Priorities can be words or numbers. The test submits the least urgent tasks first.
     for priority in [json!("LOW"), json!(1), json!("NORMAL"), json!("HIGH"), json!("CRITICAL"), json!(5)] {
         let task = json!({ "name": "Regular Maintenance", "type": "ranked", "priority": priority, "payload": priority });
         ids.push(fixture.schedule_task(task).await?);

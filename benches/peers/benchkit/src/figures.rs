@@ -23,7 +23,7 @@ pub struct Figures {
     pub p90_ms: f64,
     /// The 99th percentile in milliseconds.
     pub p99_ms: f64,
-    /// The number of failed operations, including the warm-up.
+    /// The number of failed operations, including failures during the warm-up.
     pub errors: u64,
     /// The message of the first failure.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,5 +1,5 @@
-//! Load loops for the drivers of the compared systems, and the JSON document that all drivers print. Its
-//! fields are those of `orc bench`, so that one program can compare the results.
+//! Load generation and JSON output, shared by the drivers that benchmark other systems. The output has the
+//! same fields as `orc bench`, so that one program can compare the results.
 
 #![warn(missing_docs)]
 
@@ -48,9 +48,9 @@ pub fn on_one_thread(driver: impl Future<Output = Result<()>>) -> Result<()> {
     runtime.context("cannot start the runtime")?.block_on(driver)
 }
 
-/// Runs a closed loop, in which each caller starts its next operation when the previous one ends. Only
-/// operations that end within the measured time count. `operation` receives the caller's number and a
-/// sequence number.
+/// Runs a closed loop, in which each caller starts its next operation when the previous one ends. An
+/// operation is counted only if it ends within the measured time. `operation` receives the caller's number
+/// and a sequence number.
 ///
 /// # Errors
 /// Fails if no operation succeeded within the measured time. The message contains the first error.
@@ -114,7 +114,7 @@ where
     Ok(ended.iter().filter(|result| result.is_err()).count() as u64)
 }
 
-/// The results of one caller, or the sum of all.
+/// The results of one caller, or the combined results of all callers.
 #[derive(Default)]
 pub(crate) struct Seen {
     pub(crate) latencies: Vec<Duration>,

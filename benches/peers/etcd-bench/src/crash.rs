@@ -1,5 +1,5 @@
-//! Puts keys in a closed loop while the leader is killed. Measures how long no put was acknowledged and when
-//! the rate had recovered, and checks that a surviving node has every acknowledged put.
+//! Puts keys in a closed loop while the leader is killed. Measures the gap in acknowledged puts and the time
+//! until the rate recovers. Also checks that a surviving node has every acknowledged put.
 
 use std::{
     collections::HashSet,
@@ -103,8 +103,8 @@ async fn leader(endpoints: &[String]) -> Result<usize> {
     anyhow::bail!("no node leads")
 }
 
-/// One caller. It stays with a node until a put fails there, and then uses the next one. Every put has its
-/// own key.
+/// Runs the loop of one caller. The caller uses the same node until a put fails, and then switches to the
+/// next node. Every put has its own key.
 async fn write(
     endpoints: Vec<String>,
     caller: usize,
@@ -140,7 +140,7 @@ async fn put(endpoint: &str, connection: &mut Option<Client>, key: &str) -> Resu
     Ok(())
 }
 
-/// The longest time without an acknowledged put after the kill, as start and end.
+/// Returns the start and end of the longest gap in acknowledged puts after the kill.
 fn silence(after: &[Acknowledged], killed: Instant, end: Instant) -> (Instant, Instant) {
     let (mut longest, mut last) = ((killed, killed), killed);
     for at in after.iter().map(|put| put.at).chain([end]) {
@@ -173,7 +173,7 @@ fn back_after(
     None
 }
 
-/// The number of acknowledged puts that the surviving nodes do not have.
+/// Counts the acknowledged puts that are missing from the surviving nodes.
 async fn count_lost(survivor: &str, callers: usize, acknowledged: &[Acknowledged]) -> Result<usize> {
     let mut client = Client::connect([survivor], None).await?;
     let mut kept = HashSet::new();

@@ -1,5 +1,6 @@
-//! Measures an etcd cluster: puts and linearizable gets of 256 bytes over 10,000 keys in a closed loop, a
-//! watch, and the time without writes after the leader is killed. Prints one JSON document.
+//! Benchmarks an etcd cluster and prints one JSON document. Measures puts and linearizable gets in a closed
+//! loop, with 256-byte values and 10,000 keys. Also measures watch latency, and how long writes stall after
+//! the leader is killed.
 
 mod crash;
 
@@ -26,9 +27,9 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Mode {
-    /// Puts in a closed loop.
+    /// Writes keys in a closed loop.
     Put(Load),
-    /// Linearizable gets in a closed loop; all keys are put first.
+    /// Writes all keys once, and then performs linearizable reads in a closed loop.
     Get(Load),
     /// Measures the latency from a put to its watch event on another node, at a steady rate.
     Watch {

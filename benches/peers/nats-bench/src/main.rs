@@ -1,5 +1,5 @@
-//! Measures NATS: requests between two components, and puts and watches on a key-value bucket with one
-//! replica for each address. Prints one JSON document.
+//! Benchmarks NATS and prints one JSON document. Measures requests between two components, as well as put and
+//! watch operations on a key-value bucket. The bucket has one replica for each address.
 
 use anyhow::{Context, Result, anyhow, ensure};
 use async_nats::{
@@ -35,7 +35,7 @@ enum Mode {
     Answer,
     /// Sends requests of 100 bytes in a closed loop. Another process must run in `answer` mode.
     Request(Load),
-    /// Puts of 256 bytes over 10,000 keys in a closed loop.
+    /// Writes 256-byte values to 10,000 keys in a closed loop.
     Put(Load),
     /// Measures the latency from a put to its watch event on another node, at a steady rate.
     Watch {
@@ -132,8 +132,8 @@ async fn pool(urls: &[String], callers: usize) -> Result<Vec<Client>> {
     Ok(pool)
 }
 
-/// Creates an empty bucket with this many replicas. A cluster that has just started rejects this for some
-/// seconds.
+/// Creates an empty bucket with this many replicas. A cluster that has just started rejects the request for a
+/// few seconds.
 async fn create_bucket(client: &Client, replicas: usize) -> Result<kv::Store> {
     let context = jetstream::new(client.clone());
     let deadline = Instant::now() + BUCKET_PATIENCE;

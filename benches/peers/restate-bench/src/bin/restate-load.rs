@@ -66,7 +66,7 @@ impl Caller {
         let status = answer.status();
         let body = answer.into_body().collect().await?.to_bytes();
         ensure!(status.is_success(), "{status}: {}", String::from_utf8_lossy(&body));
-        // A connection can be used again only after its answer was read completely.
+        // A connection can be reused only after the response has been read completely.
         *connection = Some(sender);
         Ok(())
     }

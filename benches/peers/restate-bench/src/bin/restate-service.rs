@@ -1,5 +1,5 @@
-//! The service that a Restate cluster calls: a workflow of three steps. The cluster stores the result of each
-//! step, about 100 bytes, before the next one begins. The steps run inside this process.
+//! Serves a three-step workflow to a Restate cluster. The cluster stores the result of each step, about 100
+//! bytes, before the next step begins. The steps run inside this process.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -16,7 +16,7 @@ struct Arguments {
     /// The port on 127.0.0.1.
     #[arg(long)]
     port: u16,
-    /// Threads of this process.
+    /// The number of threads in this process.
     #[arg(long, default_value_t = 2)]
     threads: usize,
 }
