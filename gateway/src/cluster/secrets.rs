@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fmt, time::Duration};
 
 use futures::future::join_all;
 use orc_api::codes;
-use orc_domain::{Definition, NodeId};
+use orc_domain::{Definition, NodeId, StepKind, WorkflowName};
 use serde::{Deserialize, Serialize};
 
 use crate::{Gateway, http::problem::Refusal, settings::Secrets};
@@ -53,8 +53,24 @@ impl fmt::Display for MissingSecret {
 }
 
 impl Gateway {
-    /// Refuses to start a run whose workflow declares a secret that no node has.
+    /// Refuses to start a run if no node has a secret that its workflow declares. Workflows that the run
+    /// always calls are checked, too.
     pub async fn refuse_without_secrets(&self, definition: &Definition) -> Result<(), Refusal> {
+        self.require_declared_secrets(definition).await?;
+        let (mut calls, mut checked) = (unconditional_calls(definition), BTreeSet::new());
+        while let Some((name, version)) = calls.pop() {
+            // A workflow that does not exist yet may be stored before the run reaches the call.
+            if checked.insert((name.clone(), version))
+                && let Ok(called) = self.catalog.stored(&name, version).await
+            {
+                self.require_declared_secrets(&called.definition).await?;
+                calls.extend(unconditional_calls(&called.definition));
+            }
+        }
+        Ok(())
+    }
+
+    async fn require_declared_secrets(&self, definition: &Definition) -> Result<(), Refusal> {
         let source = definition.source.as_str();
         if !source.contains("\"secrets\"") {
             return Ok(());
@@ -107,6 +123,22 @@ impl Gateway {
         let answer = self.cluster.ask(node, question, RESPONSE_TIMEOUT).await;
         (node, answer.ok().and_then(|answer| serde_json::from_slice(&answer).ok()))
     }
+}
+
+/// The names and versions of the workflows that must succeed for a run to succeed. The search stops at the
+/// first step that can be skipped or can skip others, because a run may not reach the calls after it.
+fn unconditional_calls(definition: &Definition) -> Vec<(WorkflowName, Option<u64>)> {
+    let certain = definition.steps.iter().enumerate().take_while(|(index, step)| {
+        let needs_later_step = step.needs.iter().any(|need| usize::from(*need) > *index);
+        step.only_if.is_none() && !needs_later_step && !matches!(step.kind, StepKind::Condition { .. })
+    });
+    let calls = certain.filter_map(|(_, step)| match &step.kind {
+        StepKind::Workflow { name, version, detach: false, .. } if !step.continue_on_error => {
+            Some((name.parse().ok()?, version.map(u64::from)))
+        }
+        _ => None,
+    });
+    calls.collect()
 }
 
 /// Returns a hint that tells users how to provide a secret.

@@ -258,3 +258,19 @@ async fn a_run_is_refused_with_the_names_of_its_missing_secrets() {
     apply(&node, &document).await.ok(201);
     node.post("/runs", r#"{"workflow":"needs-a-secret"}"#).await.ok(201);
 }
+
+#[tokio::test]
+async fn a_run_is_refused_if_a_workflow_that_it_always_calls_lacks_a_secret() {
+    let node = shared().await;
+    let mut inner = checking("inner-secret", "true");
+    inner["secrets"] = json!(["NEVER_SET"]);
+    apply(&node, &inner).await.ok(201);
+    apply(&node, &json!({"name": "middle-secret", "steps": [{"workflow": "inner-secret"}]})).await.ok(201);
+    let start = async |steps: Value| {
+        node.post("/runs", &json!({"definition": {"name": "Outer", "steps": steps}}).to_string()).await
+    };
+    let call = json!({"workflow": "middle-secret"});
+    start(json!([{"approval": {"prompt": "go?"}}, call])).await.problem(409, "SECRET_MISSING");
+    start(json!([{"condition": "1 > 2"}, call])).await.ok(201);
+    start(json!([{"if": "1 > 2", "workflow": "middle-secret"}])).await.ok(201);
+}
