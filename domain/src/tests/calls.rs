@@ -135,7 +135,7 @@ fn a_detached_workflow_respects_the_limit_of_live_runs() {
 }
 
 #[test]
-fn a_called_workflow_has_at_least_its_callers_priority() {
+fn a_called_workflow_inherits_a_higher_priority_unless_it_is_low() {
     use Priority::{High, Low, Normal, Urgent};
     let called = |rules, caller, own, detach| {
         let mut cluster = Cluster::under(rules);
