@@ -1,0 +1,158 @@
+#!/usr/bin/env python3
+"""Records a format version: ORC_BIN=path record.py FOLDER
+
+Fills a new node with ended and unfinished work, and saves its data folder, a backup and its answers in FOLDER.
+"""
+
+import json
+import os
+import socket
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+Steps = list[dict[str, Any]]
+
+ECHO = {"id": "a", "action": "echo", "with": {"v": 7}}
+FAIL = {"id": "b", "run": "echo reason=tests >> $ORC_OUTPUT; exit 3", "retry": {"limit": 1}}
+STORED_WORKFLOWS: dict[str, Steps] = {"child": [ECHO], "broken": [ECHO, FAIL]}
+ENDED_RUNS: dict[str, Steps] = {
+    "gate": [{"id": "gate", "condition": "1 > 2"}, ECHO],
+    "each": [{**ECHO, "foreach": {"items": [1, 2, 3]}, "if": "item != 2"}],
+    "undo": [{**ECHO, "compensate": {"run": "echo undone"}}, FAIL],
+    "script": [{"id": "a", "run": "echo version=3.10 >> $ORC_OUTPUT"}],
+    "parent": [{"id": "call", "workflow": "child"}],
+    "retried": [{"id": "call", "workflow": "broken"}],
+}
+# `tests/tests/stored.rs` looks these runs up by their names.
+LIVE_RUNS: dict[str, Steps] = {
+    "approval": [{"id": "ok", "approval": {"prompt": "go?"}}, ECHO],
+    "signal": [{"id": "go", "wait": {"signal": "go"}}, ECHO],
+    "delay": [{"id": "later", "delay": "24h"}],
+    "no worker": [{"id": "train", "action": "train_on_gpu"}],
+}
+PATHS = [
+    "/state/keys",
+    "/state/keys/config.workers/versions",
+    "/state/snapshots",
+    "/workflows",
+    "/workflows/child",
+    "/workflows/broken/versions/1",
+    "/schedules",
+    "/tasks/dead",
+    "/components/processor",
+    "/cluster/config",
+    "/approvals",
+]
+
+
+def free_address() -> str:
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+ADDRESS = free_address()
+
+
+def main(folder: Path) -> None:
+    folder.mkdir()
+    with tempfile.TemporaryDirectory() as temporary:
+        data = Path(temporary) / "data"
+        addresses = [f"--listen={ADDRESS}", f"--peer-listen={free_address()}"]
+        with running("server", "--node-id=1", "--bootstrap", f"--data-dir={data}", *addresses):
+            wait_until_ready()
+            store_state_and_workflows()
+            with running("worker", "--allow=echo,run", f"--addr={ADDRESS}"):
+                ended = finish_work()
+            recorded = leave_work_and_read(ended)
+            backup = ["cluster", "backup", str(folder / "backup"), f"--addr={ADDRESS}"]
+            subprocess.run([os.environ["ORC_BIN"], *backup], check=True, timeout=30)
+        with tarfile.open(folder / "data.tar.gz", "w:gz") as archive:
+            archive.add(data, "data")
+    (folder / "answers.json").write_text(json.dumps(recorded, indent=1) + "\n")
+
+
+@contextmanager
+def running(*arguments: str) -> Iterator[None]:
+    process = subprocess.Popen([os.environ["ORC_BIN"], *arguments])
+    try:
+        yield
+    finally:
+        process.terminate()
+        process.wait(60)
+
+
+def wait_until_ready() -> None:
+    for _ in range(300):
+        try:
+            urllib.request.urlopen(f"http://{ADDRESS}/readyz", timeout=5).close()
+            return
+        except OSError:
+            time.sleep(0.1)
+    sys.exit("error: the node is not ready after 30 s. Its log is above.")
+
+
+def store_state_and_workflows() -> None:
+    for workers in (10, 15):
+        call("PUT", "/state/keys/config.workers", {"value": workers})
+    call("PUT", "/state/keys/deep.value", {"value": {"text": "Grüße, 世界", "big": 2**53 + 1}})
+    call("POST", "/state/snapshots", {})
+    call("PUT", "/components/processor", {"capabilities": ["validate"]})
+    for name, steps in STORED_WORKFLOWS.items():
+        call("POST", "/workflows", {"name": name, "labels": {"team": "ml"}, "steps": steps})
+    call("PUT", "/schedules/yearly", {"workflow": "child", "cron": "0 3 1 7 *", "timezone": "Europe/Berlin"})
+
+
+def finish_work() -> list[str]:
+    """Lets runs and a task end, and returns their paths."""
+
+    def ended(path: str) -> str:
+        call("GET", f"{path}/wait?timeout=20000")
+        return path
+
+    runs = {name: ended(f"/runs/{start(name, steps)}") for name, steps in ENDED_RUNS.items()}
+    retry = call("POST", f"{runs['retried']}/retry", {})["runId"]
+    dead = schedule("dead", "run", payload={"script": "exit 9"}, retry={"limit": 1})
+    return [*runs.values(), ended(f"/runs/{retry}"), f"/runs/{retry}/children", ended(f"/tasks/{dead}")]
+
+
+def leave_work_and_read(ended: list[str]) -> dict[str, Any]:
+    """Starts work that cannot end yet, and returns the content of `answers.json`."""
+    alive = {name: start(name, steps) for name, steps in LIVE_RUNS.items()}
+    waits = schedule("waits", "train_on_gpu")
+    tasks = {"waits": waits, "blocked": schedule("blocked", "echo", dependencies=[waits])}
+    live = [f"/runs/{run}" for run in alive.values()] + [f"/tasks/{task}" for task in tasks.values()]
+    answers = {path: [200, call("GET", path)] for path in PATHS + ended + live}
+    made_at = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime())
+    return {"madeAt": made_at, "alive": alive, "tasks": tasks, "answers": answers}
+
+
+def start(name: str, steps: Steps) -> str:
+    definition = {"name": name, "title": f"Run of {name}", "steps": steps}
+    return str(call("POST", "/runs", {"definition": definition})["runId"])
+
+
+def schedule(name: str, action: str, **fields: object) -> str:
+    return str(call("POST", "/tasks", {"name": name, "action": action, **fields})["taskId"])
+
+
+def call(method: str, path: str, body: object = None) -> Any:
+    data = None if body is None else json.dumps(body).encode()
+    headers = {"content-type": "application/json"}
+    request = urllib.request.Request(f"http://{ADDRESS}/api/v1{path}", data, headers, method=method)
+    with urllib.request.urlopen(request, timeout=30) as answer:
+        return json.load(answer)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2 or "ORC_BIN" not in os.environ:
+        sys.exit(__doc__)
+    main(Path(sys.argv[1]))
