@@ -119,16 +119,16 @@ pub(super) async fn bulk(
         }
     };
     Failure::ignoring_closed_stdout(print_details(out, &ended))?;
-    // A retry starts a new run and leaves the original unchanged. Repeating the command would therefore retry
-    // the same runs again.
+    // If the batch could not take all matching runs, the user can usually repeat the command. Retries are the
+    // exception: a retry leaves the original run unchanged, so the same runs would match again.
     let retries = batch.action == BatchAction::Retry;
     if started.more {
         let rest = if retries { "select the rest with --since" } else { "do it again for the rest" };
         note(&format!("more runs match than one batch takes: {rest}"));
     }
     let is_done = ended.status == BatchStatus::Completed && ended.failed == 0 && !started.more;
-    // A rejected cancellation is harmless, because it usually means that the run has already ended. A
-    // rejected retry counts as a failure.
+    // A rejected retry always fails the command. Other rejections usually mean that the run had already
+    // ended, so they fail the command only if the batch changed no run at all.
     let is_refused = ended.refused > 0 && (retries || ended.changed == 0);
     if is_done && !is_refused { Ok(()) } else { Err(Failure::NotCompleted) }
 }

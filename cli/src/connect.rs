@@ -20,8 +20,8 @@ pub(super) fn retrying_client(global: &Global) -> Result<Client, Failure> {
 }
 
 fn builder(global: &Global) -> ClientBuilder {
-    // API requests give up slightly before `--timeout` expires. The user then learns that the cluster is
-    // unreachable, instead of seeing a generic timeout.
+    // API requests give up slightly before `--timeout` expires. If the cluster is unreachable, the user
+    // therefore sees a connection error instead of a generic timeout.
     let timeout = global.timeout.map_or(CALL_TIMEOUT, |timeout| timeout.mul_f64(0.9).min(CALL_TIMEOUT));
     Client::builder().nodes(global.addr.iter().cloned()).timeout(timeout)
 }
@@ -51,7 +51,8 @@ pub async fn interrupted() {
         (Ok(mut interrupt), Ok(mut terminate)) => {
             tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
         }
-        // If the handlers cannot be installed, a signal terminates the process directly.
+        // If the signal handlers cannot be installed, wait forever. A signal still terminates the process
+        // through its default action.
         (Err(_), _) | (_, Err(_)) => std::future::pending().await,
     }
 }

@@ -117,7 +117,7 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
         return out.document(&page);
     }
     if out.shows_changes() {
-        // New events are appended to the output, so the oldest must come first.
+        // `--watch` appends new events to the output, so print the oldest event first.
         page.items.sort_by_key(|event| event.seq);
     }
     page.items.iter().try_for_each(|event| out.item_line(event, &event.seq.to_string(), || line(event)))

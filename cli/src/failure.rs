@@ -95,7 +95,7 @@ impl Failure {
         Failure::Advised(Box::new(self), advice)
     }
 
-    /// Logs the error instead of printing it. If the log format is JSON, every line on stderr must be JSON.
+    /// Logs the error instead of printing it, because plain text on stderr would corrupt a JSON log.
     pub fn log(self) -> Failure {
         match &self {
             Failure::Config(errors) => errors.iter().for_each(|error| tracing::error!("{error}")),

@@ -61,8 +61,8 @@ pub struct Cli {
     pub command: Command,
 }
 
-/// Ignores `ORC_OUTPUT` if it contains a path. Inside a workflow step, this variable holds the path of the
-/// step's output file instead of an output format.
+/// Ignores `ORC_OUTPUT` if it contains a path. The variable normally selects the output format, but inside a
+/// workflow step it holds the path of the step's output file.
 fn with_variables(command: clap::Command, output: Option<&str>) -> clap::Command {
     match output {
         Some(path) if path.contains('/') => command.mut_arg("output", |output| output.env(Resettable::Reset)),

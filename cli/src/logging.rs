@@ -17,8 +17,8 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
     let wanted = ["ORC_LOG", "RUST_LOG"]
         .iter()
         .find_map(|name| std::env::var(name).ok().filter(|text| !text.is_empty()));
-    // `openraft` would log an unreachable peer on every heartbeat. The node itself already logs the problem
-    // once.
+    // Filter the logs of `openraft`, which would report an unreachable peer on every heartbeat. The node
+    // itself already reports such a peer once.
     let quiet = |level: &str| format!("{level},openraft=error,openraft::replication=off,openraft::core=off");
     let directives = match verbose {
         0 => quiet(default),
@@ -32,7 +32,8 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
     match format {
         LogFormat::Text => builder.with_ansi(false).try_init().ok(),
         LogFormat::Json => {
-            // A program that reads JSON logs cannot parse the default panic message.
+            // Send panics to the log, because a program that reads JSON logs cannot parse the default panic
+            // message.
             std::panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
             builder.json().flatten_event(true).try_init().ok()
         }

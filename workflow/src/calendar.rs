@@ -1,7 +1,7 @@
-//! Computes when a cron pattern fires in a given time zone, following crontab(5). Daylight saving time is
-//! handled as follows. If a clock change skips a fixed time, the pattern fires right after the change. If a
-//! fixed time occurs twice, the pattern fires only once. A pattern follows the local clock if its minute or
-//! hour field contains `*` or a step value.
+//! Computes when a cron pattern fires in a given time zone, following crontab(5). Daylight saving time can
+//! skip or repeat a time of day. A pattern for a skipped time fires right after the clock change, and a
+//! pattern for a repeated time fires only once. These two rules do not apply if the minute or hour field
+//! contains `*` or a step value. Such a pattern fires whenever the local clock matches it.
 
 use std::str::FromStr;
 
@@ -48,8 +48,8 @@ impl Calendar {
         let cron = parser.parse(standard(pattern)).map_err(|error| wrong(error.to_string()))?;
         let zone = Tz::from_str(zone).map_err(|_| CalendarError::Zone { zone: named(zone) })?;
         let calendar = Calendar { cron, zone };
-        // The search starts on 1 January 2023. The next year is a leap year, so even 29 February is found
-        // quickly.
+        // Check that the pattern ever fires by searching for an occurrence after 1 January 2023. Because 2024
+        // is a leap year, even 29 February is found quickly.
         match calendar.after(Timestamp(1_672_531_200_000)) {
             Some(_) => Ok(calendar),
             None => Err(CalendarError::Never { pattern: named(pattern) }),

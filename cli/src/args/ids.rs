@@ -22,16 +22,18 @@ const LAST: &str = "@last";
 const ID_LENGTH: usize = 26;
 /// The maximum number of runs to search when resolving an id prefix.
 const SEARCHED_IDS_MAX: u32 = 500;
-/// The last timestamp whose year has four digits, in milliseconds.
+/// The last millisecond of the year 9999, counted from 1970. Later years need more than four digits.
 const TIME_MAX: u64 = 253_402_300_799_999;
 /// The maximum number of clusters whose last run is remembered.
 const REMEMBERED_RUNS_MAX: usize = 20;
 
-/// Whether the command reads or changes the run. A read-only command may guess which run `@last` refers to.
+/// Whether a command reads or changes a run. If no run was started from this machine, a read-only command
+/// resolves `@last` to the cluster's newest run without asking.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Access<'a> {
     Read,
-    /// If `@last` is a guess, the command asks for confirmation, because the run may belong to another user.
+    /// The command asks for confirmation before it uses the cluster's newest run as `@last`, because that run
+    /// may belong to another user.
     Change(&'a Global),
 }
 
@@ -60,7 +62,7 @@ fn unique_match(word: &str, kind: &str, ids: impl Iterator<Item = String>) -> Re
     let mut found: Vec<String> = ids.filter(|id| id.starts_with(&wanted)).collect();
     match found.len() {
         1 => Ok(found.remove(0)),
-        // Pass the unknown id on, so that the server reports the error.
+        // No id has this prefix. Return the prefix unchanged, so that the server reports it as unknown.
         0 => Ok(word.to_owned()),
         many => {
             let what = if kind == "run_" { "runs" } else { "tasks" };
@@ -85,7 +87,8 @@ fn time_range(word: &str, kind: &str) -> Option<(Option<String>, Option<String>)
         let id: RunId = format!("run_{letters}{}", rest.repeat(ID_LENGTH - letters.len())).parse().ok()?;
         u64::try_from(id.0.as_u128() >> 80).ok().filter(|at| *at < TIME_MAX)
     };
-    // An invalid prefix gives an unbounded range. The search then finds no matching id.
+    // If the prefix is invalid, both bounds are `None`. An unbounded search is harmless, because no id can
+    // match an invalid prefix.
     let since = time("0").map(|at| Timestamp(at).to_string());
     let until = time("Z").map(|at| Timestamp(at + 1).to_string());
     Some((since, until))
@@ -149,13 +152,13 @@ struct LastRun {
 }
 
 impl LastRuns {
-    /// Reads the file. A missing or invalid file counts as empty.
+    /// Reads `last-runs.json`. A missing or invalid file is treated as empty.
     fn read() -> LastRuns {
         let text = file().and_then(|file| std::fs::read_to_string(file).ok());
         text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
     }
 
-    /// Writes to a temporary file first, because other commands may read the file at the same time.
+    /// Replaces `file` by renaming a temporary file, so that concurrent commands never read partial content.
     fn write(&self, file: &Path) -> std::io::Result<()> {
         let folder = file.parent().unwrap_or(Path::new("."));
         std::fs::create_dir_all(folder)?;

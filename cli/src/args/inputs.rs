@@ -30,7 +30,7 @@ pub struct InputArgs {
 }
 
 impl InputArgs {
-    /// Merges the inputs. `-i` overrides `--input`, which overrides the file.
+    /// Merges the inputs from all sources. `-i` overrides `--input`, which overrides the input file.
     pub(crate) fn read(&self, types: &Types) -> Result<Inputs, Failure> {
         let mut inputs = Map::new();
         let from_file = self.input_file.as_deref().map(values::read_text).transpose()?;
@@ -46,7 +46,8 @@ impl InputArgs {
         Ok(inputs)
     }
 
-    /// Loads the input types of a stored workflow. The request is skipped if there are no `-i` values.
+    /// Fetches the input types of a stored workflow. Only `-i` values need the types, so nothing is fetched
+    /// if there are no such values.
     pub(crate) async fn types_of_stored(&self, client: &Client, workflow: &str) -> Result<Types, Failure> {
         Types::of_stored(client, workflow, &self.input_value).await
     }
@@ -75,8 +76,8 @@ impl Types {
         }
         let (name, version) = name_and_version(workflow)?;
         let text = client.workflows().definition(name, version).await?;
-        // A newer node may store workflows that this version of the CLI cannot compile. That is harmless,
-        // because the node also validates the inputs.
+        // A newer node may store workflows that this version of the CLI cannot compile. The CLI can continue
+        // without the input types, because the node also validates the inputs.
         let compiled = Compiler::new(&ClusterConfig::default()).text(&text);
         Ok(compiled.map_or(Types::Unknown, |compiled| Types::Declared(compiled.inputs)))
     }
@@ -122,7 +123,8 @@ impl Types {
 /// rejects it later.
 fn read(kind: &str, text: &str) -> Value {
     match kind {
-        // The shell removes ordinary quotes. Any remaining quotes are deliberate and mark a JSON string.
+        // The shell has already removed one level of quotes. If the value is still quoted, the user meant it
+        // as a JSON string.
         "string" => match serde_json::from_str(text) {
             Ok(Value::String(inner)) => Value::from(inner),
             Ok(_) | Err(_) => Value::from(text),

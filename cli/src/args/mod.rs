@@ -69,7 +69,8 @@ fn with_shared_help(command: Command) -> Command {
         Some(examples) => format!("{examples}\n\n{HELP_FOOTER}"),
         None => HELP_FOOTER.to_owned(),
     };
-    // Compose files and CI systems pass an empty string for a variable that has no value.
+    // Ignore empty environment variables, because Docker Compose and CI systems pass an empty string for a
+    // variable that has no value.
     let is_empty = |name: &std::ffi::OsStr| std::env::var_os(name).is_some_and(|value| value.is_empty());
     command
         .after_help(help)

@@ -32,7 +32,7 @@ pub(super) struct Environment {
     workers: Vec<Child>,
     /// Components to deregister afterwards.
     component_ids: Vec<String>,
-    /// The original limits of the cluster.
+    /// The cluster's limits before the benchmark raised them.
     limits: Map<String, Value>,
     folder: Folder,
 }
@@ -79,7 +79,8 @@ impl Environment {
         })
     }
 
-    /// Waits for the nodes and raises the limits. Returns the startup times of the temporary cluster.
+    /// Waits for the nodes and raises the cluster's limits on active runs and tasks. Returns the startup
+    /// times of the temporary cluster.
     pub(super) async fn prepare(&mut self, options: &Options) -> Result<StartupTimes, BenchError> {
         let started = match &mut self.temporary {
             Some(temporary) => temporary.ready().await?,
@@ -183,7 +184,7 @@ impl Environment {
         paths.extend(self.component_ids.iter().map(|id| self.folder.0.join(format!("{id}.log"))));
         let mut logs = String::new();
         for path in paths {
-            // Components inside the benchmark process have no log file.
+            // Skip missing files, because components inside the benchmark process have no log file.
             if let Ok(text) = tail(&path).await {
                 logs.push_str(&format!("--- the end of {}\n{text}\n", name(&path)));
             }
@@ -212,7 +213,7 @@ impl Environment {
             client.cluster().set_config(&self.limits).await?;
         }
         for id in &self.component_ids {
-            // An error may mean that the component never connected.
+            // Ignore errors, because a component that never connected cannot be deregistered.
             client.components().deregister(id).await.ok();
         }
         Ok(())

@@ -21,11 +21,11 @@ pub(super) const PAUSE: Duration = Duration::from_millis(10);
 const IN_FLIGHT_MAX: usize = 50_000;
 /// A duration longer than any benchmark.
 pub(super) const FOREVER: Duration = Duration::from_secs(86_400);
-/// The maximum number of start times that the timer thread may queue.
+/// The maximum number of scheduled start times that the timer thread of an open loop may queue.
 const AHEAD_MAX: usize = 1_000;
 
 /// Generates load until the measurement window closes, then waits for the pending operations. `operation`
-/// receives the index of its caller and a unique number. The index selects the node to call.
+/// receives two arguments: the caller's index, which selects the node to call, and a unique operation number.
 pub(super) async fn load<F, W>(options: &Options, recorder: &Arc<Recorder>, operation: F)
 where
     F: Fn(usize, u64) -> W + Clone + Send + 'static,
@@ -84,7 +84,8 @@ where
     W: Future<Output = ()> + Send + 'static,
 {
     let (sender, mut starts) = mpsc::channel(AHEAD_MAX);
-    // The runtime's timer has only millisecond resolution. A separate thread can sleep more precisely.
+    // Schedule the operations from a separate thread, because a thread can sleep more precisely than tokio's
+    // millisecond timer.
     let clock = tokio::task::spawn_blocking(move || send_scheduled_starts(rate, until, &sender));
     let mut pending = JoinSet::new();
     let mut number = 0;
@@ -165,7 +166,8 @@ mod tests {
             async { tokio::time::sleep(Duration::from_millis(50)).await }
         })
         .await;
-        // If the operations had run sequentially, only two would have started.
+        // Each operation takes 50 ms. If they had run sequentially, only two would have started before the
+        // deadline.
         assert!(begun.load(Ordering::Relaxed) > 2);
     }
 }

@@ -15,8 +15,8 @@ use super::{
 const KIND: &str = "bench";
 /// Including its quotes, the payload is 100 bytes of JSON.
 const TEXT_LENGTH: usize = 98;
-/// The number of callers per component. This is well below 64, because a component that is already handling
-/// 64 messages rejects new ones with `BUSY`.
+/// The number of callers per component. A component handles at most 64 concurrent messages and rejects
+/// further messages with `BUSY`, so this number stays well below 64.
 const CALLERS_PER_COMPONENT: usize = 48;
 
 pub(super) async fn measure(

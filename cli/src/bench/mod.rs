@@ -65,13 +65,13 @@ pub enum Workload {
     },
     /// Standalone tasks, timed from the first enqueue until the last task ends.
     Tasks {
-        /// Number of tasks. `None` enqueues as many as possible in the given time.
+        /// The number of tasks. With `None`, tasks are enqueued for the whole duration of the measurement.
         count: Option<u64>,
     },
     State(StateOp),
     /// Messages to a component on another node, and their replies.
     Messages,
-    /// Writing state keys while the leader is killed.
+    /// Writes to state keys, during which the leader is killed.
     Crash {
         /// When the leader is killed, counted from the end of the warm-up.
         kill_at: Duration,
@@ -115,7 +115,7 @@ impl Workload {
 
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
-    /// A request outside the measured load failed.
+    /// A request failed that was not one of the measured operations.
     #[error(transparent)]
     Call(#[from] orc_client::Error),
     /// A node could not be started.

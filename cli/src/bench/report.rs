@@ -33,8 +33,8 @@ pub struct RoundResult {
 pub struct Crash {
     /// The longest gap between acknowledged writes after the leader was killed.
     pub no_write_ms: f64,
-    /// How long the write rate took to return to 80 % of its earlier value after the leader was killed. Null
-    /// if the rate never recovered.
+    /// The time from killing the leader until the write rate was back at 80 % of its earlier value. Null if
+    /// the rate never recovered.
     pub back_to_80_ms: Option<f64>,
     /// Acknowledged writes that were missing at the end.
     pub lost: u64,
@@ -57,7 +57,7 @@ pub struct ClusterStats {
 }
 
 impl ClusterStats {
-    /// `rss_mib` is measured after the load, `idle_mib` before it.
+    /// `idle_mib` and `rss_mib` are the memory usage of the nodes before and after the load, respectively.
     pub(super) fn new(
         options: &Options,
         rss_mib: Vec<f64>,
@@ -114,7 +114,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Describes the results that the table does not show.
+    /// Returns notes on the results that have no column in the report's table.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if let (Some(refused @ 1..), Some(ms)) = (self.refused, self.refused_p99_ms) {

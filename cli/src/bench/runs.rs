@@ -14,7 +14,7 @@ use super::{
     BenchError, Options, environment::Environment, load::load, recorder::Recorder, report::RoundResult,
 };
 
-/// With a text of this length, the output of a step is 92 bytes of JSON.
+/// The length of the text that each step echoes. It is chosen so that a step's output is 92 bytes of JSON.
 const TEXT_LENGTH: usize = 65;
 /// A run counts as failed if it exceeds this time.
 const BENCH_RUN_TIMEOUT: Duration = Duration::from_secs(60);

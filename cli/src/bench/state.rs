@@ -24,7 +24,8 @@ use super::{
 };
 
 pub(super) const KEYS: u64 = 10_000;
-/// The step from one key index to the next. It is prime, so every key is used once before any key repeats.
+/// The distance between the key indexes of consecutive operations. The distance is prime, so every key is
+/// used once before any key repeats.
 const STRIDE: u64 = 7_919;
 /// Including its quotes, a value is 256 bytes of JSON.
 const VALUE_LENGTH: usize = 254;
@@ -32,7 +33,7 @@ const VALUE_LENGTH: usize = 254;
 const NUMBER_LENGTH: usize = 20;
 /// Number of watched keys.
 const WATCHED: u64 = 100;
-/// How long to wait for the remaining events after the last write is acknowledged.
+/// How long to wait for outstanding watch events after the last write is acknowledged.
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of concurrent writes that create the keys.
 const FILL_AT_ONCE: usize = 64;

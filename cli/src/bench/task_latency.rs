@@ -28,7 +28,7 @@ const TASK_START_TIMEOUT: Duration = Duration::from_secs(10);
 /// nanoseconds since `begun`.
 struct StartRecorder {
     begun: Instant,
-    /// Empty until the load starts. The workers connect before the recorder exists.
+    /// Unset until the load starts, because the workers need this handler before the recorder is created.
     recorder: OnceLock<Arc<Recorder>>,
     started: AtomicU64,
 }

@@ -26,14 +26,15 @@ use super::{
     report::RoundResult,
 };
 
-/// With a text of this length, the payload and the output of a task are 92 bytes of JSON each.
+/// The length of the text that each task echoes. It is chosen so that the task's payload and output are 92
+/// bytes of JSON each.
 const TEXT_LENGTH: usize = 81;
 /// How long to wait for the remaining tasks to end after the last enqueue.
 const DONE_WITHIN: Duration = Duration::from_secs(120);
-/// How stale the task counts reported by a node can be.
+/// The maximum age of the task counts in a node's status response.
 const COUNT_AGE_MAX: Duration = Duration::from_millis(120);
 
-/// Measures `count` tasks, or as many as can be enqueued in the given time.
+/// Measures `count` tasks. If `count` is `None`, tasks are enqueued for the duration `options.length`.
 pub(super) async fn measure(
     environment: &Environment,
     options: &Options,

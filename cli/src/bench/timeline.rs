@@ -10,7 +10,7 @@ const RATE_WINDOWS: usize = 3;
 /// The rate counts as recovered once it reaches this fraction of the rate before the crash.
 const RECOVERED_FRACTION: f64 = 0.8;
 
-/// The writes that were acknowledged before and after a crash. All times share the same origin.
+/// The writes that were acknowledged before and after a crash. All times are measured from the same instant.
 pub(super) struct Timeline<'a> {
     /// The times at which writes were acknowledged, in ascending order.
     pub(super) acknowledged: &'a [Duration],
@@ -68,9 +68,9 @@ impl Timeline<'_> {
     }
 }
 
-/// Counts how many acknowledged writes to one key were lost. Each list entry pairs a version with the number
-/// that was written. `stored` contains the versions that are still in the cluster. The cluster prunes the
-/// oldest versions, and pruned versions do not count as lost.
+/// Counts how many acknowledged writes to one key were lost. Each write stores a unique number, and both
+/// lists hold `(version, number)` tuples. `stored` contains the versions that are still in the cluster. The
+/// cluster prunes the oldest versions, and pruned versions do not count as lost.
 pub(super) fn lost(acknowledged: &[(u64, u64)], stored: &[(u64, Option<u64>)]) -> usize {
     let oldest = stored.iter().map(|(version, _)| *version).min().unwrap_or(u64::MAX);
     let newest = stored.iter().map(|(version, _)| *version).max().unwrap_or(0);
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn recovery_is_averaged_over_three_windows() {
         assert_eq!(crash((1_500..3_000).step_by(10)), (500, Some(800)));
-        // The rate can recover in the same window in which the outage ends.
+        // The window in which the outage ends is included in the average write rate.
         assert_eq!(crash((1_520..3_000).step_by(10)), (520, Some(800)));
         // A single late write just after the crash does not end the outage.
         assert_eq!(crash([1_003].into_iter().chain((1_700..3_000).step_by(10))), (697, Some(1_000)));
@@ -123,11 +123,11 @@ mod tests {
         let stored = [(5, Some(50)), (4, Some(40)), (3, Some(30))];
         for (acknowledged, expected) in [
             (&[(3, 30), (5, 50)][..], 0),
-            // These versions were pruned because they are old.
+            // Versions 1 and 2 are older than all stored versions, so they count as pruned rather than lost.
             (&[(1, 10), (2, 20)], 0),
             (&[(4, 41)], 1),
             (&[(6, 60)], 1),
-            // Two writes cannot have created the same version.
+            // Two writes cannot have created the same version, so both count as lost.
             (&[(2, 20), (2, 21)], 2),
         ] {
             assert_eq!(lost(acknowledged, &stored), expected, "{acknowledged:?}");

@@ -118,7 +118,7 @@ async fn write(
     let path = part.0.clone();
     let backup = blocking(move || node.verify_backup(&path)).await??;
     tokio::fs::rename(&part.0, &args.file).await.map_err(|error| Failure::file(&args.file, &error))?;
-    // Also sync the folder, so that the new name survives a power failure.
+    // Also sync the folder, so that the file's new name survives a power failure.
     let folder = args.file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let synced = StdFile::open(folder).and_then(|folder| folder.sync_all());
     synced.map_err(|error| Failure::file(folder, &error))?;

@@ -10,7 +10,7 @@ use super::{
     plan::{NodePlan, Plan},
 };
 
-/// Prints a line in a format that programs can read.
+/// Prints the node's process id and addresses on one machine-readable line.
 pub(super) fn node_started(node: &NodePlan, pid: u32) {
     let line = format!("node-{} pid {pid} {} peer {}", node.number, node.http_url(), node.peer_address());
     // If stdout is closed, the cluster keeps running without output.

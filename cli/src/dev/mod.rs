@@ -87,8 +87,8 @@ pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Res
     let worker = tokio::spawn(work(client.clone(), options.clone(), draining));
     let announce = async {
         let status = formed(&client, plan.nodes.len()).await;
-        // A data folder from an older release may still use older rules. Upgrading is safe, because all nodes
-        // run the same executable.
+        // Data from an older release may still use an older version of the cluster's rules. Upgrading the
+        // rules is safe, because all nodes run the same executable.
         if status.as_ref().is_some_and(|status| status.rules < status.rules_known)
             && let Err(error) = client.cluster().upgrade().await
         {
@@ -105,7 +105,7 @@ pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Res
     // Stop the worker first, while the nodes can still receive task results.
     drain.send(true).ok();
     tokio::time::timeout(Duration::from_secs(3), worker).await.ok();
-    // An error means that all supervisors have ended already.
+    // Sending fails only if all node supervisors have already ended.
     stop.send(true).ok();
     while nodes.join_next().await.is_some() {}
     plan.clean_up();

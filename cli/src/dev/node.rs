@@ -46,7 +46,8 @@ impl SupervisedNode {
         loop {
             let begun = Instant::now();
             let mut child = self.start()?;
-            // `wait` would close the child's stdin, which stops the node. Taking the handle keeps stdin open.
+            // `Child::wait` closes the child's stdin, and a node stops when its stdin is closed. Take the
+            // handle out of `child` to keep stdin open.
             let stdin = child.stdin.take();
             banner::node_started(&self.plan, child.id().unwrap_or_default());
             let ended = tokio::select! {
@@ -101,7 +102,7 @@ impl SupervisedNode {
         drop(stdin);
         if tokio::time::timeout(GRACE, child.wait()).await.is_err() {
             tracing::warn!(node = self.plan.number, "the node does not end, it is killed");
-            // An error means that the process has ended just now.
+            // An error means that the process exited just before it could be killed.
             child.kill().await.ok();
         }
         Ok(())

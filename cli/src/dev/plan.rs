@@ -22,7 +22,7 @@ pub(crate) struct Plan {
     pub(crate) nodes: Vec<NodePlan>,
     /// The folder that contains the data and logs of all nodes.
     pub(super) folder: PathBuf,
-    /// Notes on where the plan deviates from the options. They are shown in the banner.
+    /// Notes for the startup banner that say where the plan differs from the requested options.
     pub(super) notes: Vec<String>,
     temporary: bool,
 }
@@ -75,7 +75,8 @@ impl Plan {
             .clone()
             .unwrap_or_else(|| std::env::temp_dir().join(format!("orc-dev-{}", std::process::id())));
         if temporary {
-            // An earlier process with the same id may have been killed and left its folder behind.
+            // The name of a temporary folder contains the process id. An earlier process with the same id may
+            // have been killed and left its folder behind.
             std::fs::remove_dir_all(&folder).ok();
         }
         std::fs::create_dir_all(&folder)
@@ -170,7 +171,7 @@ fn known_ports(
     Ok(stored.ports.clone())
 }
 
-/// Adds free ports until every node has a pair. The search starts at `--port`.
+/// Adds free ports until every node has an HTTP port and a peer port. The search starts at `--port`.
 fn more_ports(
     mut ports: Vec<(u16, u16)>,
     options: &DevOptions,

@@ -62,7 +62,7 @@ fn summary(explanation: &Explanation) -> &str {
         .unwrap_or(&explanation.summary)
 }
 
-/// Whether an error repeats the error of a cause, possibly with a prefix.
+/// Whether `error` merely repeats `cause_error`, possibly with a prefix.
 fn is_from(error: &ErrorBody, cause_error: &ErrorBody) -> bool {
     !cause_error.message.is_empty() && error.message.ends_with(&cause_error.message)
 }

@@ -138,7 +138,8 @@ fn next_call(text: &str) -> Option<(&str, &str, &str)> {
 fn command(call: &str) -> Option<String> {
     let (method, path) = call.split_once(' ')?;
     let of_method = COMMANDS.iter().filter(|(known, ..)| *known == method);
-    // `/tasks/dead` also matches `/tasks/{id}`, so the template with the fewest parameters wins.
+    // A path can match several templates: `/tasks/dead` also matches `/tasks/{id}`. Choose the template with
+    // the fewest parameters.
     let fitting = of_method.filter_map(|(_, template, command)| Some((parts(template, path)?, command)));
     let (parts, command) = fitting.min_by_key(|(parts, _)| parts.len())?;
     Some(parts.iter().fold((*command).to_owned(), |command, part| command.replacen("{}", part, 1)))

@@ -163,8 +163,8 @@ impl Out {
             Format::Name => page.items.iter().try_for_each(|item| self.line(&name(item))),
             Format::Table | Format::Wide => self.table(&page.items, columns),
         }?;
-        // JSON and YAML documents contain the cursor. For all other formats, print the cursor as a separate
-        // note.
+        // JSON and YAML documents contain the cursor for the next page. For all other formats, print the
+        // cursor as a separate note.
         if let Some(cursor) = page.next_cursor.as_ref().filter(|_| !self.wants_one_document()) {
             let total = page.total.map(|total| format!(" of {total}")).unwrap_or_default();
             self.footnote(&format!("{}{total} · next: --cursor {cursor}", page.items.len()));
@@ -245,7 +245,8 @@ impl Out {
     pub(crate) fn document<T: Serialize>(&self, value: &T) -> Result<(), Failure> {
         match self.format {
             Format::Yaml => {
-                // Raw JSON values can only be serialized to JSON, so convert them first.
+                // Raw JSON values cannot be serialized to YAML directly, so convert them to
+                // `serde_json::Value` first.
                 let plain = serde_json::to_value(value).map_err(Failure::serialization)?;
                 let text = serde_saphyr::to_string(&plain)
                     .map_err(|error| Failure::Unexpected(error.to_string()))?;

@@ -15,7 +15,7 @@ pub enum ColorChoice {
 }
 
 impl ColorChoice {
-    /// Applies the choice to the whole process.
+    /// Applies this color setting to the whole process.
     pub fn apply(self) {
         let choice = match self {
             ColorChoice::Auto => anstream::ColorChoice::Auto,
@@ -95,7 +95,8 @@ pub(crate) fn is_utf8() -> bool {
     *UTF8.get_or_init(|| {
         let set = ["LC_ALL", "LC_CTYPE", "LANG"].iter().filter_map(|name| std::env::var(name).ok());
         let first = set.into_iter().find(|value| !value.is_empty());
-        // Containers and CI often have no locale, but their output is usually read as UTF-8.
+        // Assume UTF-8 if no locale is set. Containers and CI jobs often have no locale, but their output is
+        // usually read as UTF-8.
         first.is_none_or(|locale| {
             let locale = locale.to_lowercase();
             locale.contains("utf-8") || locale.contains("utf8")

@@ -140,8 +140,8 @@ fn fit(parts: &mut Vec<RenderedColumn>, width: usize) {
                 .cells
                 .iter_mut()
                 .for_each(|cell| *cell = truncate_str(cell, keep, ellipsis()).into_owned());
-            // The title keeps this column from shrinking further. Skip the column from now on to avoid an
-            // endless loop.
+            // If the column is still too wide, the cause is its title, which is never truncated. Skip the
+            // column from now on to avoid an endless loop.
             if longest.width() > keep {
                 longest.fit = Fit::Whole;
             }

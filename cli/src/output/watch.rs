@@ -78,8 +78,8 @@ where
     .await
 }
 
-/// Calls `poll` repeatedly and draws each result if there is a screen. Once a poll has succeeded, the loop
-/// tolerates transient errors, because the cluster may recover.
+/// Calls `poll` repeatedly and draws each result on `screen`, if one is given. Once a poll has succeeded, the
+/// loop tolerates transient errors, because the cluster may recover.
 async fn poll_loop(
     mut screen: Option<Screen>,
     mut poll: impl AsyncFnMut() -> Result<String, Failure>,

@@ -30,7 +30,7 @@ pub(super) async fn follow(
     id: &str,
     mut draw: impl FnMut(&RunView, Duration),
 ) -> Result<RunView, Failure> {
-    // Subscribe before the first read, so that no change is missed in between.
+    // Subscribe to events before fetching the run, so that no change is missed between the two requests.
     let mut events = subscribe(client).await;
     let mut view = client.runs().get(id).await?;
     let (mut read_at, mut answered_at, mut due) = (Instant::now(), Instant::now(), false);

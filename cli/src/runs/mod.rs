@@ -189,8 +189,8 @@ pub struct RunActionArgs {
 impl RunActionArgs {
     /// Returns the given run id, or `None` if the runs are selected by filters.
     pub(crate) fn one(&self) -> Result<Option<&str>, Failure> {
-        // Clap cannot check this rule. It ignores `requires` when the required argument conflicts with
-        // another argument that is present.
+        // Filters and `--dry-run` require `--all-matching`, but clap cannot enforce this. Clap ignores
+        // `requires` if the required argument conflicts with a given argument, in this case the run id.
         if self.id.is_some() && (self.dry_run || self.filter != FilterArgs::default()) {
             let text = "filters and --dry-run go with --all-matching, or name one run: not both";
             return Err(Failure::Usage(text.to_owned()));

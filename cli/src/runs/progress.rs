@@ -46,7 +46,8 @@ struct Screen {
 impl Progress {
     /// If `quiet` is set, nothing is drawn.
     pub(super) fn new(quiet: bool) -> Progress {
-        // `indicatif` does not use `anstream`, so decide here whether colors are allowed.
+        // `indicatif` bypasses `anstream`, which normally strips unwanted colors. Check here whether colors
+        // are allowed.
         let plain = anstream::AutoStream::choice(&std::io::stderr()) == anstream::ColorChoice::Never;
         let screen = (!quiet && std::io::stderr().is_terminal()).then(|| Screen::new(plain));
         Progress {

@@ -150,8 +150,8 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     Ok(())
 }
 
-/// Suggests `orc runs` if the user gave one of its subcommands as the workflow name and no such workflow
-/// exists, as in `orc run list`.
+/// Adds a hint for mistakes such as `orc run list`, where the user meant `orc runs list`. The hint appears
+/// only if no workflow has the name of the subcommand.
 fn suggest_runs_command(failure: Failure, word: &str) -> Failure {
     let is_unknown = matches!(&failure, Failure::Call(error) if error.code() == codes::NOT_FOUND);
     match suggestion(&["orc", "run", word].map(Into::into)).filter(|_| is_unknown) {

@@ -162,7 +162,7 @@ async fn apply(
 #[derive(Debug, Serialize)]
 struct Comparison {
     name: String,
-    /// The version that the workflow would have afterwards.
+    /// The version that the workflow would have after it is applied.
     version: u64,
     /// Whether a new version would be created.
     created: bool,

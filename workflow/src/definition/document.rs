@@ -87,7 +87,8 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
     let source = root.canonical();
     if source.len() > DOCUMENT_MAX {
-        // The document size limit also applies to this JSON, because the JSON is stored and later recompiled.
+        // The size limit also applies to the document's canonical JSON form, because that form is stored and
+        // later recompiled.
         let message = format!("as JSON it has {} bytes, more than the {DOCUMENT_MAX} allowed", source.len());
         reader.report.at(root, code::LIMIT, message);
     }

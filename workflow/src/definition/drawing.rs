@@ -19,7 +19,8 @@ pub fn draw(definition: &Definition, how: Drawing) -> String {
         Drawing::Dot => format!("digraph {} {{\n", quoted(&definition.name)),
         Drawing::Text => String::new(),
     };
-    // Names are quoted and node ids are generated, because a step may have any name.
+    // A step name may contain any character, so the drawing quotes the names and uses generated ids for the
+    // graph's nodes.
     let inside = usize::from(how != Drawing::Text);
     block(&mut out, how, &outline::steps(definition), "s", inside);
     for (word, steps) in outline::handlers(definition) {

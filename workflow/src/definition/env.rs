@@ -11,8 +11,8 @@ struct Entries<'n> {
     uses: BTreeMap<&'n str, Vec<String>>,
 }
 
-/// Collects the entry names. Reports an error if an entry depends on itself, or on another entry that
-/// contains a secret.
+/// Collects the names of the `env` entries. Reports an error if an entry depends on itself, or on another
+/// entry that contains a secret.
 pub(super) fn read(reader: &mut Reader<'_>, env: &Node) {
     let entries = entries(reader, env);
     reader.env = entries.nodes.keys().map(|name| (*name).to_owned()).collect();

@@ -75,7 +75,8 @@ impl fmt::Display for DefinitionError {
 pub struct DefinitionErrors(pub Vec<DefinitionError>);
 
 impl DefinitionErrors {
-    /// Prepends `prefix` to every pointer. Use this when the document is embedded in a larger one.
+    /// Prepends `prefix` to the JSON pointer of every error. Use this when the document is embedded in a
+    /// larger one.
     pub fn under(mut self, prefix: &str) -> Self {
         for error in &mut self.0 {
             error.pointer.insert_str(0, prefix);
@@ -121,8 +122,8 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Reports an error that earlier releases did not detect. In a stored workflow, the error becomes a
-    /// warning, so that the workflow stays usable.
+    /// Reports an error from a check that earlier releases did not have. In a stored workflow, the error
+    /// becomes a warning, so that the workflow stays usable.
     pub(super) fn at_unless_stored(&mut self, node: &Node, code: &'static str, message: impl Into<String>) {
         if self.is_stored {
             self.warn(format!("{}: {}", node.pointer, message.into()));

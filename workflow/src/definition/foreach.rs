@@ -21,7 +21,7 @@ const PARALLEL: u32 = 10;
 
 /// A parsed `foreach`.
 pub(super) struct ForEachDraft {
-    /// A [`StepKind::ForEach`] whose block is set later, by the linker.
+    /// A [`StepKind::ForEach`]. The `graph` module later fills in the block of steps to run for each item.
     pub(super) kind: StepKind,
     /// The variable names that expressions use for the item and its index.
     pub(super) names: [Text; 2],
@@ -96,7 +96,7 @@ pub(super) fn read_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> S
         parts = vec![&whole];
     }
     let (of_item, of_step): (Vec<&str>, Vec<&str>) = parts.into_iter().partition(|part| names_item(part));
-    // The parts are joined with line breaks, because a part may end in a comment.
+    // Put each part on its own line. Otherwise, a comment at the end of one part would swallow the next part.
     let joined = |parts: &[&str]| (!parts.is_empty()).then(|| Text::from(parts.join("\n&& ")));
     if of_item.iter().any(|part| uses_status_function(part)) {
         let message = "beside the item, an `if` can ask how the steps before ended only by `&&`, as in \

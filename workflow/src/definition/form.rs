@@ -138,7 +138,8 @@ fn http(reader: &mut Reader<'_>, node: &Node) -> StepKind {
     };
     let url = request.get("url").unwrap_or(request);
     if url.text().is_some_and(|url| url.starts_with("https://")) {
-        // This is only a warning, because a component may offer its own `http` action that supports HTTPS.
+        // The built-in `http` action does not support HTTPS. Report only a warning, because a component may
+        // offer its own `http` action that does.
         let pointer = &url.pointer;
         reader.report.warn(format!(
             "{pointer}: the built-in action `http` speaks plain http:// only: let a `run` step call curl"

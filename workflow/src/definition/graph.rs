@@ -18,8 +18,8 @@ use super::{
 /// The maximum number of steps in a definition, including nested ones.
 pub(super) const STEPS_MAX: usize = 1_000;
 
-/// Converts drafts into the steps of a definition. Each nested list of steps and each handler becomes a
-/// separate block.
+/// Converts parsed steps (drafts) into the steps of a definition. Each nested list of steps and each handler
+/// becomes a separate block.
 pub(super) struct Linker<'r, 'c> {
     pub(super) reader: &'r mut Reader<'c>,
     /// The ids of all steps in the document.
@@ -200,9 +200,9 @@ impl<'n> List<'n> {
                 let inherited = Upstream { only_if: draft.only_if.clone(), ..upstream.clone() };
                 let positions =
                     children.into_iter().map(|child| self.add(child, inherited.clone())).collect();
-                // If the group's `if` calls a status function such as `success()`, only the children keep the
-                // `if`. The group depends on its children, so `success()` on the group would test the
-                // children instead of the preceding steps.
+                // The children have inherited the group's `if`. Remove the `if` from the group itself if it
+                // calls a status function such as `success()`. The group depends on its children, so the
+                // function would test the children instead of the steps before the group.
                 draft.only_if = draft.only_if.filter(|expression| !uses_status_function(expression));
                 Some(positions)
             }

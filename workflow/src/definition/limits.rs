@@ -18,8 +18,8 @@ pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> Duration {
     }
 }
 
-/// Warns about steps that may wait longer than the run's time limit. The default limit needs no warning,
-/// because it does not count waiting time.
+/// Warns about steps that may wait longer than the run's time limit. There is no warning if the run uses the
+/// default limit, which excludes waiting time.
 pub(super) fn warn_of_waits<'s>(
     reader: &mut Reader<'_>,
     timeout: Duration,

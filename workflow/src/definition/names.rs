@@ -1,5 +1,6 @@
 //! Checks that the names in expressions refer to inputs, earlier steps or their outputs. If the outputs of an
-//! earlier step are not known at compile time, any unqualified name is accepted.
+//! earlier step are not known at compile time, any unqualified name could be one of those outputs and is
+//! therefore accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

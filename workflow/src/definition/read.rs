@@ -64,9 +64,9 @@ pub(super) struct Reader<'c> {
     pub(super) for_task: bool,
     /// The field that contains the steps being read. `None` for top-level steps.
     pub(super) within: Option<&'static str>,
-    /// One tag for each change in compiler behaviour that affects this document. The tags are hashed into the
-    /// definition's id, so a workflow stored by an older release gets a new version when it is applied again.
-    /// Never reword a tag, because that would change the id.
+    /// Tags for the compiler changes that make this document compile differently than in older releases. The
+    /// tags are hashed into the definition's id, so a workflow stored by an older release gets a new version
+    /// when it is applied again. Never reword a tag, because that would change the id.
     pub(super) revisions: BTreeSet<&'static str>,
 }
 
@@ -300,7 +300,7 @@ impl Reader<'_> {
         found
     }
 
-    /// Returns a retry policy, with defaults from `base`. A plain number is shorthand for `limit`.
+    /// Returns a retry policy, with defaults from `base`. `retry: 3` is short for `retry: { limit: 3 }`.
     pub(super) fn retry(&mut self, parent: &Node, base: &Retry) -> Retry {
         let Some(node) = parent.get("retry") else { return base.clone() };
         if matches!(node.value, Value::Number(_)) {
@@ -329,7 +329,7 @@ impl Reader<'_> {
         Some(self.text_list(retry, key).into_iter().map(|(_, code)| Text::from(code)).collect())
     }
 
-    /// Returns the factor by which the delay grows, in percent.
+    /// Returns the factor by which the delay between retries grows, in percent.
     fn backoff(&mut self, retry: &Node) -> Option<u32> {
         let node = retry.get("backoff")?;
         let Value::Number(number) = &node.value else {

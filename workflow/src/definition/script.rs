@@ -13,8 +13,9 @@ const SET: &str = "aefuvx";
 /// Makes a script stop at the first command that fails. If `shell` is omitted, a `#!` line in the script can
 /// select the interpreter.
 ///
-/// The behaviour is compiled into the task, so workflows stored by older releases are not affected. For `sh`
-/// and `bash`, a `set` command is prepended to the script. This approach works with all worker versions.
+/// Stopping on failure is compiled into the task's config, so workflows stored by older releases are not
+/// affected. For `sh` and `bash`, the script is prefixed with a `set` command, which works with all worker
+/// versions.
 pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue>) {
     let text = |key: &str| config.get(key).and_then(JsonValue::as_str);
     let Some(script) = text("script") else { return };
@@ -26,12 +27,12 @@ pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue
         Some((_, "")) | None => String::new(),
         Some((_, options)) => format!("set {options}; "),
     };
-    // The `set` command shares the script's first line, so that line numbers in shell messages match the
-    // file.
+    // Add no line break after the `set` command, so that line numbers in shell messages match the original
+    // script.
     let script = JsonValue::from(format!("{options}{script}"));
     let shell = program.map(|program| known.map_or(program, |(name, _)| name).into());
-    // If the program is unknown or is chosen by an expression, the `errexit` flag asks the worker to stop the
-    // script at the first failure.
+    // `set` cannot be used if the interpreter is unknown or is chosen by an expression. In that case, the
+    // `errexit` flag asks the worker to stop the script at the first failure.
     let errexit = known.is_none().then(|| true.into());
     for (key, value) in [("script", Some(script)), ("shell", shell), ("errexit", errexit)] {
         config.extend(value.map(|value| (key.to_owned(), value)));

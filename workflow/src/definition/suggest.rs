@@ -24,7 +24,8 @@ pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) ->
     nearest(word, known).map(|candidate| format!(", did you mean `{candidate}`?")).unwrap_or_default()
 }
 
-/// Returns the maximum edit distance, which is a third of the longer word's length but at least 1.
+/// Returns the maximum edit distance at which `candidate` is still suggested. The limit is a third of the
+/// longer word's length, but at least 1.
 fn tolerance(word: &str, candidate: &str) -> usize {
     (word.chars().count().max(candidate.chars().count()) / 3).max(1)
 }

@@ -87,7 +87,8 @@ impl Node {
     }
 
     /// Estimates the total size of the JSON pointers in this subtree. `own` is the length of this node's
-    /// pointer. Each pointer repeats the names of all enclosing fields, so long names add up.
+    /// pointer. Each pointer repeats the names of all enclosing fields, so long names can make the total very
+    /// large.
     pub(super) fn pointer_bytes(&self, own: usize) -> usize {
         let below = match &self.value {
             Value::List(items) => items.iter().map(|item| item.pointer_bytes(own + 2)).sum(),

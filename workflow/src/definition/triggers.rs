@@ -19,7 +19,7 @@ use super::{
 
 /// The maximum number of triggers of one kind.
 const TRIGGERS_MAX: usize = 20;
-/// The default for how late a scheduled run may still start.
+/// The default limit on how long after its scheduled time a run may still start.
 pub const CATCH_UP: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -49,13 +49,13 @@ pub struct CronTrigger {
     pub timezone: Text,
     /// What to do if the schedule is due while its previous run is still active.
     pub overlap: Overlap,
-    /// How late a scheduled run may still start.
+    /// How long after its scheduled time a run may still start.
     pub catch_up: Duration,
-    /// The maximum delay that is added to each start time to spread the load.
+    /// The maximum delay that is added to each start time. The delays spread the load over time.
     pub jitter: Duration,
     /// The inputs from the workflow file, as a JSON object.
     pub given: Json,
-    /// The given inputs with the workflow's defaults filled in.
+    /// The inputs in `given`, with the workflow's defaults filled in.
     pub inputs: Json,
 }
 
@@ -87,7 +87,7 @@ pub struct EndTrigger {
     /// The id defaults to `workflow-1`, `workflow-2` and so on.
     pub id: String,
     pub workflow: WorkflowName,
-    /// The trigger fires if the other run ends with one of these conclusions.
+    /// The trigger fires if a run of the watched workflow ends with one of these conclusions.
     pub on: Vec<Conclusion>,
 }
 
@@ -257,7 +257,8 @@ fn event(reader: &mut Reader<'_>, node: &Node, place: usize) -> Option<EventTrig
     Some(EventTrigger { id, kind, pattern, filter })
 }
 
-/// Reads a filter. It is evaluated before the run exists, so it can use only `trigger`.
+/// Reads a trigger's filter. The filter is evaluated before the run exists, so it can use only the `trigger`
+/// variable.
 fn filter(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
     let around = std::mem::take(&mut reader.uses);
     let filter = reader.expression(node, "`filter`");

@@ -1,5 +1,5 @@
-//! Parses YAML 1.2, including JSON and merge keys, into a tree. Duplicate fields and the size of aliases are
-//! checked here.
+//! Parses YAML 1.2, including JSON and merge keys, into a tree. This module also reports duplicate fields and
+//! limits how much data YAML aliases can expand to.
 
 use std::collections::{HashMap, HashSet};
 
@@ -15,8 +15,8 @@ use super::{
 
 /// The maximum number of values in a document. Aliased values count once for each use.
 const NODES_MAX: usize = 100_000;
-/// Aliased strings also count towards [`NODES_MAX`] by length. Each chunk of this many bytes counts as one
-/// additional value.
+/// When a YAML alias copies a string, each chunk of this many bytes counts as one additional value towards
+/// [`NODES_MAX`].
 const TEXT_BYTES_PER_NODE: usize = 64;
 /// The maximum combined size of all JSON pointers in a document, in bytes.
 const POINTERS_MAX: usize = 32 << 20;
@@ -25,7 +25,7 @@ const POINTERS_MAX: usize = 32 << 20;
 /// parser, so a returned document may still be invalid.
 pub(super) fn parse(text: &str, depth_max: usize, report: &mut Report) -> Option<Node> {
     let mut built = build(text, depth_max);
-    // Some valid JSON is not valid YAML, mostly because of tabs between values.
+    // Try again if the YAML parser rejected valid JSON. The usual cause is a tab between values.
     if is_syntax(&built.0) && serde_json::from_str::<IgnoredAny>(text).is_ok() {
         built = build(&without_tabs(text), depth_max);
         if is_syntax(&built.0) {
@@ -89,7 +89,7 @@ fn not_too_deep(root: Node, depth_max: usize) -> Result<Node, ParseError> {
     if root.depth() > depth_max { Err((None, code::LIMIT, too_deep(depth_max))) } else { Ok(root) }
 }
 
-/// Sets the pointers of all values, provided that the pointers fit within [`POINTERS_MAX`].
+/// Sets the JSON pointers of all values, provided that the pointers fit within [`POINTERS_MAX`].
 fn with_pointers(mut root: Node, report: &mut Report) -> Option<Node> {
     if root.pointer_bytes(0) > POINTERS_MAX {
         let message = "the names of its fields are too long for so many values below them";
@@ -184,7 +184,7 @@ impl Builder<'_> {
                 None => Ok(()),
             },
             Event::Alias(anchor) => self.alias(anchor, position),
-            // The enum is non-exhaustive; other events do not affect the tree.
+            // The parser's event enum is non-exhaustive. The remaining events do not affect the tree.
             _ => Ok(()),
         }
     }
@@ -206,7 +206,7 @@ impl Builder<'_> {
         position: Option<Position>,
     ) -> Result<Node, ParseError> {
         if let Some(tag) = tag.filter(|tag| style == ScalarStyle::Plain && is_expression(tag, text)) {
-            // YAML also reads a `!` followed by a space as a tag.
+            // In `! success()`, YAML reads the lone `!` as a tag. Show the whole expression in the message.
             let tag = if tag.original() == "!" { format!("! {text}") } else { tag.original() };
             let message = format!("YAML takes `{tag}` for a tag: put the value in quotes, such as \"{tag}\"");
             return Err((position, code::SYNTAX, message));
@@ -218,7 +218,7 @@ impl Builder<'_> {
         Ok(Node { written: Some(text.into()), ..Node::new(value, position) })
     }
 
-    /// Whether `<<` is a merge key at this position. If so, its value comes next.
+    /// Whether `<<` is a merge key at this position. If so, the next value supplies the fields to merge.
     fn begins_merge(&mut self, position: Option<Position>) -> bool {
         let Some(open) = self.stack.last_mut().filter(|open| open.node.entries().is_some()) else {
             return false;

@@ -27,7 +27,8 @@ pub(super) fn hint(text: &str, position: Position) -> Option<String> {
             return Some(format!("line {number} needs a space after the colon: `{key}: {value}`"));
         }
     }
-    // For a tab in the indentation, the parser may report the end of the previous line.
+    // If a line is indented with a tab, the parser may report the error at the end of the previous line.
+    // Check both the reported line and the next one.
     if lines[at - 1..].iter().take(2).any(|(_, line)| line.trim_start_matches(' ').starts_with('\t')) {
         return Some("indent lines with spaces".to_owned());
     }
@@ -52,7 +53,8 @@ fn about_value(until: &str, line: &str) -> Option<String> {
     if (value.starts_with('[') && seen.contains(']')) || (value.starts_with(['"', '\'']) && seen.len() > 2) {
         return Some("put quotes around the whole text, or write it below a `|`".to_owned());
     }
-    // Within braces and brackets, colons are expected.
+    // A colon inside a value suggests missing quotes, except within braces or brackets, where colons are
+    // normal.
     let is_flow = |text: &str| text.starts_with(['{', '[']);
     let has_colon = value.contains(": ") || item(line).matches(": ").count() > 1;
     (has_colon && !is_flow(item(line)) && !is_flow(value))

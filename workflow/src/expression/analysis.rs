@@ -1,5 +1,5 @@
-//! Finds the variables and functions that an expression uses. Because this analysis runs before evaluation,
-//! it finds unknown names that short-circuiting would hide, as in `accurcy > 1 || true`.
+//! Finds the variables and functions that an expression uses, without evaluating it. The analysis therefore
+//! also finds unknown names that short-circuiting would hide, such as the typo in `accurcy > 1 || true`.
 
 use std::collections::BTreeSet;
 
@@ -34,8 +34,8 @@ impl Path {
     }
 
     /// The name of the variable that replaces this path in a rewritten expression. For `has(…)`, the variable
-    /// says whether the path exists. Parts are joined with NUL, so the name cannot collide with a user's
-    /// identifier.
+    /// says whether the path exists. The path's segments are joined with NUL, so the name cannot collide with
+    /// a user's identifier.
     pub(super) fn variable(&self) -> String {
         let in_has = if self.in_has { "has\u{0}" } else { "" };
         format!("{in_has}{}", self.names.join("\u{0}"))
@@ -46,13 +46,14 @@ impl Path {
         !self.in_has && (self.names.len() == 1 || (self.names.len() == 2 && self.root() == "inputs"))
     }
 
-    /// The name of a boolean variable that is true if this path has a declared type. A string is converted to
-    /// the declared type before it is compared with the path's value.
+    /// The name of a boolean variable that is true if this path has a declared type. When such a path is
+    /// compared with a string, the string is first converted to the declared type.
     pub(super) fn typed_variable(&self) -> String {
         format!("typed\u{0}{}", self.names.join("\u{0}"))
     }
 
-    /// Whether the path could be a type name such as `int`. Data with the same name takes precedence.
+    /// Whether the path could be a type name such as `int`. An input or output with the same name takes
+    /// precedence over the type.
     pub(super) fn may_be_type(&self) -> bool {
         self.names.len() == 1 && TYPES.contains(&self.root())
     }
@@ -127,7 +128,8 @@ impl Names {
         }
     }
 
-    /// Checks the nesting depth of a path. Its subexpressions contain no further names to collect.
+    /// Checks the nesting depth of a path such as `a['b'].c`. No names are collected, because a path cannot
+    /// contain other variables.
     fn visit_indexes(&self, expression: &IdedExpr, depth: usize) -> Result<(), AnalysisError> {
         let (mut at, mut depth) = (expression, depth);
         loop {

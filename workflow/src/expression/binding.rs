@@ -13,7 +13,8 @@ use super::{
 
 /// The maximum number of names that an error message lists.
 const LISTED_NAMES_MAX: usize = 20;
-/// If a value is larger than this limit, only its length is recorded.
+/// The maximum size of a value that is recorded with a condition's result. For a larger value, only the
+/// length is recorded.
 const RECORDED_BYTES_MAX: usize = 4 * 1024;
 
 #[derive(Default)]
@@ -22,7 +23,7 @@ pub(super) struct Bindings {
     /// The error for each variable that could not be resolved. The error is raised only if the evaluation
     /// reads the variable.
     unknown: BTreeMap<String, ExpressionError>,
-    /// The names and values that are recorded with a decision.
+    /// The names and values that the expression uses. They are recorded to explain the result of a condition.
     recorded: Map<String, Value>,
     /// Whether at least one missing value was replaced with null.
     has_gaps: bool,
@@ -48,7 +49,8 @@ impl Bindings {
             if path.may_be_typed() {
                 bindings.variables.insert(path.typed_variable(), Cel::Bool(false));
             }
-            // If the root has no value, the path is a type name such as `int`.
+            // If the path's first segment has no value, the path is a type name such as `int` and needs no
+            // binding.
             let Some(root) = root(path.root()) else { continue };
             match walk(root, path) {
                 Ok(value) => bindings.found(path, value),

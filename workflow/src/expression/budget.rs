@@ -26,7 +26,7 @@ thread_local! {
 }
 
 /// Runs an evaluation with a fresh budget. If the evaluation exceeds a limit, the returned error identifies
-/// that limit. This holds even if an operator such as `||` has suppressed the failure.
+/// that limit. The error is returned even if an operator such as `||` suppressed it inside the expression.
 pub(super) fn limited<T>(evaluate: impl FnOnce() -> T) -> Result<T, &'static str> {
     let budget = Budget { iterations: 0, bytes: 0, until: Instant::now() + TIME_MAX, exhausted: None };
     BUDGET.set(Some(budget));
@@ -37,7 +37,7 @@ pub(super) fn limited<T>(evaluate: impl FnOnce() -> T) -> Result<T, &'static str
     }
 }
 
-/// Checks the limits when a function is called.
+/// Checks the budget when an expression calls a function.
 pub(super) fn tick() -> Result<(), ExecutionError> {
     charge(0, 0)
 }

@@ -4,7 +4,8 @@ use serde_json::{Map, Value};
 
 use super::{analysis::Path, binding::MissingSegment};
 
-/// If an input has one of these types, a string is converted before it is compared with that input.
+/// The input types that affect comparisons. A string that is compared with such an input is first converted
+/// to the input's type.
 const TYPED: [&str; 5] = ["number", "integer", "int", "boolean", "bool"];
 
 /// The declared inputs. `None` means that the workflow has no `inputs` field and accepts any input.

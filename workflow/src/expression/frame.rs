@@ -26,8 +26,8 @@ impl<'a> Frame<'a> {
         Frame { run, steps: definition.block(run.block), point, outputs: RefCell::default() }
     }
 
-    /// Creates the frame of a parent run, positioned at the step that started `child`. If `child` is a
-    /// handler, the frame is positioned after the last step.
+    /// Creates the frame of a parent run, positioned at the step that started `child`. If `child` executes a
+    /// handler, the frame is positioned after the parent's last step.
     pub(super) fn around(child: &Run, parent: &'a Run, definition: &'a Definition) -> Self {
         let point = match child.parent.as_ref().map(|parent| parent.role) {
             Some(Role::Item { step, .. } | Role::Step(step)) => EvalPoint::Step(step),
@@ -141,8 +141,8 @@ impl<'a> Frame<'a> {
     }
 
     /// Looks up an output in the nearest preceding step that has it. If parallel steps have different values
-    /// for the output, the lookup fails as ambiguous. The exception is the run's `outputs` field, where the
-    /// step that comes last in the file wins.
+    /// for the output, the lookup fails as ambiguous. In the run's `outputs` field, however, such a lookup
+    /// uses the step that comes last in the file.
     pub(super) fn nearest(&self, name: &str) -> Result<Option<Value>, ExpressionError> {
         let mut farther: BTreeSet<StepIx> = BTreeSet::new();
         let mut found: Option<(StepIx, Value)> = None;
@@ -229,8 +229,8 @@ impl<'a> Frame<'a> {
         is_graph || failed().any(|need| self.is_in_same_parallel_group(place, *need))
     }
 
-    /// Whether two steps are in the same parallel group. A dependency between them can only come from
-    /// `needs`.
+    /// Whether two steps are in the same parallel group. Such steps have no implicit order, so any dependency
+    /// between them must come from an explicit `needs`.
     fn is_in_same_parallel_group(&self, one: StepIx, other: StepIx) -> bool {
         self.steps.iter().any(|group| match &group.kind {
             StepKind::Parallel { children } => children.contains(&one) && children.contains(&other),

@@ -16,12 +16,12 @@ use super::{budget, operators, pattern};
 
 pub(super) type Outcome<'b, 'v> = Result<CowVal<'b, 'v>, ExecutionError>;
 
-/// These functions charge the budget.
+/// The names of the functions that charge work to the evaluation budget.
 pub(super) const TICK: &str = "@tick";
 pub(super) const WEIGH: &str = "@weigh";
 pub(super) const ITERATE: &str = "@iterate";
 pub(super) const MATCHES: &str = "@matches";
-/// Replaces `+` if one operand is a string literal.
+/// The function that replaces `+` if one operand is a string literal.
 pub(super) const JOIN: &str = "@join";
 /// These functions convert an argument or operand to the type that is needed.
 pub(super) const AS_TEXT: &str = "@text";
@@ -29,12 +29,12 @@ pub(super) const AS_NUMBER: &str = "@number";
 pub(super) const AS_BOOLEAN: &str = "@boolean";
 pub(super) const AS_INDEX: &str = "@place";
 
-/// The operators `+ - * / %` and their replacements.
+/// The operators `+ - * / %` and the functions that replace them.
 pub(super) const ARITHMETIC: [(&str, &str); 5] =
     [("_+_", "@add"), ("_-_", "@subtract"), ("_*_", "@multiply"), ("_/_", "@divide"), ("_%_", "@remainder")];
-/// The equality operators and their replacements.
+/// The equality operators and the functions that replace them.
 pub(super) const EQUALITY: [(&str, &str); 3] = [("_==_", "@equal"), ("_!=_", "@unequal"), ("@in", "@within")];
-/// The ordering operators and their replacements.
+/// The ordering operators and the functions that replace them.
 pub(super) const ORDER: [(&str, &str); 4] =
     [("_<_", "@less"), ("_<=_", "@at_most"), ("_>_", "@greater"), ("_>=_", "@at_least")];
 
@@ -54,7 +54,7 @@ pub(super) const ARGUMENT_CONVERSIONS: [(&str, &str); 10] = [
 ];
 
 /// The functions that an expression may call. The macros `has`, `all`, `exists`, `exists_one`, `map` and
-/// `filter` are expanded before this check.
+/// `filter` are not listed, because they are expanded before function names are checked.
 pub(super) const KNOWN: [&str; 32] = [
     "size",
     "contains",

@@ -88,7 +88,8 @@ impl Arithmetic {
     /// Applies the operator. Two integers yield an integer, unless a division has a remainder.
     fn of_numbers(self, lhs: Number, rhs: Number) -> Result<Number, ExecutionError> {
         if matches!(self, Arithmetic::Divide | Arithmetic::Remainder) && rhs.as_double() == 0.0 {
-            // In CEL, dividing a double by zero yields infinity, which could silently make a condition true.
+            // Reject every division by zero. Standard CEL yields infinity for doubles, which could silently
+            // make a condition true.
             return Err(ExecutionError::DivisionByZero(Value::Int(0)));
         }
         if let (Number::Integer(lhs), Number::Integer(rhs)) = (lhs, rhs) {
@@ -132,7 +133,7 @@ impl Number {
         }
     }
 
-    /// Compares without rounding: an integer may have more digits than a double.
+    /// Compares two numbers exactly, even if one is an integer that a double cannot represent.
     fn compare(self, other: Number) -> Option<Ordering> {
         match (self, other) {
             (Number::Integer(lhs), Number::Integer(rhs)) => Some(lhs.cmp(&rhs)),
@@ -141,7 +142,8 @@ impl Number {
             (Number::Integer(lhs), Number::Double(rhs)) => {
                 let below = rhs.floor();
                 let rest = if rhs > below { Ordering::Less } else { Ordering::Equal };
-                // The cast saturates if the double is out of range. NaN cannot be compared.
+                // The cast saturates if the double is outside the range of `i128`. A comparison with NaN
+                // yields `None`.
                 (!rhs.is_nan()).then(|| lhs.cmp(&(below as i128)).then(rest))
             }
         }
@@ -173,10 +175,10 @@ fn truth<'b, 'v>(value: bool) -> Outcome<'b, 'v> {
     Ok(CowVal::owned(CelBool::from(value)))
 }
 
-/// Implements `a == b`. The third argument is true if one operand has an explicit type. Non-string literals
-/// have an explicit type, and so do inputs declared as numbers or booleans. A string operand is converted to
-/// the explicit type. If neither operand has an explicit type, a string is compared with the other operand as
-/// text, so `3.1` does not equal `3.10`.
+/// Implements `a == b`. The third argument is true if one operand has an explicit type, meaning that it is a
+/// non-string literal or an input declared as a number or boolean. In that case, a string on the other side
+/// is converted to the same type. Otherwise, a string is compared with the other operand as text, so `3.1`
+/// does not equal `3.10`.
 pub(super) fn equal<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     budget::tick()?;
     truth(are_equal(args[0].as_ref(), args[1].as_ref(), is_true(&args[2])))

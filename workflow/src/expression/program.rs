@@ -17,10 +17,10 @@ use super::{
     value::kind,
 };
 
-/// The maximum number of operator characters, including those in string literals. This limits the stack that
-/// the parser needs.
+/// The maximum number of operator characters in an expression, including those in string literals. The limit
+/// bounds the parser's stack usage.
 const OPERATOR_CHARACTERS_MAX: usize = 512;
-/// The maximum nesting depth of parentheses, lists, function calls and conditionals. This also limits stack
+/// The maximum nesting depth of parentheses, lists, function calls and conditionals. The limit bounds stack
 /// usage.
 const NESTING_MAX: u16 = 48;
 
@@ -134,7 +134,8 @@ fn fault_error(fault: AnalysisError, source: &str, info: &SourceInfo) -> Express
     };
     let offset = info.offset_for(id).map_or(0, |(start, _)| start as usize);
     let mut before = source.chars().take(offset).collect::<String>();
-    // The parser reports the position of the parenthesis, but the error should point to the function name.
+    // For an unknown function, the parser reports the position of the opening parenthesis. Move the position
+    // back to the function name.
     if let AnalysisError::UnknownFunction { name, .. } = &fault
         && before.ends_with(name)
     {

@@ -140,8 +140,8 @@ impl Rewriter {
         replacement(&ORDER).map(|function| made(function, vec![literal(quoted)]))
     }
 
-    /// Builds an expression that is true if either operand has an explicit type. Whether an input has a
-    /// declared type is known only at evaluation time.
+    /// Builds an expression that is true if either operand has an explicit type. A constant is not always
+    /// enough, because the declared types of inputs are known only at evaluation time.
     fn is_typed(&self, lhs: &IdedExpr, rhs: &IdedExpr) -> IdedExpr {
         let of_list = |of: &IdedExpr| match &of.expr {
             Expr::List(list) => list.elements.iter().any(|element| operand(element) == Operand::Typed),

@@ -96,7 +96,8 @@ impl Computed {
         to_json(&self.value).map_err(|what| self.program.no_json(what))
     }
 
-    /// Returns the names and values that the expression used, so that they can be recorded with a decision.
+    /// Returns the names and values that the expression used. They are recorded to explain the result of a
+    /// condition.
     pub(super) fn inputs(&self) -> Json {
         Json::from(Value::Object(self.names.clone()).to_string())
     }
@@ -168,7 +169,7 @@ impl<'a> Scope<'a> {
         }
         let (names, has_gaps) = (bindings.recorded(), bindings.has_gaps());
         let value = match program.run(bindings) {
-            // In outputs, a failure caused by a missing value produces null.
+            // In an `outputs` field, an expression that uses a missing value yields null instead of failing.
             Err(_) if has_gaps && self.in_outputs => Cel::Null,
             value => value?,
         };
@@ -176,8 +177,8 @@ impl<'a> Scope<'a> {
     }
 
     /// Whether a missing path evaluates to null instead of causing an error. A declared input or output is
-    /// null if it has no value. Fields that belong to another kind of trigger are null, too. While `outputs`
-    /// are being evaluated, every missing step output is null.
+    /// null if it has no value. A field of `trigger` is null if only other kinds of trigger provide it. While
+    /// `outputs` are being evaluated, every missing step output is null.
     fn is_null(&self, path: &Path, gap: &MissingSegment<'_>) -> bool {
         let of_output = match path.root() {
             "inputs" | "trigger" => {
@@ -309,7 +310,8 @@ impl<'a> Scope<'a> {
         let named: BTreeSet<&str> =
             of_steps().filter_map(|path| path.names.get(1).map(String::as_str)).collect();
         let mut object = Map::new();
-        // If several runs have a step of this name, the innermost run wins.
+        // If a run and one of its ancestors have steps with the same id, the step of the innermost run is
+        // used.
         for frame in self.frames.iter().rev() {
             for (place, step) in (0..).zip(frame.steps) {
                 if all || named.contains(&*step.id) {

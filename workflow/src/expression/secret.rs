@@ -1,5 +1,6 @@
 //! Handles `${{ secrets.NAME }}` in templates. A string that contains a secret evaluates to null, so that
-//! secrets are never replicated. The node that delivers the task fills in the string.
+//! secrets are never replicated. The node that delivers the task to a worker replaces the null with the real
+//! string.
 
 use orc_domain::Json;
 use serde_json::Value;

@@ -30,7 +30,7 @@ pub struct WorkflowCall {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Evaluated {
-    /// The result to record.
+    /// The evaluation is complete, and its result can be recorded.
     Known(Evaluation),
     /// The workflow to call, which must first be looked up by name.
     Workflow(WorkflowCall),
@@ -115,7 +115,7 @@ fn of_step(family: &RunAncestry, place: StepIx) -> Result<Evaluated, ExpressionE
     })
 }
 
-/// The same parts yield the same key, in every run and on every node.
+/// Hashes `parts` into a cache key. Equal parts yield the same key in every run and on every node.
 fn cache_key(parts: &[&str]) -> CacheKey {
     let mut hash = Sha256::new();
     for part in parts {

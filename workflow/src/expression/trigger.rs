@@ -26,7 +26,7 @@ pub const TRIGGER_FIELDS: [&str; 18] = [
     "chain",
 ];
 
-/// The value for a run without a trigger.
+/// The value of `trigger` for a run that was started manually.
 pub(super) fn manual_trigger() -> Value {
     json!({ "type": "manual" })
 }

@@ -1,6 +1,6 @@
 //! Converts between JSON and CEL values. Integers become `int`. The `cel` crate's own conversion would use
-//! `uint`, which cannot be added to a plain integer literal. Infinities and types have no JSON
-//! representation, so they cannot be converted back.
+//! `uint`, which cannot be added to a plain integer literal. Some CEL values, such as infinities and type
+//! names, cannot be converted to JSON.
 
 use std::collections::HashMap;
 

@@ -21,8 +21,8 @@ fn the_shipped_examples_compile() {
     assert!(seen >= 6, "only {seen} examples");
 }
 
-/// Each row of `broken` replaces one string in the file with another. The row also gives the line of the
-/// expected error and a part of its message.
+/// Each row of `broken` introduces an error by replacing one string in the file with another. The row also
+/// gives the expected line of the error and a part of the error message.
 fn check(file: &str, broken: &[(&str, &str, u32, &str)]) {
     let text = example(file);
     for (part, replacement, line, sentence) in broken {

@@ -26,7 +26,7 @@ fn an_unquoted_number_keeps_its_spelling_in_string_fields() {
              - {{ id: b, http: {{ url: 'http://x/', headers: {{ x-api-version: {written} }}, body: {{ n: 3.10 }} }} }}\n\
              - {{ id: c, type: run, config: {{ script: x, env: {{ D: {written} }} }} }}\n"
         );
-        // The values must survive when the stored document is compiled again.
+        // The values must keep their spelling when the stored document is compiled again.
         for compiled in [compiled(&text), compiled(compiled(&text).definition.source.as_str())] {
             let steps = &compiled.definition.steps;
             assert_eq!(&*compiled.labels["release"], written);

@@ -130,7 +130,8 @@ fn script_output_compares_as_text_and_as_its_value() {
     check_values_in(
         &written(),
         &[
-            // The script wrote `changed=true`, `count=3`, `score=0.90`, `month=05` and `version=3.10`.
+            // In this run, an earlier step wrote `changed=true`, `count=3`, `score=0.90`, `month=05` and
+            // `version=3.10`.
             ("changed == 'true'", "true"),
             ("changed == true", "true"),
             ("changed != 'true'", "false"),
@@ -155,7 +156,7 @@ fn script_output_compares_as_text_and_as_its_value() {
             ("month == 5", "true"),
             ("'0.90' > 0.85", "true"),
             ("['1.00', '.9', '+1', '1e-05', '007'].map(n, n * 2)", "[2.0,1.8,2,0.00002,14]"),
-            // A script that prints two decimal places produces values such as 9.50 and 10.00.
+            // `low` and `high` hold the strings `9.50` and `10.00`, which must be compared as numbers.
             ("low < high", "true"),
             ("high >= low", "true"),
             // A version is a string, even if it looks like a number.
