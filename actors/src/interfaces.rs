@@ -26,14 +26,15 @@ pub struct Leadership {
     pub is_leader: bool,
 }
 
-/// One node's view of the replicated state, as used by its actors. Reads are local. Waiting is needed only
-/// for `submit` and the other methods that return a future.
+/// One node's view of the replicated state, as used by its actors. Reads are local. All methods complete
+/// immediately, except those that return a future, such as `submit`.
 pub trait ReplicatedState: Send + Sync + 'static {
     fn node(&self) -> NodeId;
     /// Submits the proposals in order and returns one answer for each. Only the [`Proposer`](crate::Proposer)
     /// calls this method.
     fn submit(&self, proposals: Vec<Proposal>) -> BoxFuture<'static, Vec<Result<Outcome, Unavailable>>>;
-    /// Subscribes to new effects. A receiver that lags must read [`ReplicatedState::outstanding`].
+    /// Subscribes to new effects. A receiver that falls behind misses effects, and must recover them with
+    /// [`ReplicatedState::outstanding`].
     fn effects(&self) -> broadcast::Receiver<Effects>;
     /// Subscribes to new events.
     fn events(&self) -> broadcast::Receiver<Events>;
@@ -54,14 +55,15 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn messages(&self, component: &ComponentId, limit: usize) -> Vec<Arc<QueuedMessage>>;
     /// Returns `None` if the definition is no longer in use.
     fn definition(&self, id: &DefinitionId) -> Option<Arc<Definition>>;
-    /// A deleted key has a record without a value.
+    /// Returns the record of a state key. If the key was deleted, the record has no value.
     fn key(&self, key: &StateKey) -> Option<Arc<KeyRecord>>;
     /// Resolves the child run of a `workflow` step, and checks the run's inputs against the workflow's
     /// declarations.
     fn child(&self, call: WorkflowCall) -> BoxFuture<'static, Result<Evaluation, Failure>>;
     fn schedule(&self, id: &ScheduleId) -> Option<Arc<Schedule>>;
     fn config(&self) -> Arc<ClusterConfig>;
-    /// The version of the rules that the cluster has agreed on. It determines which commands may be proposed.
+    /// The version of the state machine's rules that the cluster has agreed on. It determines which commands
+    /// may be proposed.
     fn rules(&self) -> Rules;
     /// On the leader, returns the voters and learners that have not answered for at least the given duration.
     fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId>;
@@ -72,7 +74,7 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn awake_for(&self) -> Duration;
     /// The cluster members known to this node, including the node itself.
     fn members(&self) -> Vec<NodeId>;
-    /// The leader's clock.
+    /// The current time according to the leader's clock.
     fn now(&self) -> Timestamp;
 }
 

@@ -20,7 +20,8 @@ pub struct Options {
     /// The maximum number of queued orders for one polling component.
     pub poll_orders_max: usize,
     /// The maximum number of queued events for one subscriber. If the queue overflows, the subscription ends,
-    /// so the limit must cover all events of a large log entry. Subscribers share the events in memory.
+    /// so the queue must be able to hold all events of a large log entry. Subscribers share the events in
+    /// memory.
     pub subscriber_events_max: usize,
     /// The maximum number of subscriptions on this node.
     pub subscriptions_max: usize,

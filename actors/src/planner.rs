@@ -1,5 +1,6 @@
 //! Runs on the leader and proposes the next start time of each schedule. The planner needs no state of its
-//! own. The replicated state records which schedules need a plan, and rejects late and duplicate plans.
+//! own. The replicated state records which schedules need a new start time, and rejects late and duplicate
+//! proposals.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +16,7 @@ use crate::{interfaces::ReplicatedState, proposer::ProposerHandle};
 const IN_FLIGHT_MAX: usize = 64;
 /// Missed start times are counted only up to this number.
 const COUNTED_MAX: u64 = 10_000;
-/// The pause before a rejected or abandoned plan is computed again.
+/// The pause before a start time is planned again, if its proposal was rejected or abandoned.
 const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
@@ -77,8 +78,8 @@ impl Planner {
             };
             let outcome = self.proposer.decide(plan, || leadership.borrow().is_leader).await;
             match outcome.map(|outcome| outcome.result) {
-                // These rejections mean that the schedule was changed or deleted. A change triggers a new
-                // plan.
+                // These rejections mean that the schedule was changed or deleted. No retry is needed, because
+                // a change triggers a new plan.
                 Some(Ok(_) | Err(Rejection::PlanNotAwaited { .. } | Rejection::ScheduleUnknown { .. })) => {
                     return true;
                 }
@@ -106,7 +107,7 @@ fn plan(schedule: &Schedule, now: Timestamp) -> Option<Command> {
         missed = Some(Missed { count, last: instant });
         let mut from = instant;
         if count == COUNTED_MAX {
-            // After a very long gap, skip the remaining missed times instead of counting them.
+            // Too many start times were missed. Skip the remaining ones without counting them.
             let window = u64::try_from((spec.catch_up + spec.jitter).as_millis()).unwrap_or(u64::MAX);
             from = from.max(Timestamp(now.0.saturating_sub(window.saturating_add(1))));
         }

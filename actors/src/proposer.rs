@@ -22,9 +22,9 @@ use crate::{
 
 /// The maximum number of proposals in one call of `submit`.
 const BATCH_MAX: usize = 256;
-/// The suggested pause after `Overloaded`.
+/// How long a caller is advised to wait before retrying after an `Overloaded` error.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
-/// The longest pause between retries of a proposal that must be decided.
+/// The longest pause between retries in `ProposerHandle::decide`.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 type Answer = Result<Outcome, Unavailable>;
@@ -48,7 +48,7 @@ struct Shared {
     deadline: Duration,
 }
 
-/// A guard that includes a caller in the count of waiting callers.
+/// While this guard exists, its owner is counted among the callers that wait for an answer.
 struct Unanswered<'a>(&'a AtomicUsize);
 
 impl<'a> Unanswered<'a> {
@@ -85,8 +85,9 @@ impl ProposerHandle {
         }
     }
 
-    /// Retries until the command is decided. Returns `None` if `should_retry` returns false first, or if the
-    /// node shuts down. Use this method only if the state rejects or ignores duplicates of the command.
+    /// Proposes a command repeatedly until the cluster accepts or rejects it. Returns `None` if
+    /// `should_retry` returns false first, or if the node shuts down. Use this method only if the state
+    /// rejects or ignores duplicates of the command.
     pub async fn decide(
         &self,
         proposal: impl Into<Proposal>,
@@ -195,7 +196,7 @@ async fn submit_queued(parts: ProposerParts) {
             return;
         }
         if busy {
-            // Let callers that are about to propose join this batch.
+            // Yield first, so that other callers can add their proposals to this batch.
             tokio::task::yield_now().await;
         }
         while batch.len() < BATCH_MAX
@@ -212,7 +213,7 @@ async fn submit_queued(parts: ProposerParts) {
             continue;
         }
         let mut call = parts.state.submit(proposals);
-        // Poll the future once here, so that the calls start in the order in which they were made.
+        // Poll the future once here, so that the batches are submitted in order.
         match futures::poll!(&mut call) {
             Poll::Ready(answers) => send_answers(callers, answers),
             Poll::Pending => {
@@ -231,7 +232,7 @@ async fn submit_queued(parts: ProposerParts) {
 fn send_answers(callers: Vec<oneshot::Sender<Answer>>, answers: Vec<Answer>) {
     debug_assert_eq!(callers.len(), answers.len(), "one answer per proposal");
     for (caller, answer) in callers.into_iter().zip(answers) {
-        // The caller may have stopped waiting.
+        // Sending fails if the caller has stopped waiting, which is harmless.
         let _ = caller.send(answer);
     }
 }

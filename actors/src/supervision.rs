@@ -100,7 +100,7 @@ impl SupervisedActor {
         let on_leadership = self.addresses.as_ref().and_then(|addresses| addresses.on_leadership.as_ref());
         if self.notified != Some(leadership)
             && let Some(on_leadership) = on_leadership
-            // If the mailbox is full, the next round tries again.
+            // If the actor's mailbox is full, the next call of this method sends the notification again.
             && on_leadership.try_send(LeadershipChanged(leadership)).is_ok()
         {
             self.notified = Some(leadership);
@@ -154,7 +154,7 @@ impl<A: Actor> ActorRef<A> {
     }
 
     /// Returns the actor's answer. The request runs in a separate task. Otherwise a caller whose future is no
-    /// longer polled would keep holding a permit.
+    /// longer polled would keep its semaphore permit and block other callers.
     pub(crate) async fn send<M>(&self, message: M, within: Duration) -> Result<M::Result, NoAnswer>
     where
         M: Message + Send + 'static,

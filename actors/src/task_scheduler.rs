@@ -99,7 +99,7 @@ impl Clock {
                 Duration::from_millis(100)
             }
         };
-        // The wait needs a timeout, because the command may not have been committed.
+        // The wait needs a timeout, because the deadline may never change if `AdvanceTime` was not committed.
         let _ = tokio::time::timeout(pause, due.changed()).await;
     }
 }

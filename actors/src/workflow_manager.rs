@@ -31,8 +31,8 @@ use crate::{
 /// The maximum number of concurrent evaluations. An evaluation spends most of its time waiting for its result
 /// to be committed.
 const EVALUATIONS_MAX: usize = 256;
-/// An evaluation is repeated if a state key changes after the evaluation has read it. Repeated evaluations
-/// run one at a time, so that they do not conflict with each other.
+/// An evaluation is repeated if a state key that it read changes before the result is recorded. Repeated
+/// evaluations run one at a time, so that they do not conflict with each other.
 const CONFLICTED_EVALUATIONS_MAX: usize = 1;
 /// The maximum number of concurrent messages. A message spends most of its time waiting for the component's
 /// reply.
@@ -44,10 +44,11 @@ const WAITING_MAX: usize = 10_000;
 const REPLY_WITHIN: Duration = Duration::from_secs(30);
 
 const REPLY_BYTES_MAX: usize = 1 << 20;
-/// After a request is abandoned, the actor waits this long and then reloads the outstanding requests.
+/// If a request is abandoned because leadership was lost, the actor waits this long and then reloads the
+/// outstanding requests from the state.
 const RELOAD_AFTER: Duration = Duration::from_secs(1);
 
-/// A request from a run to the leader.
+/// Work that a run needs the leader to do: evaluating expressions or sending a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Awaited {
     Evaluation(RunId, EvalPoint),
@@ -120,7 +121,8 @@ impl WorkflowManager {
         }
     }
 
-    /// Takes the next queued request of a lane, unless the lane has reached its concurrency limit.
+    /// Takes the next queued request of the given kind, unless too many requests of that kind are in
+    /// progress.
     fn next(&mut self, lane: Lane) -> Option<Awaited> {
         let backlog = self.backlog(lane);
         let max = match lane {
@@ -192,7 +194,7 @@ impl WorkflowManager {
             }),
         };
         let Some(command) = command else {
-            // The run has ended in the meantime.
+            // The run has ended since the request was queued.
             self.known.remove(&awaited);
             return;
         };
@@ -265,7 +267,8 @@ impl WorkflowManager {
             let evaluation = match found.await {
                 Ok(Evaluated::Known(evaluation)) => evaluation,
                 Ok(Evaluated::Workflow(call)) => state.child(call).await.unwrap_or_else(Evaluation::Failed),
-                // This case is reached only if the evaluator has a bug. The run must not wait forever.
+                // This case is reached only if the evaluator has a bug. Report a failure, so that the run
+                // does not wait forever.
                 Err(_) => Evaluation::Failed(Failure::new("EXPRESSION_FAILED", "the evaluator failed")),
             };
             count(&gauges.evaluations);
@@ -389,7 +392,7 @@ impl StreamHandler<Followed<Effects>> for WorkflowManager {
     }
 
     fn finished(&mut self, _: &mut Self::Context) {
-        // The state is closed because the node is shutting down. The orchestrator will stop this actor.
+        // The stream ends when the node shuts down. The orchestrator will stop this actor.
     }
 }
 

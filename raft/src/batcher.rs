@@ -1,5 +1,5 @@
-//! Group commit: proposals that arrive while the last log entry is being synced are packed into the next one.
-//! The queue is bounded and ordered, and every job gets exactly one answer.
+//! Group commit: proposals that arrive while one log entry is being synced are packed into the next entry.
+//! The queue is bounded and ordered, and every submission gets exactly one answer.
 
 mod record;
 
@@ -180,8 +180,8 @@ impl Packer {
             match self.slot().await {
                 Some(slot) => {
                     if self.busy {
-                        // Let other callers add their proposals first, because the overhead of a log entry
-                        // outweighs the cost of its content.
+                        // Yield, so that other callers can add their proposals to this log entry. The fixed
+                        // cost of an entry is higher than the cost of its content.
                         tokio::task::yield_now().await;
                     }
                     let jobs = self.gather(first);

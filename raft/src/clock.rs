@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 
 use crate::{store::StateReader, ticker::Ticks};
 
-/// While the wall clock is ahead, the cluster time gains one extra millisecond each time this many
-/// milliseconds pass.
+/// Sets how fast the cluster time catches up with a wall clock that is ahead. The cluster time gains one
+/// extra millisecond in every period of this many milliseconds.
 const CATCH_UP_DIVISOR: u32 = 2_000;
 /// A warning is logged if the wall clock and the cluster time differ by more than this.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
@@ -70,10 +70,12 @@ impl Clock {
     /// If the number of guesses is even, the earlier of the two middle values is used.
     pub(crate) fn adopt_median(&self, guesses: &[TimeEstimate], asked: Ticks) {
         let (mut reported, now) = (self.reported.lock(), self.reader.ticks());
-        // If the clock has leapt since the request, the guesses are ignored and the caller asks again.
+        // If the local clock has leapt since the other nodes were asked, their guesses may be stale. They are
+        // ignored, and the caller asks again.
         if reported.known_at_skipped != Some(asked.skipped) && now.skipped == asked.skipped {
             let own = self.guess_after(*reported, now);
-            // Time has passed while waiting for unresponsive nodes, so each guess is advanced to the present.
+            // A guess may have aged while this node waited for unresponsive nodes, so add the time that has
+            // passed since the guess arrived.
             let mut guesses: Vec<Duration> =
                 guesses.iter().map(|guess| guess.at(now.counted)).chain([own]).collect();
             guesses.sort_unstable();

@@ -36,7 +36,7 @@ pub enum Kind {
     Vote = 2,
     /// The log id of the last purged or committed entry.
     Place = 3,
-    /// The log position of `state/`, with the hash of its rows.
+    /// The log position that the state database has reached, and the hash of its rows.
     Position = 4,
     /// The parts of the state that belong to no table.
     Meta = 5,

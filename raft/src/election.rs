@@ -53,8 +53,9 @@ struct Timer {
 }
 
 impl Timer {
-    /// How long this node refuses to vote for another node. The lease lasts `election_min` after a message
-    /// from a leader, and two heartbeat intervals after a message from a candidate.
+    /// Returns the lease, which is the period in which this node refuses to vote for another node. The lease
+    /// lasts `election_min` after a message from a leader, and two heartbeat intervals after a message from a
+    /// candidate.
     fn lease(&self, view: &View) -> Duration {
         if view.follows { self.timings.election_min } else { 2 * self.timings.heartbeat }
     }
@@ -200,7 +201,8 @@ impl Elections {
             if self.raft.trigger().elect().await.is_err() {
                 return;
             }
-            // Check again soon, because the timer chooses a new timeout only shortly after a vote.
+            // Check again soon. The timer picks a new random timeout only if it is checked shortly after this
+            // node has voted.
             wait = self.timings.heartbeat;
         }
     }
@@ -239,7 +241,7 @@ impl Elections {
                 silence: last_contact.elapsed(),
                 membership: state.membership_state.effective().clone(),
             };
-            // The caller may have stopped waiting.
+            // Sending fails if the caller has stopped waiting, which is harmless.
             let _ = sender.send(view);
         });
         receiver.await.ok()

@@ -34,7 +34,7 @@ pub enum Fatal {
 }
 
 impl Fatal {
-    /// Returns the fatal error that caused a read to fail, or `None` if the node is already stopping.
+    /// Converts a read error into a fatal error. Returns `None` if the node is already stopping.
     pub fn of(error: ReadError) -> Option<Fatal> {
         match error {
             ReadError::Disk(source) => Some(Fatal::Read(source)),
@@ -204,7 +204,7 @@ pub enum StartError {
     LogShort {
         last: u64,
         reached: u64,
-        /// `applied` or `committed`.
+        /// Which log position the error refers to: `applied` or `committed`.
         what: &'static str,
     },
     #[error("the state in {path} is damaged; {REJOIN}")]

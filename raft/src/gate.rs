@@ -2,8 +2,8 @@
 //! gate closes and the leader stops sending, so that the other nodes can elect a new leader. The gate changes
 //! neither votes nor logs.
 //!
-//! If the followers have shorter logs, they may be unable to elect a leader. The gate therefore reopens for a
-//! trial period once a majority answers pings again.
+//! If the followers' logs are shorter than the old leader's, they may be unable to elect a replacement. The
+//! gate therefore reopens for a trial period once a majority answers pings again.
 
 use std::{
     collections::BTreeSet,
@@ -56,7 +56,7 @@ impl Position {
         }
         match self {
             Position::Open => Position::Closed { since: sample.at },
-            // First give the other nodes enough time to elect a new leader.
+            // Keep the gate closed long enough for the other nodes to elect a new leader.
             Position::Closed { since } if sample.at - since < 2 * limit => self,
             Position::Closed { .. } if sample.quorum_reachable && sample.stuck_for <= limit => {
                 Position::Probation { since: sample.at }

@@ -225,7 +225,8 @@ impl Members {
         let changed = timeout(MEMBERSHIP_CHANGE_TIMEOUT, self.raft.change_membership(change, retain)).await;
         match changed.map_err(|_| MembershipError::Unknown)? {
             Ok(_) => Ok(()),
-            // This node was the leader a moment ago, and may have appended the change.
+            // This node lost its leadership during the call. It may already have appended the change, so the
+            // outcome is unknown.
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(MembershipError::Unknown),
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => Err(match error {
                 ChangeMembershipError::InProgress(_) => MembershipError::Busy,

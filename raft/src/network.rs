@@ -78,8 +78,8 @@ pub struct Route {
 }
 
 /// An append whose response is pending. openraft times out an append after one heartbeat interval and then
-/// retries it. The retry waits for the pending response, because a slow append would never finish if it were
-/// sent again each time.
+/// retries it. Instead of sending the entries again, the retry waits for the original response, because a
+/// slow append would never finish if it were sent again each time.
 struct Sent {
     vote: Vote,
     after: Option<LogId>,
@@ -162,8 +162,8 @@ impl RaftNetwork<TypeConfig> for Route {
         }
         let (vote, after, leader_commit) = (rpc.vote, rpc.prev_log_id, rpc.leader_commit);
         let send = |rpc| send(self.node, &self.peers, &self.log, rpc);
-        // A heartbeat never reuses a pending response, because reads rely on heartbeats to prove that this
-        // node is still the leader.
+        // Always send a heartbeat as a new request. Linearizable reads use heartbeats to prove that this node
+        // is still the leader, and the response to an earlier append cannot prove that.
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
             return send(rpc).await;
         };
@@ -177,8 +177,8 @@ impl RaftNetwork<TypeConfig> for Route {
             let beat = AppendRequest { vote, prev_log_id: after, entries: Vec::new(), leader_commit };
             let response = send(beat).await?;
             if response.is_success() {
-                // Wait for the local sync here too. Otherwise a node with a hung disk would be confirmed as
-                // the leader.
+                // Hold back the heartbeat's response until the pending entries are on the leader's own disk.
+                // Otherwise heartbeats would keep confirming a leader whose disk hangs.
                 self.log.synced(last.index).await;
             }
             Appended::Ok(response)

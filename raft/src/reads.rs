@@ -18,7 +18,7 @@ use crate::{gate::Gate, types::Raft};
 /// The maximum number of concurrent leadership checks. Further callers wait and share the next check.
 const IN_FLIGHT_MAX: usize = 2;
 const WAITING_MAX: usize = 8_192;
-/// A leadership check normally takes one round trip.
+/// The timeout of a leadership check, which normally takes one round trip.
 const LEADERSHIP_PROOF_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 

@@ -30,7 +30,8 @@ pub(crate) struct Ticker {
 pub(crate) struct Ticks {
     /// The time since the ticker started, excluding leaps.
     pub counted: Duration,
-    /// The total length of all leaps. It is unknown whether this time really passed.
+    /// The total length of all leaps. This time may not really have passed, because the clock may have
+    /// jumped.
     pub skipped: Duration,
     /// The time counted since the last leap.
     pub since_leap: Duration,

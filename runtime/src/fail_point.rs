@@ -6,7 +6,7 @@
 pub fn begin() -> Vec<(String, String)> {
     #[cfg(feature = "fail-points")]
     {
-        // Dropping the scenario would remove the fail points.
+        // Leak the `FailScenario`, because dropping it would deactivate the fail points.
         std::mem::forget(fail::FailScenario::setup());
         fail::list()
     }

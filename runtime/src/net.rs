@@ -21,7 +21,8 @@ pub async fn listen(address: std::net::SocketAddr, unsent_max: u32) -> std::io::
         std::net::SocketAddr::V4(_) => tokio::net::TcpSocket::new_v4()?,
         std::net::SocketAddr::V6(_) => tokio::net::TcpSocket::new_v6()?,
     };
-    // `TcpListener::bind` would also set `SO_REUSEADDR`. Accepted connections inherit both options.
+    // Set `SO_REUSEADDR`, as `TcpListener::bind` does. Accepted connections inherit this option and the send
+    // buffer size.
     socket.set_reuseaddr(true)?;
     socket.set_send_buffer_size(unsent_max)?;
     socket.bind(address)?;

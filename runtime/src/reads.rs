@@ -40,10 +40,12 @@ fn threads() -> usize {
 
 fn work(asked: &Mutex<Receiver<Read>>) {
     loop {
-        // The lock is released before the read starts.
+        // The queue's lock is released at the end of this statement, so other threads can take work while
+        // this read runs.
         let next = asked.lock().unwrap_or_else(PoisonError::into_inner).recv();
         let Ok(read) = next else { return };
-        // The panic was already logged, and the dropped channel tells the caller that there is no answer.
+        // A panic in the read can be ignored here. It has already been logged, and the caller notices that
+        // its reply channel is closed.
         let _ = catch_unwind(AssertUnwindSafe(read));
     }
 }
@@ -58,11 +60,11 @@ pub async fn reading<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'stati
         return blocking(read).await;
     }
     let (reply, result) = oneshot::channel();
-    // A queue is used instead of a semaphore. A semaphore could give a permit to a future that is no longer
-    // polled because its client has stalled.
+    // Concurrent reads are limited by the pool's queue rather than by a semaphore. A semaphore could give a
+    // permit to a future that is no longer polled because its client has stalled.
     let read = move || {
         if !reply.is_closed() {
-            // The caller may have stopped waiting meanwhile.
+            // Sending fails if the caller has stopped waiting, which is harmless.
             drop(reply.send(read()));
         }
     };

@@ -64,7 +64,7 @@ impl SessionRegistry {
         config: &ClusterConfig,
     ) -> bool {
         let limit = match session.kind {
-            // Without heartbeats, a session ends only when its connection closes.
+            // If heartbeats are disabled, a streaming session ends only when its connection closes.
             Kind::Stream if !config.switches.heartbeats => return false,
             Kind::Stream => lost_after(config),
             Kind::Poll => config.component_timeout,
@@ -86,16 +86,16 @@ impl SessionRegistry {
             tracing::warn!(%task, token = token.0, component = %session.component, "an attempt stopped responding");
             let proposer = self.proposer.clone();
             self.options.runtime.spawn(async move {
-                // A rejection means that the attempt has ended. If the proposal was lost, a later check
-                // expires the attempt again.
+                // The result can be ignored. A rejection means that the attempt has already ended. If the
+                // proposal is lost, a later check proposes it again.
                 let _ = proposer.propose(Command::ExpireHeartbeat { task, token }).await;
             });
         }
     }
 
-    /// Ends sessions that belong to this node according to the state, but are missing locally. This happens
-    /// when a connection closes before its session is committed. A session is ended only if two consecutive
-    /// checks find it missing.
+    /// Ends sessions that belong to this node according to the state, but are missing locally. Such a session
+    /// is left behind when a connection closes before its session is committed. A session is ended only if
+    /// two consecutive checks find it missing.
     fn end_orphans(self: &Arc<Self>, held: &[Arc<Session>]) {
         let here = self.state.node();
         let is_orphan = |live: &&orc_domain::Session| {
@@ -109,14 +109,14 @@ impl SessionRegistry {
             tracing::warn!(%component, "ending a session without a connection");
             let (proposer, end) = (self.proposer.clone(), SessionEnd::Lost);
             self.options.runtime.spawn(async move {
-                // After a rejection or an error, the next check tries again.
+                // If the proposal fails or is rejected, the next check tries again.
                 let _ = proposer.propose(Command::EndSession { component, session, end }).await;
             });
         }
     }
 
     /// Closes or reconnects a session if the replicated state requires it. Differences are ignored until the
-    /// session is `confirmed`, because the local copy of the state may lag behind.
+    /// session has appeared in the local copy of the state, because that copy may lag behind.
     fn reconcile(self: &Arc<Self>, session: &Arc<Session>) {
         let row = self.state.component(&session.component);
         let known = row.as_ref().and_then(|row| row.session.as_ref());
@@ -131,8 +131,8 @@ impl SessionRegistry {
                 self.dismiss(session, Goodbye::Superseded);
             }
             (Some(_), _) if session.is_confirmed() && !is_here => self.reconnect(session),
-            // A polling component keeps its session. Otherwise its next poll would reconnect it and cancel
-            // the drain.
+            // Only streaming sessions are closed after a drain. A polling component would reconnect with its
+            // next poll, which would cancel the drain.
             (Some(row), _)
                 if session.kind == Kind::Stream
                     && is_here
@@ -181,7 +181,8 @@ impl SessionRegistry {
                 session.busy.store(false, Ordering::Release);
                 return;
             }
-            // If the channel is full, the component sees the closed connection instead of the goodbye.
+            // If the session's queue is full, the goodbye is dropped and the component only sees its
+            // connection close.
             let _ = session.offer(Order::Bye(Goodbye::Drained));
             registry.end(&session, SessionEnd::Closed);
         });

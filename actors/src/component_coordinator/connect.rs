@@ -22,8 +22,8 @@ use super::{
 /// How long to wait for this node to become ready for connections. The same timeout applies to each command
 /// that changes a session.
 const DECIDED_WITHIN: Duration = Duration::from_secs(10);
-/// The timeout of a whole connect request. A component retries after 5 s, so a slower request could replace
-/// the session that the retry creates.
+/// The timeout of a whole connect request. It must be shorter than the 5 s after which a component retries.
+/// Otherwise the original request could finish late and replace the session that the retry created.
 const CONNECT_WITHIN: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -103,7 +103,8 @@ impl SessionHandle {
         self.orders.recv().await
     }
 
-    /// Returns an order that is already queued, so that several can be sent in one frame.
+    /// Returns the next queued order without waiting, so that the caller can send several orders in one
+    /// frame.
     pub fn try_next(&mut self) -> Option<Order> {
         self.orders.try_recv().ok()
     }

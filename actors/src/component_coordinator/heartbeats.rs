@@ -1,5 +1,5 @@
-//! Tells health checks how long each component connected to this node has been silent. The `check` module
-//! ends the sessions of silent components.
+//! Measures how long each component connected to this node has been silent, for use in health checks. The
+//! `check` module ends the sessions of silent components.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,7 +27,7 @@ pub(super) fn lost_after(config: &ClusterConfig) -> Duration {
     config.heartbeat_interval * 2
 }
 
-/// A heartbeat is overdue after one and a half intervals. The session is lost after two.
+/// A heartbeat is overdue after 1.5 heartbeat intervals. After two intervals, the session counts as lost.
 fn overdue_after(config: &ClusterConfig) -> Duration {
     config.heartbeat_interval * 3 / 2
 }

@@ -40,7 +40,7 @@ pub enum MessageError {
     /// The component is not connected and has not received the message.
     #[error("component {component} is not connected")]
     ComponentDisconnected { component: ComponentId },
-    /// The component may have received the message.
+    /// The connection broke before a reply arrived. The component may have received the message.
     #[error("the connection of component {component} broke before it replied")]
     ConnectionBroke { component: ComponentId },
     #[error("component {component} did not reply in time")]

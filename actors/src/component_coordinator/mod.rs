@@ -156,8 +156,9 @@ impl CoordinatorHandle {
     }
 }
 
-/// The pause after a scan lasts this many times as long as the scan. A scan reads all live data, so scans
-/// must be rare. With the pause, a thousand components that connect concurrently need only a few scans.
+/// After each scan of the state, the actor pauses for the scan's duration multiplied by this factor. A scan
+/// reads all live data, so scans must be rare. Requests made during the pause share the next scan, so a
+/// thousand components that connect concurrently need only a few scans.
 const SCAN_PAUSE_FACTOR: u32 = 20;
 const SCAN_PAUSE_MIN: Duration = Duration::from_millis(20);
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -219,8 +220,8 @@ impl Actor for ComponentCoordinator {
 impl StreamHandler<Followed<Effects>> for ComponentCoordinator {
     fn handle(&mut self, received: Followed<Effects>, _: &mut Self::Context) {
         match received {
-            // A log entry that changes several messages of a component repeats the same effect. Consecutive
-            // duplicates are skipped.
+            // If a log entry changes several messages of one component, it produces the same effect several
+            // times. Skip consecutive duplicates.
             Followed::Next(effects) => {
                 let mut before = None;
                 for effect in effects.iter() {
@@ -237,7 +238,7 @@ impl StreamHandler<Followed<Effects>> for ComponentCoordinator {
     }
 
     fn finished(&mut self, _: &mut Self::Context) {
-        // The state is closed because the node is shutting down. The orchestrator will stop this actor.
+        // The stream ends when the node shuts down. The orchestrator will stop this actor.
     }
 }
 

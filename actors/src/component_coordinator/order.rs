@@ -72,8 +72,8 @@ impl Goodbye {
     }
 }
 
-/// Identifies a request that awaits its reply. The text form is `msg_<32 hex digits>-<node>`. It includes the
-/// waiting node, so that any other node can forward the reply there.
+/// Identifies a request that awaits its reply. The text form is `msg_<32 hex digits>-<node>`. The identifier
+/// names the node that waits for the reply, so that any other node can forward the reply there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageId {
     pub(crate) node: NodeId,

@@ -59,7 +59,7 @@ pub(super) enum Response {
     Polled(Option<Polled>),
     Forgone,
     Heard(bool),
-    /// This node's version does not know the request.
+    /// The receiving node runs a version that does not support the request.
     NotUnderstood,
 }
 

@@ -132,7 +132,8 @@ impl SessionRegistry {
         max: usize,
         wait: Duration,
     ) -> Result<Polled, ConnectError> {
-        // A poll must end before the component would count as silent.
+        // Each poll counts as a heartbeat. Limit the wait, so that the component can poll again before its
+        // session times out.
         let wait = wait.min(self.state.config().component_timeout / 2);
         let row = self.state.component(component);
         let row = row.ok_or_else(|| Rejection::ComponentUnknown { component: component.clone() })?;
@@ -217,8 +218,8 @@ impl SessionRegistry {
         polled
     }
 
-    /// Ends a waiting poll. If the poll has already returned orders, they are delivered again in the
-    /// component's next session.
+    /// Cancels a forwarded poll. If the poll has already returned orders, the component may have missed them,
+    /// so they are delivered again in its next session.
     pub(super) fn cancel_poll(self: &Arc<Self>, component: &ComponentId, id: Uuid) {
         let mut forwarded = self.poll_sessions.forwarded.lock();
         match forwarded.remove(&id) {
@@ -230,7 +231,8 @@ impl SessionRegistry {
         }
     }
 
-    /// Ends a poller's session, so that its next session receives the same orders again.
+    /// Ends the session of a polling component, so that the component's outstanding orders are delivered
+    /// again in its next session.
     fn redeliver_orders(self: &Arc<Self>, component: &ComponentId) {
         let session = self.session_of(component).filter(|session| session.kind == Kind::Poll);
         if let Some(session) = session {
@@ -267,8 +269,9 @@ impl SessionRegistry {
             | Effect::SendMessage { .. }
             | Effect::PlanSchedule { .. } => None,
         });
-        // The attempts count as held, but not as delivered. The previous session may not have passed them to
-        // the component, so they are delivered again with the same token.
+        // The new session keeps the component's running attempts, but does not mark them as delivered. The
+        // component may not have received them in its previous session, so they are delivered again with the
+        // same tokens.
         self.connect_session(handle, held.collect()).await
     }
 

@@ -192,7 +192,8 @@ impl SessionRegistry {
     /// the replicated state.
     pub(super) fn dismiss(&self, session: &Arc<Session>, why: Goodbye) {
         tracing::info!(component = %session.component, why = why.name(), "session dismissed");
-        // If the queue is full, the component sees the closed connection instead of the goodbye.
+        // If the session's queue is full, the goodbye is dropped and the component only sees its connection
+        // close.
         let _ = session.offer(Order::Bye(why));
         self.forget(session);
     }
@@ -215,7 +216,8 @@ impl SessionRegistry {
         let (registry, component, session) = (self.clone(), session.component.clone(), session.id);
         self.options.runtime.spawn(async move {
             let command = Command::EndSession { component, session, end };
-            // Retries are limited. Otherwise these tasks would pile up while the cluster has no quorum.
+            // The command is retried only for a limited time. Otherwise these background tasks would pile up
+            // while the cluster has no quorum.
             registry.decided(command).await
         });
     }

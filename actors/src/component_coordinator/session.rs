@@ -96,8 +96,8 @@ impl Session {
         })
     }
 
-    /// Queues this session's unsent durable messages in order. Messages that do not fit stay in the state
-    /// until the next call.
+    /// Queues this session's unsent durable messages in order. If the session's queue has no room, the
+    /// remaining messages wait in the replicated state until the next call.
     pub(super) fn offer_durable(&self, queue: Vec<Arc<QueuedMessage>>) -> usize {
         let mut last = self.durable.lock();
         let mut given = 0;
@@ -130,8 +130,8 @@ impl Session {
         *self.last_heartbeat.lock() = Instant::now();
     }
 
-    /// The time since the last heartbeat. It is capped at `awake_for`, so that a suspension of this node does
-    /// not count against the component.
+    /// The time since the last heartbeat. The result is at most `awake_for`, so that a component does not
+    /// appear silent just because this node was suspended.
     pub(super) fn silent_for(&self, awake_for: Duration) -> Duration {
         self.last_heartbeat.lock().elapsed().min(awake_for)
     }

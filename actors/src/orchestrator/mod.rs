@@ -50,7 +50,8 @@ impl Handles {
             }
             self.proposer.close(self.deadline / 2).await;
         };
-        // When a whole cluster stops, the last remaining nodes can no longer commit anything.
+        // Stop waiting if the majority is lost. When a whole cluster shuts down, the last nodes cannot commit
+        // their pending proposals.
         tokio::select! {
             biased;
             () = finish => {}
@@ -197,7 +198,7 @@ impl Watchdog {
     }
 }
 
-/// Restarts dead actors and notifies them of leadership changes.
+/// Restarts dead actors, and notifies running actors of leadership changes.
 pub struct SystemOrchestrator {
     supervised: Rc<RefCell<Vec<SupervisedActor>>>,
     leadership: watch::Receiver<Leadership>,

@@ -28,7 +28,7 @@ const SUBSCRIBE_WITHIN: Duration = Duration::from_secs(5);
 pub enum SubscribeError {
     #[error("this node has {limit} subscriptions, which is its limit")]
     TooMany { limit: usize },
-    /// The caller can try again.
+    /// The actor did not answer. The caller can try again.
     #[error(transparent)]
     NoAnswer(#[from] NoAnswer),
 }
@@ -45,7 +45,7 @@ impl StateManagerHandle {
     }
 
     /// Subscribes to the `state.changed` events of matching keys. To avoid a gap, subscribe before reading
-    /// past events from the archive. Then skip the events that arrive from both sources.
+    /// past events from the archive. Some events may then arrive twice, so skip the duplicates.
     pub async fn watch(&self, pattern: Pattern) -> Result<Subscription, SubscribeError> {
         self.subscribe(Filter::keys(pattern)).await
     }
@@ -117,13 +117,14 @@ impl StreamHandler<Followed<Events>> for StateManager {
     fn handle(&mut self, received: Followed<Events>, _: &mut Self::Context) {
         match received {
             Followed::Next(events) => events.iter().for_each(|event| self.deliver(event)),
-            // The next event would also reveal the gap, but might not arrive for a long time.
+            // End the subscriptions now. The sequence number of the next event would also show that events
+            // were missed, but that event might not arrive for a long time.
             Followed::Missed => self.cut_all("events were missed"),
         }
     }
 
     fn finished(&mut self, _: &mut Self::Context) {
-        // The state is closed because the node is shutting down. The orchestrator will stop this actor.
+        // The stream ends when the node shuts down. The orchestrator will stop this actor.
     }
 }
 

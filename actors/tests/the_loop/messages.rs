@@ -45,7 +45,7 @@ async fn timeouts_errors_and_disconnected_components_are_distinguished() {
     let gone = MessageError::MessageUnknown { message: late.id.to_string() };
     assert_eq!(session.link().reply(late.id, Ok(Json::null())), Err(gone.clone()));
 
-    // A reply by HTTP may arrive at any node.
+    // A component that replies over HTTP may send its reply to any node.
     let refusal = RemoteError { code: "NO".into(), message: "not now".into() };
     let (asked, ()) = tokio::join!(coordinator.send(&ann, message(LONG)), async {
         let Some(Order::Message(order)) = next(&mut session).await else { panic!("not a message") };

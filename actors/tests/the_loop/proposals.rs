@@ -43,7 +43,8 @@ async fn proposals_beyond_the_limit_are_rejected() {
     cluster.accept(set("k", 0)).await; // what came before is answered, too
     cluster.world.held.send_replace(true);
     let proposer = cluster.node(1).proposer.clone();
-    // This call uses the only slot, so all later ones are queued.
+    // Only one `submit` call may be in flight. This proposal occupies that call, so later proposals must wait
+    // in the queue.
     let first = tokio::spawn({
         let proposer = proposer.clone();
         async move { proposer.propose(set("first", 1)).await }

@@ -265,7 +265,8 @@ async fn an_attempt_without_heartbeats_is_retried() {
     let beats = tokio::spawn(async move {
         loop {
             link.attempt_heartbeat(&HeldAttempt { task: alive, token: kept });
-            // The silent attempt expires despite heartbeats for another attempt and for the component.
+            // This heartbeat has the wrong token, so the attempt of `silent` must expire even though the
+            // component and its other attempt stay alive.
             link.attempt_heartbeat(&HeldAttempt { task: silent, token: Token(token.0 + 7) });
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

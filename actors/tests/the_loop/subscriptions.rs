@@ -65,7 +65,7 @@ async fn a_slow_subscription_ends_with_the_position_to_resume_from() {
             Err(cut) => break cut,
         }
     };
-    // `seen` may be empty if all events arrive in one oversized batch.
+    // `seen` may be empty if all events arrive in one batch that overflows the subscriber's queue.
     let last = seen.last().copied().unwrap_or(0);
     assert_eq!(last, cut.resume_after, "no event is skipped before the subscription ends");
     assert!(seen.windows(2).all(|pair| pair[1] == pair[0] + 1));

@@ -83,7 +83,8 @@ impl BackupError {
         BackupError::Damaged { path: path.to_owned(), at: at.into() }
     }
 
-    /// Classifies a decoding error. If the checksum is correct, the bytes must come from a newer program.
+    /// Classifies a decoding error. Data that has a correct checksum but cannot be decoded must have been
+    /// written by a newer version of the program.
     pub(super) fn corrupt(path: &Path, at: &str, maker: &str, source: Corrupt) -> BackupError {
         match source.why {
             Why::Version(_) | Why::Body(_) => {

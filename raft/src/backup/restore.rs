@@ -43,7 +43,7 @@ pub fn restore(path: &Path, data: &Path, node_id: u64) -> Result<Restored, Backu
     let is_new = !data.exists();
     create_folder(data).map_err(file(data))?;
     let unfinished = data.join(UNFINISHED);
-    // Fails if another restore is using the data folder.
+    // Creating the subfolder fails if another restore is already using the data folder.
     fs::create_dir(&unfinished).map_err(file(&unfinished))?;
     let built = build(source, path, &unfinished, node_id).and_then(|restored| {
         put_in_place(&unfinished, data)?;
@@ -93,7 +93,7 @@ fn build(mut source: Source, path: &Path, data: &Path, node_id: u64) -> Result<R
         File::open(&path).and_then(|file| file.sync_all()).map_err(file(path))?;
     }
     let manifest = source.manifest().clone();
-    // The node tells the cluster its addresses when it starts.
+    // The member's addresses are left empty, because the node announces them when it starts.
     let member = Member { incarnation: identity.incarnation, ..Member::default() };
     adopt(&folders, &state, &manifest, node_id, member).map_err(|error| match error {
         AdoptError::Database(source) => BackupError::Database { path: path.to_owned(), source },

@@ -49,13 +49,14 @@ type Applied = oneshot::Receiver<ClientWriteResult<TypeConfig>>;
 pub(super) enum Verdict {
     Refused,
     Appended(Applied),
-    /// The log entry had already been applied when openraft's core was queried.
+    /// The log entry was already applied by the time its status was checked.
     Applied(Vec<Outcome>),
 }
 
 impl Verdict {
-    /// Returns `None` if the status is unknown. If the vote has changed, the log entry may have been appended
-    /// and then truncated, which looks the same as a rejection.
+    /// Determines the status of a proposed entry, or returns `None` if the status is unknown. An error from
+    /// openraft is ambiguous if this node's vote has changed: the entry may have been rejected, or appended
+    /// and then truncated.
     fn of(mut applied: Applied, has_voted: bool) -> Option<Verdict> {
         match applied.try_recv() {
             Ok(Ok(response)) => Some(Verdict::Applied(response.data.0)),
@@ -66,9 +67,9 @@ impl Verdict {
     }
 }
 
-/// Proposes a log entry to openraft. A rejection means "never executed" only if it comes before the append.
-/// Even if a new leader truncates an entry on this node, the entry may survive on another node and be
-/// committed there.
+/// Proposes a log entry to openraft. An error proves that the entry will never be applied only if the entry
+/// was not appended to the log. Even if a new leader truncates an entry on this node, the entry may survive
+/// on another node and be committed there.
 pub(super) async fn propose(raft: &Raft, batch: Batch) -> oneshot::Receiver<Verdict> {
     let (sender, verdict) = oneshot::channel();
     let vote = raft.server_metrics().borrow().vote;

@@ -2,8 +2,8 @@
 //! version, and the old version must stay readable. The samples include the last variants of enums, to check
 //! that new variants are only added at the end.
 //!
-//! `ORC_WRITE_GOLDEN=1 cargo test -p orc-raft golden` rewrites the file. This is allowed only before the
-//! first release.
+//! `ORC_WRITE_GOLDEN=1 cargo test -p orc-raft golden` regenerates `golden.txt`. Regenerating it is allowed
+//! only before the first release.
 
 use std::{collections::BTreeMap, fmt::Write, sync::Arc, time::Duration};
 

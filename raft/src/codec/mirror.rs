@@ -121,7 +121,7 @@ impl From<LogRecord> for LogEntry {
     }
 }
 
-/// The log position of `state/`, written with every change.
+/// The log position that the state database has reached. It is stored with every write to the database.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     applied: Option<Place>,

@@ -32,8 +32,8 @@ pub fn batch(bytes: &[u8]) {
     let _ = Batch::from_bytes(Bytes::copy_from_slice(bytes)).unpack();
 }
 
-/// Parses the bytes as a row of the log or the state. The body is also parsed separately, so that it reaches
-/// the decoder even if the checksum is wrong.
+/// Parses the bytes as a row of the log or the state. The row's body is also parsed without its envelope, so
+/// that the decoder is exercised even if the checksum is wrong.
 pub fn row(bytes: &[u8]) {
     let Some((header, body)) = bytes.split_first_chunk::<HEADER>() else { return };
     let kind = header[0];

@@ -32,7 +32,7 @@ use crate::{
 
 /// The approximate size limit of one read for replication. The entries must fit into one transport frame.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// How long an append waits for the preceding snapshot to be installed.
+/// How long an append waits if its entries follow a snapshot that is still being installed.
 const INSTALL_MAX: Duration = Duration::from_secs(60);
 
 pub struct OpenedLog {
@@ -167,8 +167,8 @@ impl LogStore {
         self.shared.quorum_of_one.observe(index, membership);
     }
 
-    /// Whether this node is the leader of a cluster with other voters. Their acknowledgements count only once
-    /// the entry is also on this node's disk.
+    /// Whether this node is the leader of a cluster with other voters. Their acknowledgements of an entry
+    /// count towards the quorum only once that entry is also on this node's disk.
     fn leads_others(&self) -> bool {
         let vote = *self.shared.vote.lock();
         let leads = vote
@@ -219,8 +219,9 @@ impl LogStore {
         })
     }
 
-    /// Handles a gap before the new entry `first`, which is valid only if a snapshot covers the gap. Waits
-    /// until that snapshot is durable, and returns the log id up to which the log can be purged.
+    /// Handles an append at index `first` that would leave a gap in the log. Such a gap is valid only if a
+    /// snapshot covers the missing entries. Waits until that snapshot is durable, and returns the log id up
+    /// to which the log can be purged.
     async fn purge_before(&self, first: u64) -> Result<Option<LogId>, StorageError> {
         let (last, purged) = {
             let tail = self.shared.tail.read();
@@ -348,9 +349,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Hides the entries from readers immediately, but deletes them only if the state is durable up to
-    /// `log_id`. While a snapshot is being installed, the state is not durable yet. In that case, the entries
-    /// are deleted by the next append or purge.
+    /// Immediately hides the entries up to `log_id` from readers, but deletes them only if the state is
+    /// durable up to `log_id`. While a snapshot is being installed, the state is not durable yet. In that
+    /// case, the entries are deleted by the next append or purge.
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.shared.tail.write().hide(log_id);
         self.shared.synced.send_modify(|synced| *synced = (*synced).max(Some(log_id.index)));
@@ -362,7 +363,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
-/// openraft stops when it gets this error. The fatal handler has received the reason.
+/// Builds the error that makes openraft stop. The actual cause has already been passed to the fatal handler.
 fn broken() -> StorageError {
     StorageIOError::write_logs(AnyError::error("the log has stopped")).into()
 }

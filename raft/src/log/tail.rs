@@ -52,7 +52,7 @@ impl Tail {
         LogState { last_purged_log_id: self.purged, last_log_id: last }
     }
 
-    /// The last entry that exists, whether it is hidden or not.
+    /// The id of the last entry, even if a purge has hidden that entry from readers.
     pub fn last(&self) -> Option<LogId> {
         self.last
     }

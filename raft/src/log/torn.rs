@@ -1,6 +1,6 @@
 //! Distinguishes between a record truncated by a crash and a record with a damaged length field. In both
-//! cases, RocksDB would drop the record and everything after it. That is safe only after a crash, when no
-//! valid record follows.
+//! cases, RocksDB would drop the record and everything after it. Dropping is safe only for a truncated
+//! record, because no valid record follows it.
 //!
 //! RocksDB's write-ahead log consists of blocks of 32 KiB. Each record in a block starts with a checksum, a
 //! length and a kind.

@@ -18,7 +18,7 @@ use crate::{
     types::{LogEntry, LogId, TypeConfig, Vote},
 };
 
-/// openraft waits for each job, so the queue is short.
+/// The capacity of the job queue. A short queue is enough, because openraft waits for each job.
 const JOBS_MAX: usize = 64;
 /// The maximum number of jobs in one write.
 const GROUP_MAX: usize = 32;
@@ -155,7 +155,7 @@ impl Writer {
                 }
             }
             Job::Vote(_, done) | Job::Truncate(_, _, done) | Job::Purge(_, done) => {
-                // The caller may have stopped waiting.
+                // Sending fails if the caller has stopped waiting, which is harmless.
                 let _ = done.send(());
             }
         }

@@ -58,7 +58,8 @@ pub(super) struct Core {
     pub batch: BatchLimits,
     pub started: Instant,
     pub stopping: AtomicBool,
-    /// Whether this node is handing over its leadership. It then accepts no requests as a leader.
+    /// Whether this node is handing over its leadership. During the handover, the node accepts no requests as
+    /// a leader.
     pub handing_off: AtomicBool,
     /// Allows only one leadership transfer at a time.
     pub handing_over: tokio::sync::Mutex<()>,

@@ -28,8 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const LAG_MAX: u64 = 1_000;
 /// A node that has been silent for this long cannot become the successor.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
-/// With at most this many voters, the successor and the old leader form a majority. The transfer then need
-/// not wait for the lease of any other voter to expire.
+/// With at most this many voters, the successor and the old leader form a majority. The transfer therefore
+/// need not wait until the other voters are willing to vote again.
 const SMALL_CLUSTER_VOTERS_MAX: usize = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -69,8 +69,8 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
         Err(error) => tracing::warn!(%error, "leadership was not transferred"),
     }
     wait_until_idle(core).await;
-    // Peers must be served up to this point, because they keep sending proposals and reads to this node until
-    // they learn of the new leader.
+    // Stop serving peers only now, after the leadership transfer. Peers keep sending proposals and reads to
+    // this node until they learn of the new leader.
     drop(inner.alive.lock().take());
     if timeout(STOP_TIMEOUT, core.raft.shutdown()).await.is_err() {
         tracing::warn!("consensus did not end in time");
@@ -103,14 +103,15 @@ pub(super) async fn transfer(core: &Core, to: Option<u64>) -> Result<NodeId, Tra
     let successor = select_successor(core, to)?;
     let voters: Vec<u64> = core.members.voters();
     if voters.len() <= SMALL_CLUSTER_VOTERS_MAX {
-        // A newly elected leader refuses to vote for another node until its own lease expires.
+        // A newly elected leader briefly refuses to vote for another node. Wait until this node can vote for
+        // its successor.
         sleep(core.elections.lease_left().await).await;
     }
     core.handing_off.store(true, Ordering::Relaxed);
     let handing_off = HandoverGuard(core);
     wait_until_idle(core).await;
     caught_up(core, successor).await?;
-    // Stop the heartbeats, because each one renews the lease that keeps a follower from voting.
+    // Stop sending heartbeats, because a follower refuses to vote for a while after each heartbeat.
     core.raft.runtime_config().heartbeat(false);
     if voters.len() > SMALL_CLUSTER_VOTERS_MAX {
         wait_out_leases(core, &voters).await;
@@ -192,8 +193,9 @@ async fn caught_up(core: &Core, successor: u64) -> Result<(), TransferError> {
     }
 }
 
-/// Waits until the leases of the other voters have expired. Shortly before the expiry, asks each voter to
-/// postpone its own election. The successor is asked too, because it would otherwise start two elections.
+/// Waits until the other voters' leases have expired, so that they can vote for the successor. Shortly before
+/// the expiry, asks each voter to postpone its own election. The successor is asked too, because it would
+/// otherwise start two elections.
 async fn wait_out_leases(core: &Core, voters: &[u64]) {
     let ahead = core.timings.heartbeat;
     sleep(core.timings.election_min.saturating_sub(ahead)).await;
@@ -217,8 +219,8 @@ async fn elect(core: &Core, successor: u64) -> Option<u64> {
             // election.
             match core.peers.call(successor, &Request::Elect, ELECTION_REQUEST_TIMEOUT).await {
                 Err(error) if error.is_certainly_not_sent() => return None,
-                // The election may have started even after an error, if the successor's disk is slow or its
-                // response was lost.
+                // An error does not prove that the successor failed to start an election. Its disk may be
+                // slow, or its response may have been lost.
                 Ok(_) | Err(_) => {}
             }
         }

@@ -51,8 +51,8 @@ pub(super) async fn discover(
 }
 
 /// Asks the nodes at these addresses to admit this node, and retries until `time_limit` has passed. Each
-/// attempt first checks the local membership, because an earlier confirmation may have been lost. This node
-/// may even have become the leader in the meantime.
+/// attempt first checks whether this node is already a member, because the response to an earlier attempt may
+/// have been lost. This node may even have become the leader in the meantime.
 pub(super) async fn join(
     core: &Core,
     addresses: &[String],

@@ -55,7 +55,8 @@ impl Observer {
             self.leader_silent.mark_unchanged();
             self.update_peers();
             let (now, confirmed) = self.current();
-            // This also reads the clock, which every node must do regularly.
+            // Followers make this call too. Every node must read its clock regularly, because a long gap
+            // between readings counts as a clock leap.
             let knows_time = self.clock.known().is_some();
             if now.is_leader && !knows_time {
                 self.ask_for_time().await;
@@ -67,7 +68,7 @@ impl Observer {
                 changed = gate.changed() => changed.is_err(),
                 changed = self.leader_silent.changed() => changed.is_err(),
                 changed = self.applied.changed(), if !confirmed => changed.is_err(),
-                // Check whether the clock has leapt.
+                // Wake up regularly to check whether the clock has leapt.
                 () = sleep(CLOCK_READ_INTERVAL) => false,
             };
             if ended {
@@ -103,7 +104,7 @@ impl Observer {
 
     /// Asks the other nodes for the cluster time. A leader must do this after startup, a suspension or a
     /// clock jump. The leader's own wall clock may be wrong, so the time from a node that kept running takes
-    /// priority. If there is no such node, the leader uses the median of all guesses.
+    /// priority. If there is no such node, the leader uses the median of all nodes' estimates.
     async fn ask_for_time(&self) {
         let (peers, membership) =
             (&self.peers, self.raft.server_metrics().borrow().membership_config.clone());

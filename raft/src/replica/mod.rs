@@ -258,7 +258,8 @@ impl Replica {
                 (_, Err(MembershipError::NotLeader)) if Instant::now() < leader_deadline => {
                     core.pause().await
                 }
-                // A leader that removes itself may stop before it has answered.
+                // A leader that removes itself may stop before it has answered. Check the local membership to
+                // see whether the removal succeeded.
                 (Change::Remove(node), Err(MembershipError::Unknown))
                     if core.members.wait_until_removed(*node, REMOVAL_TIMEOUT).await =>
                 {

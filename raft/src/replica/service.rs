@@ -89,7 +89,8 @@ impl NodeService {
                 let last_index = last_index(&rpc);
                 let response = raft.append_entries(rpc).await.map_err(io::Error::other)?;
                 if response.is_success() {
-                    // Log entries that this node appended as a leader may not be on its disk yet.
+                    // Wait for the disk before acknowledging. If this node was recently the leader, its log
+                    // may contain entries that are not synced yet.
                     self.core.log.synced(last_index).await;
                     orc_runtime::fail_point("append.answered");
                 }
@@ -147,14 +148,15 @@ impl NodeService {
         drop(receiving);
         let folder = snapshot.snapshot.path.clone();
         let installed = match verified(&folder, &snapshot.meta).await {
-            // This call fails only if openraft has stopped. The installation may still be running, so the
-            // folder is kept until the next startup deletes it.
+            // `install_full_snapshot` fails only if openraft has stopped. The installation may still be using
+            // the snapshot's folder, so return without deleting it. The next startup deletes it.
             Ok(()) => {
                 Ok(self.core.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?)
             }
             Err(error) => Err(error),
         };
-        // The folder still exists only if the snapshot was rejected or not needed.
+        // Installing a snapshot moves its folder. If the folder is still here, the snapshot was rejected or
+        // not needed.
         let leftover = folder.clone();
         if let Ok(Ok(())) = orc_runtime::blocking(move || std::fs::remove_dir_all(leftover)).await {
             tracing::info!(folder = %folder.display(), "a received snapshot was not needed");
@@ -162,8 +164,8 @@ impl NodeService {
         Ok(installed?.vote)
     }
 
-    /// The leader admits the node. Other nodes forward the request to the leader, but only if it comes from
-    /// the joining node itself.
+    /// Handles a request to join the cluster. The leader admits the new node directly. Any other node
+    /// forwards the request to the leader, but only if it comes from the joining node itself.
     async fn admit_joiner(&self, from: u64, joiner: Joiner) -> Result<(), MembershipError> {
         match self.core.leader_route() {
             LeaderRoute::To(leader) if from == joiner.node && leader != joiner.node => {

@@ -37,7 +37,8 @@ pub struct Loaded {
 impl StateDisk {
     pub fn open(path: &Path) -> Result<StateDisk, rocksdb::Error> {
         let db = DB::open(&state_options(), path)?;
-        // The recovered rows must be durable before anything relies on them.
+        // Flush the rows that RocksDB recovered from its write-ahead log. They must be durable before this
+        // node relies on them.
         db.flush()?;
         settle(&db)?;
         Ok(StateDisk { db, path: path.to_owned() })
@@ -121,7 +122,8 @@ impl StateDisk {
         self.each(keys::META[0], &mut count)?;
         for rows in keys::TABLES {
             self.each(rows.live, &mut count)?;
-            // Archived definitions are not hashed, because they depend on when a node flushes its state.
+            // Archived definitions are left out of the hash. They can differ between nodes, because nodes
+            // flush their state at different times.
             if rows.archive != keys::DEFINITIONS.archive {
                 self.each(rows.archive, &mut count)?;
             }

@@ -1,6 +1,6 @@
 //! Encodes the changes of the state as one database write. Also maintains the state hash, which is used to
-//! compare replicas. Events and answers are not hashed, because each node groups and trims them
-//! independently.
+//! compare replicas. The hash excludes events and the stored answers to idempotent requests, because each
+//! node groups and trims them independently.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -299,7 +299,8 @@ impl Encoder {
         }
     }
 
-    /// Deletes whole rows, so slightly more events than requested may be deleted.
+    /// Deletes the events that exceed the retention limits. A row holds several events and is deleted as a
+    /// whole, so slightly more events than necessary may be deleted.
     fn trim_events(
         &mut self,
         disk: &StateDisk,

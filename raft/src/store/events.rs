@@ -114,7 +114,7 @@ pub(super) fn page(
             Some(found) => found,
             None => stored(disk, page.upto + 1)?,
         };
-        // An empty result can also mean that the events were deleted after the check above.
+        // If nothing was found, the requested events may have been deleted while this page was being read.
         if found.is_empty() && page.upto + 1 < first_seq() {
             return if page.upto > after { Ok(page) } else { compacted() };
         }
@@ -202,7 +202,7 @@ mod tests {
         machine.apply([record(16, 6)]).await.unwrap();
         let (core, first) = (reader.core.clone(), reader.first_seq());
         let flushing = {
-            // Nothing can be written while this lock is held.
+            // Holding this lock keeps the flusher from writing to the database.
             let _moving = core.published.moving.read();
             let flushing = tokio::spawn({
                 let reader = reader.clone();

@@ -68,7 +68,7 @@ impl StateReader {
         self.core.published.applied.subscribe()
     }
 
-    /// An upper bound for the log index of any data that was read before this call.
+    /// Returns a log index that is at least as new as any data that was read before this call.
     pub fn newest(&self) -> u64 {
         self.core.published.newest.load(Ordering::Acquire)
     }
@@ -83,7 +83,7 @@ impl StateReader {
         self.core.published.next_due.subscribe()
     }
 
-    /// The number of rows, events and answers that are not on the disk yet.
+    /// The number of rows, events and stored answers that are not on the disk yet.
     pub fn waiting(&self) -> usize {
         self.core.published.waiting.load(Ordering::Relaxed)
     }
@@ -96,7 +96,7 @@ impl StateReader {
     ) -> Result<T, ReadError> {
         let (answer, answered) = oneshot::channel();
         let inspection = Box::new(move |state: &State| {
-            // The caller may have stopped waiting.
+            // Sending fails if the caller has stopped waiting, which is harmless.
             let _ = answer.send(inspection(state));
         });
         enqueue(&self.core, Core::jobs, Job::Inspect(inspection))?;

@@ -102,7 +102,8 @@ impl Flusher {
                     .and_then(|()| Checkpoint::new(&disk.db))
                     .and_then(|checkpoint| checkpoint.create_checkpoint(&folder));
                 if made.is_ok() {
-                    // A checkpoint first flushes RocksDB's memtables to synced table files.
+                    // Creating the checkpoint has flushed RocksDB's memtables to synced table files, so the
+                    // state is now durable.
                     self.durable();
                 }
                 if done.send(made.map(|()| self.encoder.position().clone())).is_err() {
@@ -136,8 +137,8 @@ impl Flusher {
             }
         };
         let published = self.published.clone();
-        // Publish the number of the first retained event before deleting older ones. A reader can then tell
-        // why an event is missing.
+        // Publish the number of the first retained event before deleting older ones. A reader that fails to
+        // find an event can then tell that the event has expired.
         published.raise_events_first(self.encoder.events_first());
         // Ended rows now move from memory to the disk. The lock keeps readers from counting them twice.
         let _moving = published.moving.write();
@@ -187,8 +188,8 @@ impl Flusher {
         let applied_position = encoder.applied_position();
         let replacement = Replacement { state, applied_position, events_first: encoder.events_first() };
         self.published.announce(replacement.applied_position.applied, replacement.events_first);
-        // Replace the database first, and then the rows in memory. Only the new database contains all ended
-        // rows. A reader that started on the old database therefore repeats its read.
+        // Replace the database first, and then the rows in memory. Rows that disappear from memory may exist
+        // only in the new database, so a reader that started on the old database repeats its read.
         *self.disk.write() = disk;
         self.encoder = encoder;
         let (done, replaced) = oneshot::channel();

@@ -23,8 +23,8 @@ const VERSION: u8 = 2;
 /// The number of writes per batch while an index is rebuilt.
 const REBUILD_STEP: usize = 5_000;
 
-/// Identifies the rows that share a facet, such as a label. The value is a 64-bit hash of the facet. Hashes
-/// can collide, so a search must also check each row.
+/// Identifies the rows that share an attribute, such as a label. The value is a 64-bit hash of the attribute.
+/// Hashes can collide, so a search must also check each row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Group(u64);
 

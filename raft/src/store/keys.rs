@@ -6,7 +6,7 @@ use orc_domain::{
 };
 use uuid::Uuid;
 
-/// The log position of `state/`.
+/// The log position that the state database has reached.
 pub const POSITION: [u8; 1] = [0x00];
 /// The parts of the state that belong to no table.
 pub const META: [u8; 1] = [0x01];
@@ -141,7 +141,7 @@ fn uuid_of(bytes: &[u8]) -> Option<Uuid> {
     Uuid::from_slice(bytes).ok()
 }
 
-/// The last byte of an id is random.
+/// Picks a shard by the last byte of the id, because that byte is random.
 fn uuid_spread(id: &Uuid) -> usize {
     usize::from(id.as_bytes()[15])
 }

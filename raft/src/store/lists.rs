@@ -37,7 +37,7 @@ pub(super) fn page<K: RowKey, V: Stored + Clone>(
     let mut rest = span;
     let mut seen = 0;
     loop {
-        // Read memory first, so that a row is not missed if it moves to the disk in between.
+        // Read memory before the disk, so that a row is not missed if it is archived between the two reads.
         let live = view.last(&rest, CHUNK);
         let archived = disk.archived_last::<K, V>(rows, &rest, CHUNK)?;
         let chunk = merge(live, archived);
@@ -123,8 +123,8 @@ struct Chunk<K, V> {
     is_whole: bool,
 }
 
-/// Merges two lists in descending key order. If a list is full, its source may have more rows, so the result
-/// stops at the last key of that list.
+/// Merges two lists in descending key order. If a list has `CHUNK` rows, its source may have more rows, so
+/// the result stops at the last key of that list.
 fn merge<K: RowKey, V>(live: Vec<(K, Arc<V>)>, archived: Vec<(K, V)>) -> Chunk<K, V> {
     let end_of_live = (live.len() == CHUNK).then(|| live.last().map(|(key, _)| key.clone())).flatten();
     let end_of_archived =

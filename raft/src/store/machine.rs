@@ -158,7 +158,7 @@ fn failed(fatal: &FatalHandler, error: SnapshotError) -> StorageError {
     answer
 }
 
-/// openraft stops when it gets this error. The fatal handler has received the reason.
+/// Builds the error that makes openraft stop. The actual cause has already been passed to the fatal handler.
 fn stopped() -> StorageError {
     StorageIOError::write_state_machine(AnyError::error("the state machine has stopped")).into()
 }

@@ -86,8 +86,8 @@ impl Core {
 }
 
 /// Queues work for a thread. If the queue is full, a spawned task waits for a free slot on the caller's
-/// behalf. Otherwise a caller with a stalled client could reserve a slot and never use it. The number of
-/// spawned tasks is bounded by the limit on pending calls.
+/// behalf. If the caller waited itself, it could reserve a slot and never use it, because its future is not
+/// polled while its client stalls. The number of spawned tasks is bounded by the limit on pending calls.
 fn enqueue<T: Send + 'static>(
     core: &Arc<Core>,
     queue: fn(&Core) -> &mpsc::Sender<T>,
@@ -111,7 +111,8 @@ impl Drop for Core {
     fn drop(&mut self) {
         drop(self.requests.take());
         drop(self.jobs.take());
-        // This code may run on one of these threads. `join` skips the current thread, so it cannot deadlock.
+        // The last handle may be dropped on one of the store's own threads. `join` skips the current thread,
+        // so it cannot deadlock.
         self.threads.drain(..).for_each(BackgroundThread::join);
     }
 }

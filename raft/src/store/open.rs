@@ -86,7 +86,8 @@ pub fn open(data: &Path, options: OpenOptions) -> Result<Opened, StartError> {
     let log_folder = folders.log();
     create_folder(&log_folder).map_err(start_error(&log_folder))?;
     let log = OpenedLog::open(&log_folder, identity.incarnation, current.is_none())?;
-    // A process must hold the log's lock before it deletes anything.
+    // Delete leftovers only after opening the log. The log's lock ensures that no other process is using the
+    // data folder.
     folders.clean(current.as_deref()).map_err(start_error(data))?;
     let (disk, loaded) = open_state(&folders, current)?;
     let position = loaded.encoder.position();

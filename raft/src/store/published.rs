@@ -49,7 +49,7 @@ pub struct Published {
     /// Measures the local time that advances `estimated_time`.
     pub ticker: Ticker,
     pub config: RwLock<Arc<ClusterConfig>>,
-    /// The version of the rules in use.
+    /// The version of the state machine's rules that the cluster uses.
     pub rules: RwLock<Rules>,
     /// The number of rows, events and answers that are not on the disk yet.
     pub waiting: AtomicUsize,

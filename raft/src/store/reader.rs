@@ -63,7 +63,7 @@ impl StateReader {
         self.view().definitions.get(id)
     }
 
-    /// A deleted key has a record without a value.
+    /// Returns the record of a state key. If the key was deleted, the record has no value.
     pub fn key(&self, key: &StateKey) -> Option<Arc<KeyRecord>> {
         self.view().keys.get(key)
     }

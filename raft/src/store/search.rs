@@ -131,7 +131,7 @@ pub(super) fn search<K: RowKey, V: Stored + Listed + Clone>(
     sources: &Sources<'_, K, V>,
     query: &Query<K, V>,
 ) -> Result<Found<K, V>, ReadError> {
-    // Read memory first, so that a row is not missed if it moves to the disk in between.
+    // Read memory before the disk, so that a row is not missed if it is archived between the two reads.
     let mut rows =
         if query.order.is_by_end() { ended_in_memory(sources, query) } else { in_memory(sources, query) };
     let archived = if query.order.is_by_end() { by_end(sources, query)? } else { by_group(sources, query)? };

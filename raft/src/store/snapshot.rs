@@ -124,7 +124,7 @@ impl Snapshots {
 
     fn forget_old(&self) -> std::io::Result<()> {
         let mut finished = self.folders.finished()?;
-        // Names begin with the log index.
+        // Folder names begin with the log index, so this sorts the newest snapshot first.
         finished.sort_unstable_by(|one, other| other.cmp(one));
         let current = self.current.lock().as_ref().map(|(_, path)| path.clone());
         let old = finished.into_iter().filter(|path| Some(path) != current.as_ref()).skip(COUNT_MAX - 1);

@@ -51,8 +51,8 @@ impl View<'_> {
         View { disk, rows: disk.db.snapshot() }
     }
 
-    /// Returns the old records of the keys that changed after snapshot `number`. If several snapshots saved
-    /// the same key, the earliest record is used.
+    /// Returns the old records of the keys that changed after snapshot `number`. If a key also has records
+    /// for later snapshots, the earliest record is used.
     fn saved(&self, number: u64) -> Result<Saved, ReadError> {
         let mut saved = Saved::new();
         let mut options = ReadOptions::default();
@@ -92,7 +92,8 @@ impl View<'_> {
             if !key.as_str().starts_with(&wanted.prefix) {
                 break;
             }
-            // A deleted key may no longer have a row, but its saved record must still be listed.
+            // A key that was deleted after the snapshot may have no row any more. List it from the record
+            // that was saved for the snapshot.
             while let Some(forgotten) = saved.first_entry().filter(|first| *first.key() < key) {
                 if !goes_on(forgotten.remove()) {
                     return Ok(());

@@ -144,7 +144,7 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
         }
     }
 
-    /// Returns the previous row.
+    /// Sets the row for a key, and returns the row that it replaces.
     fn put(&self, key: K, row: Row<V>) -> Row<V> {
         let mut shard = self.shard(&key).write();
         match row {
@@ -245,7 +245,7 @@ pub struct View {
     pub runs: Shards<RunId, Run>,
     pub tasks: Shards<TaskId, Task>,
     pub components: Shards<ComponentId, Component>,
-    /// Includes deleted keys.
+    /// The state keys, including deleted ones.
     pub keys: Shards<StateKey, KeyRecord>,
     /// Holds only the versions that are not on the disk yet.
     pub versions: Shards<(StateKey, u64), VersionRecord>,

@@ -105,7 +105,8 @@ pub async fn listen(reader: &mut (impl AsyncRead + Unpin)) -> Greeting<Hello> {
 
 /// Completes the handshake by accepting or refusing the caller.
 pub async fn reply(writer: &mut (impl AsyncWrite + Unpin), answer: Result<(), Refusal>) -> io::Result<()> {
-    // A caller with another protocol version reads only the version, which comes first.
+    // This reply also works for a caller with another protocol version. The reply starts with this node's
+    // version, and such a caller does not decode the rest.
     timeout(HANDSHAKE_TIMEOUT, send(writer, &answer)).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 

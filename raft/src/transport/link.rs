@@ -106,7 +106,7 @@ struct Driver {
     target: Arc<Target>,
     hello: Hello,
     requests: mpsc::Receiver<Outgoing>,
-    /// Keeps the same refusal from being logged repeatedly.
+    /// The last refusal that was logged. It is stored to avoid logging the same refusal repeatedly.
     logged_refusal: Option<Refusal>,
 }
 
@@ -150,7 +150,8 @@ impl Driver {
         }
     }
 
-    /// Rejects all requests until the pause is over. Returns `None` if the queue is closed.
+    /// Rejects all requests during the pause between two connection attempts. Returns `None` if the queue is
+    /// closed.
     async fn reject_during_pause(&mut self, pause: Duration, error: &CallError) -> Option<()> {
         let pause = sleep(pause);
         tokio::pin!(pause);

@@ -22,7 +22,7 @@ use crate::{
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Without log entries, this is a heartbeat.
+    /// Appends log entries. A request without entries is a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<u64>),
     /// Asks whether the receiver would vote for the sender.

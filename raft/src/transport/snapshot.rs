@@ -23,8 +23,8 @@ use crate::types::{Snapshot, SnapshotFolder, SnapshotMeta, Vote};
 
 const CHUNK: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(15);
-/// Installing is slow, because the receiver verifies all files and opens a database. A dead receiver is
-/// detected earlier, by the pings of the connection.
+/// How long to wait for the receiver to install a snapshot. Installing is slow, because the receiver verifies
+/// all files and opens a database. A dead receiver is detected earlier, by the pings of the connection.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Announces a snapshot.

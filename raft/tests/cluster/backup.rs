@@ -54,7 +54,7 @@ async fn a_restored_backup_is_replicated_to_all_nodes() {
     let mut new = Cluster { root: tempfile::tempdir().unwrap(), places: Vec::new(), tune: |_| {} };
     let mut first = TestNode { id: 1, folder: new.root.path().join("node-1"), address: None, replica: None };
     let restored = restore(&path, &first.folder, 1).unwrap();
-    // The mode does not matter, because the folder has data.
+    // `Mode::Bootstrap` has no effect here, because the folder already contains the restored data.
     first.start(first.options(Mode::Bootstrap)).await;
     new.places.push(first);
     let first = new.places[new.leader().await].node().clone();
@@ -78,7 +78,7 @@ async fn a_restored_backup_is_replicated_to_all_nodes() {
     assert_eq!(value(&first, "key.49").await.as_deref(), Some("1"));
     done(new.places[2].node(), set("goes.on", "1")).await;
     new.agree().await;
-    // A node runs until its last handle is dropped.
+    // Drop this handle, because it would keep the node running after `kill`.
     drop(first);
     let leader = new.leader().await;
     new.places[leader].kill();

@@ -290,7 +290,7 @@ async fn a_node_that_was_removed_cannot_come_back_under_its_id() {
         );
     };
     refused(&mut cluster, "an-empty-disk").await;
-    // The removal is still remembered after the leader is killed and restarted.
+    // The cluster still refuses the removed node's id after the leader is killed and restarted.
     let leader = cluster.leader().await;
     cluster.places[leader].kill();
     cluster.restart(leader).await;
@@ -378,8 +378,8 @@ async fn a_leader_without_a_majority_refuses_and_recovers_with_the_longest_log()
     .await;
     assert_eq!(one(&alone, set("refused", "1")).await, Err(Unavailable::NoLeader));
     assert_eq!(alone.read_barrier().await, Err(Unavailable::NoLeader));
-    // Only the old leader has the log entry that sets `only.here`. It therefore rejects the follower's
-    // pre-votes, and the follower never starts an election.
+    // Only the old leader has the log entry that sets `only.here`. The old leader therefore rejects the
+    // pre-votes of the restarted follower, which never starts an election.
     let term = alone.leadership().borrow().term;
     cluster.restart(followers[0]).await;
     done(cluster.places[followers[0]].node(), set("again", "1")).await;

@@ -178,7 +178,8 @@ async fn damaged_truncated_foreign_and_newer_files_are_refused() {
         check(&path, &wrong, "TooNew");
     }
     check(&path, &with_manifest(&whole, |manifest| manifest.files[0].name = "../escaped".into()), "Damaged");
-    // All checksums are correct, so only rehashing the rows reveals the mismatch.
+    // Change the state hash in the manifest. All checksums stay valid, so the restore must hash the rows to
+    // detect the change.
     check(&path, &with_manifest(&whole, |manifest| manifest.state_hash ^= 1), "Damaged");
     fs::write(&path, &whole).unwrap();
     restore(&path, &folder.path().join("restored"), 1).unwrap();
@@ -220,7 +221,8 @@ async fn a_data_folder_with_anything_in_it_is_left_alone() {
     let missing = restore(&folder.path().join("nothing"), &folder.path().join("new"), 1).unwrap_err();
     assert_eq!(missing.exit_code(), 2, "{missing}");
     assert!(!folder.path().join("new").exists());
-    // The data folder may be an existing mount point, which a rename cannot replace.
+    // Restoring into an existing empty folder must work, because the data folder may be a mount point, which
+    // a rename cannot replace.
     fs::create_dir(folder.path().join("new")).unwrap();
     restore(&path, &folder.path().join("new"), 1).unwrap();
 }

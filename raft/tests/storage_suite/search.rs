@@ -44,7 +44,7 @@ async fn filled(data: &Path) -> Node {
     let mut node = Node::open(data).await;
     for number in 1..=RUNS {
         node.commit(&[run(number)]).await;
-        // The runs end in a different order than they were created.
+        // End the runs out of order, so that sorting by end time differs from sorting by creation.
         let ends = if number % 2 == 0 { number / 2 } else { number };
         if number % 7 != 3 {
             node.commit(&[cancel_run(ends)]).await;
@@ -236,7 +236,7 @@ async fn deleted_runs_are_gone_at_once_and_leave_nothing_behind() {
     node.commit(&[delete(rest)]).await;
     node.reader.sync().await.unwrap();
 
-    // A node that writes its state after every log entry has the same rows.
+    // A second node flushes its state after every log entry, and must end up with the same rows.
     let mut often = Node::open(other.path()).await;
     for entry in openraft::RaftLogReader::try_get_log_entries(&mut node.log, 1..).await.unwrap() {
         openraft::storage::RaftStateMachine::apply(&mut often.machine, [entry]).await.unwrap();

@@ -85,7 +85,8 @@ async fn an_installed_snapshot_is_the_same_state() {
     assert_eq!(follower.reader.key(&key), leader.reader.key(&key));
     assert_eq!(follower.reader.key(&"a.other".parse().unwrap()), None);
 
-    // openraft now purges the log. The state must be the same after a restart.
+    // Purge the log, as openraft does after installing a snapshot. The state must be the same after a
+    // restart.
     let last = snapshot.meta.last_log_id.unwrap();
     follower.log.purge(last).await.unwrap();
     drop(follower);
@@ -151,7 +152,7 @@ async fn a_crash_between_installing_and_purging_is_survived() {
     let snapshot = build(&mut leader).await;
     let last = snapshot.meta.last_log_id.unwrap();
     let mut follower = Node::open(folders[1].path()).await;
-    // openraft purges the log before the snapshot is installed.
+    // Purge the log before the snapshot is installed, as openraft does.
     follower.log.purge(last).await.unwrap();
     let folder = receive(&mut follower, &snapshot).await;
     follower.machine.install_snapshot(&snapshot.meta, folder).await.unwrap();

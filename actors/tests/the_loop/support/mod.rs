@@ -33,7 +33,7 @@ impl Peers for Network {
         let there = self.0.read().get(&node).cloned();
         Box::pin(async move {
             let there = there.ok_or(Unavailable::NoLeader)?;
-            // The other node continues even if the caller stops waiting.
+            // Spawn a task, so that the receiving node finishes the request even if the caller stops waiting.
             let answer = tokio::spawn(async move { there.handle_ask(&request).await });
             let answer = timeout(within, answer).await.map_err(|_| Unavailable::Unknown)?;
             answer.map_err(|_| Unavailable::Unknown)

@@ -37,7 +37,7 @@ pub(crate) struct World {
     pub(crate) held: watch::Sender<bool>,
     /// While this is set, effects are dropped and their receivers get a lag error.
     pub(crate) drops_effects: watch::Sender<bool>,
-    /// Reading a component panics this many more times.
+    /// The number of panics left to inject. Each read of a component uses up one.
     pub(crate) faults: AtomicUsize,
     /// The number of searches for stuck work so far.
     pub(crate) sweeps: AtomicUsize,
@@ -103,7 +103,7 @@ impl World {
         } else {
             let _ = self.effects.send(applied.effects.into());
         }
-        // An empty batch would mean that events were missed.
+        // Do not send an empty batch, because receivers interpret it as a sign of missed events.
         if !events.is_empty() {
             let _ = self.events.send(events.into());
         }
