@@ -1,5 +1,6 @@
-//! Applies one log entry: advances the clock, turns the command into events, writes those events, and
-//! processes follow-ups until none is left. The result is the same on every node.
+//! Applies one log entry: advances the clock, turns the command into events, and applies those events to the
+//! state. An event may require further decisions, called follow-ups, which are processed until none is left.
+//! The result is the same on every node.
 
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 
@@ -31,8 +32,9 @@ use crate::{
 /// command.
 const DUE_MAX: usize = 256;
 
-/// How many fencing tokens to skip after a restore from a backup, in case a wrong clock made `token_min` too
-/// low. The old cluster cannot have issued this many tokens since the backup.
+/// How many fencing tokens to skip after a restore from a backup, so that no token is issued twice. The old
+/// cluster cannot have issued this many tokens since the backup. The gap is a safeguard in case a wrong clock
+/// made the command's `token_min` too low.
 const TOKENS_SKIPPED: u64 = 1 << 32;
 
 /// The result of applying one entry. The entry's events are appended to [`State::journal`].
@@ -82,12 +84,14 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
 /// the state, so all nodes still agree.
 fn write_without_event(state: &mut State, command: &Command) {
     match command {
-        // The counter must jump before the command's follow-ups issue new tokens. An additional event would
-        // change the event numbers that existing log entries produce.
+        // The token counter must be raised before the command's follow-ups issue new tokens. No event is
+        // recorded for this change, because an extra event would renumber the later events when an existing
+        // log is replayed.
         Command::StartFromBackup { token_min } => {
             state.meta.token = (*token_min).max(Token(state.meta.token.0 + TOKENS_SKIPPED));
         }
-        // If moving the leader's event cursor recorded an event, the cursor would never catch up.
+        // Moving the leader's event cursor records no event. Otherwise, every move would create another event
+        // to process, and the cursor would never catch up.
         Command::FollowEvents { upto, .. } => state.meta.followed = state.meta.followed.max(*upto),
         _ => {}
     }
@@ -127,7 +131,8 @@ impl Transition<'_> {
         }
     }
 
-    /// Processes follow-ups, then fills free capacity, until nothing more happens.
+    /// Processes follow-ups and starts queued work wherever there is free capacity. Repeats until there are
+    /// no new events.
     fn settle(&mut self) {
         loop {
             while let Some(follow_up) = self.follow_ups.pop_front() {
@@ -161,8 +166,8 @@ fn affected(event: &Event) -> usize {
     }
 }
 
-/// Builds the answer to an accepted command. `duplicate` is the live run that made a `CreateRun` unnecessary.
-/// The command's events begin at index `first` of the journal, and their sequence numbers are above
+/// Builds the answer to an accepted command. If a `CreateRun` was deduplicated, `duplicate` is the existing
+/// run. The command's events begin at index `first` of the journal, and their sequence numbers are above
 /// `seq_before`.
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each command")]
 fn answer(

@@ -25,7 +25,7 @@ pub enum Effect {
     /// Closes a session that was replaced, or whose component was removed. The node that holds the session
     /// does this.
     CloseSession { component: ComponentId, session: SessionId },
-    /// The leader sends a step's message and proposes the reply.
+    /// The leader sends a step's message, and proposes a command that records the reply.
     SendMessage { run: RunId, step: StepIx },
     /// Delivers the assigned durable messages to a component, in order. The node that holds the component's
     /// session does this.
@@ -64,7 +64,8 @@ pub fn outstanding(state: &State) -> Box<dyn Iterator<Item = Effect> + '_> {
 fn of_step(run: RunId, place: StepIx, step: &Step) -> Option<Effect> {
     match step.status {
         StepStatus::Evaluating => {
-            // The step's work is done. Only its outputs are still to be evaluated.
+            // If the step already has a raw result, its work is done and only its `outputs` remain to be
+            // evaluated.
             let returned = step.output.is_some();
             let point = if returned { EvalPoint::StepOutputs(place) } else { EvalPoint::Step(place) };
             Some(Effect::Evaluate { run, point })

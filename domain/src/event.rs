@@ -124,7 +124,7 @@ pub enum Event {
         component: ComponentId,
         session: SessionId,
         end: SessionEnd,
-        /// The deadline for reconnecting, or `None` if the session was closed deliberately.
+        /// The deadline for the component to reconnect, or `None` if the session was closed deliberately.
         until: Option<Timestamp>,
     },
     /// A component no longer has a session, and its attempts are lost.
@@ -215,7 +215,8 @@ pub enum Event {
     },
     /// A step consumed the oldest buffered signal with this name.
     SignalTaken {
-        /// The run that buffered the signal. The step may belong to one of its child runs.
+        /// The run that buffered the signal. The step that consumed the signal may belong to a child of this
+        /// run.
         run: RunId,
         name: Text,
     },
@@ -273,7 +274,7 @@ pub enum Event {
     /// Ended runs were deleted permanently.
     RunsDeleted {
         runs: Vec<RunId>,
-        /// The rows that hold the `foreach` items of these runs.
+        /// The keys of the rows that hold the `foreach` items of the deleted runs.
         foreach_items: Vec<ForEachItemsKey>,
     },
     /// Ended tasks were deleted permanently.

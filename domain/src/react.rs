@@ -118,8 +118,8 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             FollowUp::LoseAttempts { component: component.clone(), held: Vec::new() },
             FollowUp::ReturnMessages(component.clone()),
         ],
-        // The new settings may unblock steps. Runs are processed one at a time, because each must see the
-        // state keys written by the previous runs.
+        // The new settings may unblock steps. Each run gets its own follow-up, because its steps must see the
+        // state keys that the previous runs wrote.
         Event::Configured(_) => {
             let woken = state.runs.iter().filter(|(_, run)| run.status == RunStatus::Woken);
             let go_on = woken.map(|(run, _)| FollowUp::ContinueRun(*run));

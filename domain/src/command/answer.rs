@@ -52,7 +52,8 @@ pub enum Answer {
 /// The result of a proposal that was committed and applied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// The log index of the entry. A replayed answer has the index of the original entry.
+    /// The log index of the command. If `replayed` is true, this is the index at which the command was first
+    /// executed.
     pub rev: u64,
     /// True if an answer was already stored for the idempotency key, so the command was not executed again.
     pub replayed: bool,

@@ -115,7 +115,8 @@ pub enum Command {
         component: ComponentId,
         session: SessionId,
         node: NodeId,
-        /// The attempts that the component is still executing. Its other attempts count as lost.
+        /// The attempts that the component is still executing. Any other attempts assigned to the component
+        /// count as lost.
         held: Vec<HeldAttempt>,
     },
     EndSession {
@@ -258,7 +259,7 @@ pub enum Command {
         after: Timestamp,
         /// The earliest occurrence that can still start a run.
         instant: Timestamp,
-        /// The missed occurrences between `after` and `instant`. It is too late to start their runs.
+        /// The occurrences between `after` and `instant`, which are too far in the past to start a run.
         missed: Option<Missed>,
     },
     /// Deletes runs and tasks that have ended. The command is rejected if any of them is still live.
@@ -302,13 +303,14 @@ pub enum Command {
         /// The lowest fencing token that the new cluster may issue.
         token_min: Token,
     },
-    /// Restores a session that was marked as lost while it was still open on its node. The command is ignored
-    /// if the component has opened a newer session.
+    /// Restores a session that the cluster marked as lost although the component was still connected. The
+    /// command is ignored if the component has opened a newer session.
     ReconnectComponent {
         component: ComponentId,
         session: SessionId,
         node: NodeId,
-        /// The attempts that the component is still executing. Its other attempts count as lost.
+        /// The attempts that the component is still executing. Any other attempts assigned to the component
+        /// count as lost.
         held: Vec<HeldAttempt>,
     },
     /// Switches to a newer version of the rules. It is proposed only after every node has confirmed that it

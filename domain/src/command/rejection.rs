@@ -25,7 +25,7 @@ pub enum Rejection {
     RunExists { run: RunId },
     #[error("task {task} exists already")]
     TaskExists { task: TaskId },
-    /// The caller must send the definition with the command.
+    /// The definition is not in the state. The caller must include the full definition in the command.
     #[error("the definition is not in the state")]
     DefinitionUnknown { definition: DefinitionId },
     /// The run's status does not allow the requested transition.
@@ -34,7 +34,7 @@ pub enum Rejection {
     /// The task's status does not allow a cancellation.
     #[error("task {task} is {}, it cannot be cancelled", status.name())]
     TaskTransition { task: TaskId, status: TaskStatus },
-    /// The task of a step can only be cancelled through its run.
+    /// The task belongs to a step, so it can only be cancelled by cancelling the step's run.
     #[error("task {task} belongs to a run: cancel the run instead")]
     TaskOfRun { task: TaskId },
     /// The fencing token does not match the token of the running attempt.
@@ -78,7 +78,7 @@ pub enum Rejection {
     GroupBusy {
         group: Text,
         limit: u32,
-        /// One of the active runs.
+        /// One of the runs that occupy the concurrency group.
         run: RunId,
     },
     /// The command is invalid. The text says why.
@@ -101,7 +101,7 @@ pub enum Rejection {
     #[error("workflow {name} is at version {version}")]
     WorkflowConflict {
         name: WorkflowName,
-        /// The current version, or 0 if the schedule does not exist.
+        /// The current version, or 0 if the workflow does not exist.
         version: u64,
     },
     #[error("there is no schedule {schedule}")]
@@ -128,7 +128,7 @@ pub enum Rejection {
         /// The existing snapshot with this name.
         snapshot: SnapshotId,
     },
-    /// The message was acknowledged or never sent.
+    /// The message has already been acknowledged, or was never sent.
     #[error("message {message} is in no queue")]
     MessageUnknown { message: MessageId },
     /// The token does not belong to the current delivery.

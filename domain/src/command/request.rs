@@ -57,15 +57,16 @@ pub struct CreateRun {
     /// The default priority of the run's steps.
     pub priority: Priority,
     pub origin: Origin,
-    /// The list of steps to execute, or 0 for a whole workflow.
+    /// The index of the step list that the run executes, or 0 for the workflow's main list.
     pub block: BlockIx,
     /// Only set for child runs, which the state machine creates itself. A command that sets a parent is
     /// rejected.
     pub parent: Option<Box<Parent>>,
     pub earlier: Option<Earlier>,
-    /// The steps whose results are reused from the earlier run.
+    /// If this run repeats an earlier run, the steps whose results are reused.
     pub carried: Vec<(StepIx, Step)>,
-    /// The results of the earlier run's `foreach` items. A result is reused if its item is unchanged.
+    /// If this run repeats an earlier run, the results of that run's `foreach` items. A result is reused if
+    /// its item is unchanged.
     pub kept: Vec<ReusedItems>,
     pub group: Option<Group>,
     /// The deduplication key. If a live run of the workflow has the same key, that run is returned and no new
@@ -125,7 +126,7 @@ pub struct NewTask {
     pub requeued_from: Option<TaskId>,
 }
 
-/// A task that must complete first.
+/// A task that must complete before the new task can start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dependency {
     pub task: TaskId,
@@ -170,7 +171,7 @@ pub enum Expect {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteEnded {
     pub runs: Vec<RunId>,
-    /// The rows that hold the `foreach` items of these runs.
+    /// The keys of the rows that hold the `foreach` items of the deleted runs.
     pub foreach_items: Vec<ForEachItemsKey>,
     /// Standalone tasks.
     pub tasks: Vec<TaskId>,

@@ -76,10 +76,10 @@ impl<'a> StepContext<'a> {
             | StepKind::Approval { templated, .. }
             | StepKind::Message { templated, .. } => *templated,
             // An `emit` step normally ends immediately. Inside a `foreach`, the step always waits for an
-            // evaluation, which spreads the items over several log entries.
+            // evaluation by the leader, so that a single log entry does not have to process every item.
             StepKind::Emit { templated, .. } => *templated || self.is_within_item(),
-            // Steps that read keys always wait for an evaluation. Otherwise, all steps of a run could read
-            // their values in a single log entry, which might be too much data.
+            // A step that reads state keys always waits for an evaluation by the leader. Otherwise, a single
+            // log entry could execute all such steps of a run and copy too much data.
             StepKind::State { templated, reads, .. } => {
                 *templated || !reads.is_empty() || self.is_within_item()
             }
@@ -309,7 +309,7 @@ impl<'a> StepContext<'a> {
         Ok(events)
     }
 
-    /// Writes and reads state keys and ends the step, all in this log entry.
+    /// Executes a `state` step: writes and reads its keys, and ends the step within the current log entry.
     fn write(self, values: &[Json]) -> Vec<Event> {
         let mut events = vec![self.started(None)];
         match self.written(values) {
@@ -371,8 +371,8 @@ impl<'a> StepContext<'a> {
         let read =
             |key| changed.get(key).copied().unwrap_or_else(|| value_of(key)).map_or("null", Json::as_str);
         let read: Vec<(&StateKey, &str)> = reads.iter().map(|key| (key, read(key))).collect();
-        // The sizes are added up before anything is copied, because a short list can name a large value many
-        // times.
+        // Check the total size before copying any value, because the step may list the key of a large value
+        // many times.
         let limit = READ_BYTES_MAX.min(step::output_room(self.run));
         if read.iter().map(|(key, value)| key.as_str().len() + value.len()).sum::<usize>() > limit {
             return Err(Rejection::ReadsTooLong { limit: limit as u64 });

@@ -29,7 +29,7 @@ use crate::{
 /// Maximum size of the combined outputs of a `foreach` or a group, in bytes of JSON text.
 pub(super) const OUTPUT_BYTES_MAX: usize = 256 * 1024;
 
-/// Maximum size of an item's value that is recorded with a decision.
+/// The maximum size of a `foreach` item's value that is recorded as the input of a false condition.
 const DECIDED_BYTES_MAX: usize = 4 * 1024;
 
 /// Prepares a child run that uses its parent's definition by default. The inputs and the trigger are not
@@ -49,8 +49,8 @@ pub(super) fn detached(create: CreateRun, starter: RunId) -> CreateRun {
     CreateRun { parent: None, earlier: Some(Earlier { run: starter, how: Repeat::Detached }), ..create }
 }
 
-/// Whether there are too many live runs to create a child run. The limit is doubled for attached children, so
-/// that their parents can finish even when the queue is full.
+/// Whether there are too many live runs to create a child run. The limit is doubled for children that are not
+/// detached, so that their parents can finish even when the run queue is full.
 pub(super) fn is_full(state: &State, detach: bool) -> bool {
     let times = if detach { 1 } else { 2 };
     state.runs.len() >= times * state.config().runs_live_max as usize
@@ -178,7 +178,7 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
     ]
 }
 
-/// Whether all items completed although the run was cancelled in the meantime.
+/// Whether all items of a `foreach` completed even though the step was being cancelled.
 fn is_complete(state: &State, progress: &ForEachProgress, stopping: &StepOutcome) -> bool {
     let cancelled = matches!(stopping, StepOutcome::Cancelled(_));
     state.rules() >= Rules::V1 && cancelled && progress.ended == progress.total && progress.failed == 0
@@ -199,7 +199,8 @@ pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: 
             }
             let kind = &steps_of(state, run)[usize::from(step)].kind;
             let fast = matches!(kind, StepKind::ForEach { fail_fast: true, .. });
-            // Handlers clean up, so all of their items run even if one fails.
+            // Ignore `fail_fast` in a handler. Handlers perform cleanup, so every item must run even if
+            // another item fails.
             let fast = fast && !(run.is_handler() && state.rules() >= Rules::V1);
             if fails && fast && run.steps[usize::from(step)].stopping.is_none() {
                 events.extend(cancel_other_items(state, run, step, index, &outcome));
@@ -245,11 +246,11 @@ fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> Step
         return outcome;
     };
     let (most, shortens) = (OUTPUT_BYTES_MAX as u64, state.rules() >= Rules::V1);
-    // Outputs of up to three times the limit may still fit after truncation. The outputs have three parts,
-    // and each part can reach the limit: the full stdout and stderr of the first items, the truncated text of
-    // the later items, and all other data.
+    // If outputs can be truncated, allow up to three times the limit here, because the total may still fit in
+    // the end. The stored outputs consist of three parts that can each reach the limit: the full stdout and
+    // stderr of the first items, the truncated text of the later items, and all other data.
     if progress.bytes > if shortens { 3 * most } else { most } {
-        // The step fails. This output is not stored, so that a retry runs the item again.
+        // The `foreach` step fails. The item's output is not stored, so a retry executes the item again.
         return too_large("items", OUTPUT_BYTES_MAX);
     }
     if shortens && progress.bytes + output.as_str().len() as u64 > most {

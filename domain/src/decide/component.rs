@@ -62,8 +62,8 @@ pub(super) fn reconnect(
     }
     let mut events = connect(state, id, session, node, held)?;
     if component.draining && component.session.is_none() {
-        // The session was wrongly considered lost. The same process is still connected, so the component
-        // continues to drain.
+        // The session was wrongly considered lost, and the same process is still connected. A new connection
+        // normally ends the draining, so mark the component as draining again.
         events.push(Event::ComponentDraining(id.clone(), component.drain_until));
     }
     Ok(events)

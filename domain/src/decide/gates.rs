@@ -12,8 +12,8 @@ use crate::model::{
 };
 
 impl StepDef {
-    /// Whether the step can block later steps. This applies to conditions that skip the steps after them. It
-    /// also applies to `foreach` and `workflow` steps, because their child runs can contain such a condition.
+    /// Whether the step can block later steps. A condition can do so if it skips the later steps when false.
+    /// So can `foreach` and `workflow` steps, because their child runs may contain such a condition.
     pub(crate) fn can_gate(&self) -> bool {
         match &self.kind {
             StepKind::Condition { on_false, .. } => *on_false == OnFalse::Skip,
@@ -86,8 +86,9 @@ impl<'a> Gates<'a> {
         core::iter::successors(Some(place), |place| self.groups[usize::from(*place)])
     }
 
-    /// Whether the direct dependency `need` blocks the step at `place`. `passed` is true once the search has
-    /// crossed the target of a `goto`. From then on, the search ignores conditions that have a `goto`.
+    /// Whether the direct dependency `need` blocks the step at `place`. The caller walks backwards through
+    /// the dependencies, and sets `passed` once it has crossed the target of a `goto`. If `passed` is true, a
+    /// condition that has a `goto` does not block the step.
     fn holds(&self, need: StepIx, place: StepIx, passed: bool) -> bool {
         let (def, step) = (&self.steps[usize::from(need)], &self.run.steps[usize::from(need)]);
         match def.goto_target().filter(|_| step.was_false()) {

@@ -29,7 +29,7 @@ pub(super) fn finish(state: &State, run: &Run, definition: &Definition) -> Event
     let has_outputs = run.block == 0 && !definition.outputs.is_empty();
     let stopped = matches!(conclusion, Conclusion::Cancelled | Conclusion::TimedOut);
     if has_outputs && !stopped && state.rules() >= Rules::V1 {
-        // Evaluating the outputs can fail the run, so it must happen before the handlers are chosen.
+        // Evaluate the run's outputs before choosing the handlers, because a failed evaluation fails the run.
         return Event::EvaluationAwaited { run: run.id, point: EvalPoint::Outputs };
     }
     let jobs = if run.block == 0 { jobs(run, definition, conclusion) } else { Vec::new() };
@@ -59,7 +59,7 @@ fn completed_despite_cancel(state: &State, run: &Run, definition: &Definition) -
     state.rules() >= Rules::V1 && is_part && !stopped && run.error.is_none() && !undoes()
 }
 
-/// Continues after the evaluation of a run's outputs.
+/// Ends a run or starts its handlers, once the run's outputs have been evaluated.
 pub(super) fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>) -> Vec<Event> {
     let (outputs, failure) = (found.cloned().map_err(Clone::clone), found.err().cloned());
     if state.rules() == Rules::V0 || run.handling.is_some() {
@@ -67,7 +67,8 @@ pub(super) fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>)
         return vec![end_event(run, conclusion, outputs.unwrap_or_else(|_| Json::null()), failure)];
     }
     let definition = state.definitions.get(&run.definition).expect("a live run's definition is in memory");
-    // A cancellation or timeout is ignored here, because all steps had already ended.
+    // Ignore any cancellation or timeout that occurred while the outputs were being evaluated, because all
+    // steps had already ended by that time.
     let conclusion = if failure.is_some() { Conclusion::Failure } else { of_steps(run) };
     let jobs = jobs(run, definition, conclusion);
     if jobs.is_empty() {
@@ -116,7 +117,7 @@ fn reported_failure(state: &State, run: &Run, definition: &Definition) -> Option
     }
 }
 
-/// The compensations and handlers that follow the steps, in order.
+/// Lists the compensations and handlers to execute after the run's last step, in execution order.
 fn jobs(run: &Run, definition: &Definition, conclusion: Conclusion) -> Vec<Job> {
     let handlers = &definition.handlers;
     let (undoes, handler) = match conclusion {

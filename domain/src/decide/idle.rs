@@ -11,8 +11,9 @@ use crate::{
     state::State,
 };
 
-/// Continues a woken child run and its woken ancestors, provided that a higher ancestor is executing.
-/// Otherwise, the woken runs must wait until the top-level run gets a run slot.
+/// Continues a child run that was woken from suspension, along with its woken ancestors. This requires an
+/// executing run further up the chain of parents. If there is none, the woken runs must wait until the
+/// top-level run gets a run slot.
 pub(super) fn continue_run(state: &State, id: RunId) -> Vec<Event> {
     let around = |run: &&Run| state.runs.get(&run.parent.as_ref()?.run);
     let mut woken = Vec::new();

@@ -49,8 +49,8 @@ pub(super) fn write(state: &State, write: &KeyWrite) -> Result<KeyChange, Reject
 
 /// Prepares the next version of a key. The caller fills in the value.
 fn change(state: &State, key: &StateKey, known: Option<&KeyRecord>, origin: ChangeOrigin) -> KeyChange {
-    // An unknown key may have existed before. Starting above the highest evicted version ensures that the key
-    // never reuses a version number.
+    // A key without a record may have been deleted and evicted earlier. Its versions start above the highest
+    // version of any evicted key, so that no version number is reused.
     let version = known.map_or(state.meta.version_forgotten, |record| record.version) + 1;
     let kept = u64::from(state.config().versions_max);
     let oldest = known.map_or(version, |record| record.version_min);
@@ -158,8 +158,8 @@ pub(super) fn restore_snapshot(state: &State, restore: &RestoreSnapshot) -> Deci
     Ok([vec![Event::Snapshot(restored)], changes].concat())
 }
 
-/// Returns the keys that were written since snapshot `number`, with their records at the time of the
-/// snapshot. If a key was saved several times since then, the earliest record is used.
+/// Returns the keys that were written since snapshot `number`, with their records at the time of that
+/// snapshot. If several snapshots have saved a record of the same key, the earliest record is used.
 fn changed_since(state: &State, number: u64) -> BTreeMap<&StateKey, Option<&KeyRecord>> {
     let mut changed = BTreeMap::new();
     for (_, saved) in state.saved.range((number, Text::from(""))..).rev() {

@@ -161,8 +161,8 @@ fn return_without_failure(state: &State, component: &ComponentId, number: u64) -
     Some(Event::Message(returned(message, None, None)))
 }
 
-/// Handles the messages of a component that lost its session or was removed. The first in-flight message may
-/// have broken the session, so its delivery counts as a failure.
+/// Handles the messages of a component that lost its session or was removed. Processing the first in-flight
+/// message may have caused the session loss, so that delivery counts as a failure.
 pub(super) fn return_messages(state: &State, id: &ComponentId) -> Vec<Event> {
     let index = &state.indexes.messages;
     let message = |number| state.messages.get(&(id.clone(), number));

@@ -30,7 +30,8 @@ impl StepContext<'_> {
         if self.step().needs.iter().any(is_open) {
             return Needs::Open;
         }
-        // A group only checks its members, because they have already checked the group's dependencies.
+        // A `parallel` group only needs to check its members, because the members inherit the group's
+        // dependencies.
         if let StepKind::Parallel { children } = &self.step().kind {
             return self.members(children);
         }

@@ -67,8 +67,8 @@ pub(super) fn concurrency_name(state: &State, create: &CreateRun) -> Option<Text
 /// Applies the conflict policy of a full concurrency group, which may cancel older runs or reject the new
 /// run. The runs in `spared` are never cancelled, because they are the callers of the new run.
 ///
-/// Record the cancellations after creating the new run. Otherwise, a shared definition could be evicted from
-/// memory when the old runs end.
+/// The caller must record the returned events after creating the new run. Otherwise, ending the old runs
+/// could evict a definition that the new run also uses.
 pub(super) fn make_room(
     state: &State,
     create: &CreateRun,
@@ -99,7 +99,7 @@ pub(super) fn make_room(
 pub(super) fn cancel(state: &State, id: RunId, reason: &Text) -> Decided {
     let run = live(state, id)?;
     if state.rules() >= Rules::V1 && run.is_cleaning_up() {
-        // A cancellation does not interrupt the cleanup. If the run is paused, it is resumed so that the
+        // A run that is cleaning up ignores the cancellation. If the run is paused, it is resumed so that the
         // cleanup can finish.
         let is_parent_paused = run.status == RunStatus::Paused && !run.is_handler();
         return Ok(is_parent_paused.then_some(Event::RunResumed { run: id }).into_iter().collect());

@@ -150,7 +150,8 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
             if next.iter().any(|event| matches!(event, Event::Schedule(ScheduleEvent::Skipped { .. }))) {
                 return next;
             }
-            // The concurrency group may already have cancelled some of the schedule's runs.
+            // Starting the new run may already cancel some older runs through their concurrency group. Do not
+            // cancel those runs twice.
             let is_over = |run: &&RunId| next.iter().any(|event| is_end(event, **run));
             let reason = Text::from(format!("the next run of schedule {id} is due"));
             let is_replaceable = |run: &&RunId| state.runs.get(run).is_some_and(|run| run.is_replaceable());
@@ -178,7 +179,8 @@ fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event>
     let older = schedule.waiting.iter();
     let mut events: Vec<Event> =
         older.flat_map(|older| skip(schedule, *older, DueReason::Waited, SkipCause::Overlap)).collect();
-    // Queue the occurrence first, because a cancelled run may end immediately.
+    // Queue the occurrence before cancelling the runs. A cancelled run may end immediately, and its end is
+    // what releases the queued occurrence.
     events.push(Event::Schedule(ScheduleEvent::Queued { schedule: id.clone(), instant }));
     let running = schedule.running.iter().filter(is_replaceable);
     events.extend(running.flat_map(|run| run::cancel(state, *run, &reason).unwrap_or_default()));

@@ -24,8 +24,8 @@ use crate::{
     state::State,
 };
 
-/// The maximum total size of a run's step outputs, in bytes of JSON. The limit is needed because every change
-/// rewrites the whole run.
+/// The maximum total size of a run's step outputs, in bytes of JSON. The limit is needed because a run is
+/// stored as one row, which is rewritten on every change.
 const RUN_OUTPUT_BYTES_MAX: usize = 64 << 20;
 
 pub(super) fn start_all(state: &State, id: RunId) -> Vec<Event> {
@@ -108,8 +108,8 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
         {
             return vec![context.ended(StepOutcome::Failed(Failure::new("CHILD_FAILED", reason)))];
         }
-        // This step may explicitly depend on the failed step, or merely come after it. Only the workflow file
-        // shows the difference, so the leader has to check.
+        // A handler's step is skipped only if it explicitly depends on the failed step, not if it merely
+        // comes later. Only the workflow file shows the difference, so ask the leader to check.
         Needs::Failed(_) if !is_group && ignores_run_failure(context) => {
             return vec![context.await_evaluation()];
         }
@@ -119,8 +119,8 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
     vec![context.ended(StepOutcome::Skipped { why, reason })]
 }
 
-/// Whether the step may start although the run has failed. A step of a handler runs even if earlier steps
-/// failed. A group depends only on its members.
+/// Whether the step may start although the run has failed. This is true for the steps of a handler. It is
+/// also true for a `parallel` group, whose outcome depends only on its members.
 fn ignores_run_failure(context: StepContext<'_>) -> bool {
     let is_group = matches!(context.step().kind, StepKind::Parallel { .. });
     context.state.rules() >= Rules::V1 && (is_group || context.run.is_handler())
@@ -177,8 +177,9 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
     start_each(def.followers.iter().map(|place| context(*place)))
 }
 
-/// Skips the waiting steps immediately after a failure, as the rules did before [`Rules::V1`]. Steps with
-/// `failure()` or `always()` then have no reason to wait for the skipped steps.
+/// Starts or skips a step after a failure, as the rules did before [`Rules::V1`]. An ordinary step is skipped
+/// even if its dependencies have not ended, so it does not delay later steps that use `failure()` or
+/// `always()`.
 fn start_or_skip(context: StepContext<'_>) -> Vec<Event> {
     let step = context.step();
     let pending = context.run.steps[usize::from(context.place)].status == StepStatus::Pending;
@@ -201,7 +202,8 @@ pub(super) fn wind_down(state: &State, id: RunId) -> Vec<Event> {
     for (place, step) in (0..).zip(&run.steps) {
         let context = StepContext { state, run, definition, place };
         match step.status {
-            // The work is done, and only the outputs are still being evaluated.
+            // Do not cancel a step that has finished its work and is only waiting for its outputs to be
+            // evaluated.
             StepStatus::Evaluating if step.output.is_some() && state.rules() >= Rules::V1 => {}
             StepStatus::Pending | StepStatus::Evaluating | StepStatus::Waiting => {
                 events.push(context.ended(StepOutcome::Cancelled(reason.clone())));
@@ -337,7 +339,8 @@ fn outdated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Eve
     }
     let Evaluation::OfState { versions, .. } = evaluation else { return None };
     let has_changed = |(key, version): &(StateKey, u64)| version_of(state, key) != *version;
-    // This retry cannot livelock: when several steps write the same key concurrently, one of them succeeds.
+    // Repeating the evaluation cannot cause a livelock: when several steps write the same key concurrently,
+    // one of them succeeds.
     versions.iter().any(has_changed).then(|| vec![context.await_evaluation()])
 }
 

@@ -32,8 +32,8 @@ const TOTAL_TIMEOUT: &str = "TOTAL_TIMEOUT";
 const HEARTBEAT_TIMEOUT: &str = "HEARTBEAT_TIMEOUT";
 /// An attempt was still running at the drain deadline of its component.
 const DRAIN_TIMEOUT: &str = "DRAIN_TIMEOUT";
-/// The failures that the cluster detects by itself. The worker is unaware of them, so it must be asked to
-/// stop the attempt.
+/// The codes of the failures that the cluster detects by itself. The worker does not know about such a
+/// failure, so the cluster must ask it to stop the attempt.
 pub(crate) const TIMEOUT_CODES: [&str; 4] = [TASK_TIMEOUT, TOTAL_TIMEOUT, HEARTBEAT_TIMEOUT, DRAIN_TIMEOUT];
 
 pub(super) fn create(state: &State, tasks: &[NewTask]) -> Decided {
@@ -149,8 +149,8 @@ fn current(state: &State, id: TaskId, token: Token) -> Result<&Task, Rejection> 
 
 pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -> Decided {
     let task = current(state, id, token)?;
-    // A step's result is accepted even after a cancellation, because only a completed step can be
-    // compensated.
+    // Accept a step's result even after a cancellation. The work has been done and may need to be undone, but
+    // only a completed step can be compensated.
     let counts = id.step().is_some() && state.rules() >= Rules::V1;
     let cancel = task.cancel.as_ref().filter(|_| !counts);
     Ok(match (cancel, id.step().and_then(|(run, step)| Some((state.runs.get(&run)?, step)))) {

@@ -5,15 +5,15 @@ use alloc::{string::String, vec::Vec};
 
 use crate::model::ids::Json;
 
-/// The possible lengths, in bytes, of the tail to keep from printed text. Truncation uses the largest length
-/// at which all outputs fit.
+/// The candidate lengths for truncated stdout and stderr, in bytes. Truncation keeps the end of the text, and
+/// uses the largest length at which all outputs fit.
 const TAILS: [usize; 9] = [32_768, 16_384, 8_192, 4_096, 2_048, 1_024, 512, 128, 0];
 
-/// The placeholder for an output that does not fit at all. An expression that reads a field of the original
-/// output fails with an error.
+/// The placeholder for an output that is too large even after truncation. An expression fails if it tries to
+/// read one of the original fields from the placeholder.
 const OMITTED_OUTPUT: &str = "{\"truncated\":true}";
 
-/// Tries to shorten printed text until the outputs total at most `bytes_max` bytes.
+/// Tries to shorten the `stdout` and `stderr` fields until the outputs total at most `bytes_max` bytes.
 pub fn shorten_printed(outputs: &mut [&mut Json], bytes_max: usize) {
     let bytes = |outputs: &[&mut Json]| outputs.iter().map(|output| output.as_str().len()).sum::<usize>();
     for tail in TAILS {
@@ -28,8 +28,8 @@ pub fn shorten_printed(outputs: &mut [&mut Json], bytes_max: usize) {
     }
 }
 
-/// Reduces the total size of the outputs to `bytes_max`. Shortens printed text first, then replaces the
-/// largest outputs with a placeholder.
+/// Reduces the total size of the outputs to `bytes_max`. Shortens the `stdout` and `stderr` fields first,
+/// then replaces the largest outputs with a placeholder.
 pub(crate) fn fit_all(outputs: &mut [Json], bytes_max: usize) {
     shorten_printed(&mut outputs.iter_mut().collect::<Vec<_>>(), bytes_max);
     let mut bytes: usize = outputs.iter().map(|output| output.as_str().len()).sum();
@@ -52,7 +52,7 @@ struct Container {
     has_marker: bool,
 }
 
-/// Copies JSON text and shortens printed text.
+/// Copies JSON text while shortening its `stdout` and `stderr` fields.
 struct PrintedTextShortener<'t> {
     text: &'t str,
     /// The offset up to which `text` has been copied.

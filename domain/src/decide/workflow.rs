@@ -90,8 +90,8 @@ fn schedules_of_file(state: &State, apply: &ApplyWorkflow) -> Decided {
     Ok(events)
 }
 
-/// Updates the schedules that were created outside the workflow file. They keep their explicit inputs and get
-/// the new defaults.
+/// Updates the schedules that were created outside the workflow file. Each schedule keeps its explicit inputs
+/// and gets the input defaults of the new workflow version.
 fn others<'a>(
     state: &'a State,
     others: &'a [(ScheduleId, Json, Option<Group>)],

@@ -14,9 +14,9 @@ use crate::{
     state::State,
 };
 
-/// Suspends an idle run and stops the clock for its default time limit. The clock keeps running if a child is
-/// queued in a full concurrency group. That group may be waiting for this run, and only a timeout could break
-/// the deadlock.
+/// Suspends an idle run. If the run uses the default time limit, its timeout clock stops, unless one of its
+/// children is queued in a full concurrency group. The runs in that group may be waiting for the suspended
+/// run, and only a timeout could break such a deadlock.
 pub(super) fn waits(state: &mut State, id: RunId) {
     let now = state.meta.now;
     let stops = has_default_timeout(state, id) && !has_queued_child(state, id);
@@ -48,8 +48,8 @@ pub(super) fn paused(state: &mut State, id: RunId) {
     hold_tasks(state, id, true);
 }
 
-/// Resumes a paused run. The run continues once it gets a run slot. If its time limit is explicit, the
-/// timeout clock restarts immediately.
+/// Resumes a paused run. The run continues once it gets a run slot. If the workflow sets its own time limit,
+/// the timeout clock restarts immediately.
 pub(super) fn resumed(state: &mut State, id: RunId) {
     let now = state.meta.now;
     let stands = has_default_timeout(state, id);
@@ -71,7 +71,8 @@ pub(super) fn begin(state: &mut State) {
     }
 }
 
-/// Wakes all waiting runs, because steps that were blocked may start now.
+/// Wakes all suspended runs after parallel execution has been enabled, because more of their steps may now be
+/// able to start.
 pub(super) fn wake_all(state: &mut State) {
     let waits = |(id, run): (&RunId, &Run)| (run.status == RunStatus::Waiting).then_some(*id);
     let waiting: Vec<RunId> = state.runs.iter().filter_map(waits).collect();

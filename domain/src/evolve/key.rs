@@ -11,12 +11,13 @@ use crate::{
     state::State,
 };
 
-/// How many deleted keys each write may evict. A write deletes at most one key, so any excess shrinks over
-/// time.
+/// How many records of deleted keys each write may evict. A write adds at most one such record, so a list
+/// that is over its limit shrinks over time.
 const KEYS_EVICTED_PER_WRITE: usize = 2;
 
 pub(super) fn changed(state: &mut State, change: &KeyChange) {
-    // The event carries the old value only for subscribers. The stored row is the source of truth.
+    // Ignore the old value in the event, which is only meant for subscribers. The stored row is the source of
+    // truth.
     let KeyChange { key, old: _, value, version, version_min, expires_at, origin } = change;
     let (rev, at) = (state.meta.rev, state.meta.now);
     let oldest = state.keys.get(key).map_or(*version_min, |record| record.version_min);
@@ -64,7 +65,8 @@ fn put(state: &mut State, record: KeyRecord) {
                 let saved = SavedKey { key: record.key.clone(), record: before.cloned() };
                 state.saved.insert(place, saved);
             }
-            // The key has no value now, and had no value when the snapshot was taken.
+            // The key has no value now and had none in the latest snapshot, so the saved record is no longer
+            // needed.
             Some(saved) if record.value.is_none() && !saved.has_value() => state.saved.remove(&place),
             Some(_) => {}
         }

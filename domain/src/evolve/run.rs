@@ -114,7 +114,7 @@ pub(super) fn evaluation_awaited(state: &mut State, id: RunId, point: EvalPoint)
     });
 }
 
-/// The step will be evaluated again before it begins.
+/// Resets a step to `Pending`, so that it is evaluated again before it begins.
 pub(super) fn step_held(state: &mut State, id: RunId, place: StepIx) {
     state.change_step(id, place, |step| {
         set_step_status(step, StepStatus::Pending);
@@ -151,7 +151,7 @@ pub(super) fn ended(state: &mut State, event: &Event) {
     state.archive_run(*id);
 }
 
-/// The step's work is done. Only its outputs are still to be evaluated.
+/// Stores the raw result of a step whose `outputs` have yet to be evaluated.
 pub(super) fn step_returned(state: &mut State, id: RunId, place: StepIx, output: &Json) {
     let task = TaskId::Step(id, place);
     let (attempts, history) = match state.tasks.get(&task) {

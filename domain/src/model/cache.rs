@@ -33,7 +33,7 @@ impl CachedOutput {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CacheEvent {
-    /// The cache had no output. The step's own output will be stored.
+    /// The cache had no output for this key. The step is executed, and its output will be cached.
     Missed { run: RunId, step: StepIx, key: CacheKey },
     /// The step reuses a cached output.
     Hit {

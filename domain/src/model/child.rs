@@ -33,7 +33,7 @@ pub enum Role {
     Handler(Job),
 }
 
-/// A block that is executed after the last step of a run.
+/// A handler or compensation: a list of steps that is executed after the last step of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Job {
     /// Undoes the given step.
@@ -55,7 +55,7 @@ impl Job {
     }
 }
 
-/// Progress of a run after its last step.
+/// The progress of a run's handlers and compensations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handling {
     /// The conclusion that the run will have if no handler fails.

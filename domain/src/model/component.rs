@@ -32,7 +32,7 @@ pub struct Component {
     pub session: Option<Session>,
     /// The component is removed after it has had no session for this long.
     pub ttl: Option<Duration>,
-    /// The start of the component's current period without a session.
+    /// The time since which the component has had no session.
     pub idle_since: Option<Timestamp>,
     /// How many times durable messages were returned to the component's queue.
     pub rounds: u64,

@@ -21,8 +21,8 @@ pub struct ClusterConfig {
     pub disconnect_grace: Duration,
     /// How long a cancelled attempt may take to finish.
     pub cancel_grace: Duration,
-    /// The head start per priority level. For each level, a task or run is queued as if it had already waited
-    /// this long.
+    /// The advantage that a higher priority gives in a queue. For each priority level, a task or run is
+    /// queued as if it had already waited this long.
     pub head_start: Duration,
     /// How many versions of each state key are retained (`state.maxVersions`).
     pub versions_max: u32,

@@ -59,8 +59,8 @@ impl Definition {
     }
 
     /// Encodes the time limit for a workflow that does not set one. A default limit, unlike an explicit
-    /// limit, excludes the time that a run is suspended. A default limit is marked by one extra nanosecond,
-    /// since explicit limits are whole milliseconds (see [`Definition::given_timeout`]).
+    /// limit, excludes the time that a run is suspended. To tell the two apart, this function adds one
+    /// nanosecond, whereas explicit limits are always whole milliseconds (see [`Definition::given_timeout`]).
     pub fn default_timeout(configured: Duration) -> Duration {
         Definition::given_timeout(configured) + DEFAULT_MARK
     }
@@ -316,8 +316,8 @@ pub enum StepKind {
     Event {
         /// Type of the event, or a pattern.
         kind: Text,
-        /// A boolean expression that the event must satisfy. The expression can also read the step's usual
-        /// variables.
+        /// A boolean expression that the event must satisfy. It can also read the same variables as the
+        /// step's other expressions.
         filter: Option<Text>,
     },
 }

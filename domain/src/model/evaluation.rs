@@ -44,8 +44,8 @@ pub enum Evaluation {
         /// The evaluated config, or `None` if the config contains no expressions.
         config: Option<Json>,
     },
-    /// A result that was computed from state keys, for a step that also writes state. The result is valid
-    /// only while the keys that were read are unchanged.
+    /// The result for a step that writes state keys and whose expressions also read state keys. The result is
+    /// valid only while the keys that were read are unchanged.
     OfState {
         found: Box<Evaluation>,
         /// Versions of the keys that were read, or 0 for a key that was never written.
@@ -53,8 +53,8 @@ pub enum Evaluation {
     },
     /// The step belongs to a handler, and one of the steps in its `needs` has failed.
     NeedFailed,
-    /// The child run to start for a `workflow` step during a retry. The new child continues where the
-    /// previous child failed. Requires [`Rules::V2`](crate::Rules::V2) or later.
+    /// The child run to start for a `workflow` step when the parent run is retried. The new child continues
+    /// where the previous child failed. Requires [`Rules::V2`](crate::Rules::V2) or later.
     ContinuedChild(Box<ContinuedChild>),
 }
 

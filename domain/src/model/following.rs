@@ -24,7 +24,8 @@ pub struct EventCursor {
 pub struct EventWait {
     /// Type of the event, or a pattern.
     pub kind: Text,
-    /// The sequence number of the event that began the wait. Only later events can end the wait.
+    /// The sequence number of the event that recorded the start of the wait. Only later events can end the
+    /// wait.
     pub since: u64,
 }
 
@@ -60,7 +61,7 @@ pub struct SkippedStarts {
 }
 
 impl SkippedStarts {
-    /// Maximum number of reports in one command.
+    /// The maximum number of `SkippedStarts` entries in one command.
     pub const MAX: usize = 100;
 }
 
@@ -76,7 +77,7 @@ pub enum SkippedStartCause {
     FilterFailed,
     /// The chain of runs that triggered one another is too long.
     ChainTooLong,
-    /// A run of the same workflow caused the event.
+    /// The event was caused by a run of the workflow that it would trigger.
     Circle,
     /// The run would be invalid.
     Refused,

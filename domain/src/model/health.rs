@@ -25,10 +25,10 @@ pub enum HealthEvent {
         code: Text,
         message: Text,
         concerned: ErrorContext,
-        /// Number of occurrences since the last report.
+        /// How many times the error has occurred since it was last reported.
         count: u32,
     },
-    /// A later attempt succeeded.
+    /// A task succeeded after one or more failed attempts.
     Recovered {
         task: TaskId,
         /// The last failure before the success.
@@ -36,7 +36,7 @@ pub enum HealthEvent {
         /// Number of attempts, including the successful one.
         attempts: u32,
     },
-    /// The retries also failed.
+    /// A task failed, and so did all of its retries.
     RecoveryFailed {
         task: TaskId,
         /// The earliest failure that the task's history contains.

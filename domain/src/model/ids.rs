@@ -106,7 +106,8 @@ pub struct IdempotencyKey(pub [u8; 16]);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunId(pub Uuid);
 
-/// Gives the same order as comparing the bytes, but is faster. Id lookups dominate the cost of a command.
+/// Orders ids as a bytewise comparison would, but faster. Speed matters because id lookups dominate the cost
+/// of a command.
 impl Ord for RunId {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.as_u128().cmp(&other.0.as_u128())
@@ -120,7 +121,7 @@ impl PartialOrd for RunId {
 }
 
 /// Written as `task_` and 26 characters of base 32. The id of a step's task consists of the run's id and the
-/// step's position: `task_…-3`. Both kinds of ids sort by time.
+/// step's position: `task_…-3`. Task ids sort by time, whether the task is standalone or belongs to a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskId {
     /// A standalone task, which belongs to no run.

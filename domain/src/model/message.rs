@@ -31,7 +31,8 @@ pub struct QueuedMessage {
     pub kind: Text,
     pub payload: Json,
     pub sent_at: Timestamp,
-    /// Deliveries that count towards the limit, including the current one.
+    /// The number of deliveries that count towards `components.maxDeliveries`, including the current
+    /// delivery.
     pub deliveries: u32,
     /// Set while the message is in flight.
     pub delivery: Option<MessageDelivery>,
@@ -47,8 +48,8 @@ pub struct MessageDelivery {
     pub session: SessionId,
     /// Fencing token that an acknowledgement must carry.
     pub token: Token,
-    /// The number of times that messages were returned to this queue before the delivery began. Returning a
-    /// message invalidates the other deliveries of the same round.
+    /// The delivery round, which is the number of times that messages had been returned to the queue when
+    /// this delivery began. Returning a message invalidates the other deliveries of the same round.
     pub round: u64,
     /// The deadline for the acknowledgement. Only the oldest in-flight message of a component has a deadline.
     pub deadline: Option<Timestamp>,
@@ -137,8 +138,8 @@ pub enum MessageEvent {
     Returned {
         place: MessagePlace,
         message: MessageId,
-        /// `None` if the message was returned only because an earlier message failed. In that case, the
-        /// delivery does not count towards the limit.
+        /// Why the delivery failed, or `None` if the message was returned only because an earlier message
+        /// failed. In the latter case, the delivery does not count towards `components.maxDeliveries`.
         failure: Option<Failure>,
         /// The earliest time for the next delivery.
         retry_at: Option<Timestamp>,

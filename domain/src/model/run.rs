@@ -31,7 +31,7 @@ impl Failure {
     /// The maximum length of an error message in the attempt history, in bytes.
     pub(crate) const HISTORY_BYTES_MAX: usize = 1_024;
 
-    /// Adds a later failure to the message.
+    /// Appends a description of a later failure to this failure's message.
     pub(crate) fn then(self, what: &str, later: &Failure) -> Self {
         let message = format!("{}; {what} failed, too: {}", self.message, later.message);
         Failure { message: message.into(), ..self }.cut(Failure::BYTES_MAX)
@@ -70,8 +70,9 @@ pub struct Run {
     /// When the run left the queue.
     pub started_at: Option<Timestamp>,
     pub ended_at: Option<Timestamp>,
-    /// When the run times out. The deadline is set when the run starts. While the clock is stopped, the field
-    /// holds `CLOCK_STOPPED` plus the remaining time.
+    /// When the run times out. The deadline is set when the run starts. Pausing or suspending the run can
+    /// stop its timeout clock. While the clock is stopped, the field holds `CLOCK_STOPPED` plus the remaining
+    /// time.
     pub deadline: Option<Timestamp>,
     /// The steps, in the same order as in the definition.
     pub steps: Vec<Step>,
@@ -83,7 +84,7 @@ pub struct Run {
     pub cancelling: Option<Text>,
     /// The time limit has passed, and the steps are being cancelled.
     pub timing_out: bool,
-    /// A condition was false.
+    /// True if a condition in this run was false.
     pub gated: bool,
     /// True while the run's outputs are being evaluated.
     pub finishing: bool,
@@ -213,20 +214,21 @@ impl Run {
         }
     }
 
-    /// Starts the clock again, if it was stopped.
+    /// Restarts the run's timeout clock if it was stopped.
     pub(crate) fn start_clock(&mut self, now: Timestamp) {
         if let Some(stopped) = self.deadline.filter(|deadline| *deadline >= CLOCK_STOPPED) {
             self.deadline = Some(now + stopped.since(CLOCK_STOPPED));
         }
     }
 
-    /// Returns the run's deadline, unless its clock is stopped.
+    /// Returns the run's deadline, unless its timeout clock is stopped.
     pub fn running_deadline(&self) -> Option<Timestamp> {
         self.deadline.filter(|deadline| *deadline < CLOCK_STOPPED)
     }
 }
 
-/// The offset that marks a stopped clock. It is later than any real deadline.
+/// The offset in a run's `deadline` that marks the timeout clock as stopped. It is later than any real
+/// deadline.
 const CLOCK_STOPPED: Timestamp = Timestamp(1 << 62);
 
 /// The status of a run. It is stored, so add new variants only at the end. Under [`Rules::V0`](crate::Rules),

@@ -35,7 +35,7 @@ pub struct ScheduleSpec {
     pub given: Json,
     /// The user's inputs with the workflow's defaults filled in.
     pub inputs: Json,
-    /// The concurrency group that the workflow defines for these runs.
+    /// The concurrency group that the workflow defines for the schedule's runs.
     pub group: Option<Group>,
 }
 
@@ -175,7 +175,7 @@ pub enum DueReason {
 pub enum SkipCause {
     /// An earlier run of the schedule is live.
     Overlap,
-    /// The occurrence was too late.
+    /// The occurrence was overdue by more than the schedule's `catch_up` period.
     Late,
     WorkflowPaused,
     /// Too many occurrences are already queued.

@@ -14,8 +14,8 @@ use crate::model::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SnapshotId(pub Uuid);
 
-/// The step hash used for snapshots created under `Rules::V0`. The ids of those snapshots do not identify the
-/// step.
+/// A placeholder for the hash that identifies which step created a snapshot. It is used for snapshots created
+/// under `Rules::V0`, whose ids contain no such hash.
 const OLDER_STEPS: u16 = 0;
 
 impl SnapshotId {
@@ -123,7 +123,7 @@ pub struct RestoreSnapshot {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotEvent {
     Created(Snapshot),
-    /// State keys were restored. The following events record each change.
+    /// State keys were restored from a snapshot. A separate event follows for each changed key.
     Restored {
         restore: RestoreSnapshot,
         /// Number of keys that change.

@@ -22,7 +22,7 @@ pub struct Step {
     pub ended_at: Option<Timestamp>,
     /// When the step's delay or time limit expires.
     pub wakes_at: Option<Timestamp>,
-    /// A failed step may have an output, too.
+    /// The step's output. Even a failed step may have one.
     pub output: Option<Json>,
     /// Why the step failed or was skipped.
     pub error: Option<Failure>,
@@ -117,7 +117,7 @@ pub struct Decision {
     pub inputs: Json,
 }
 
-/// While the status is `Running`, users see the status of the step's task instead: `ready`, `running` or
+/// The status of a step. Instead of `Running`, users see the status of the step's task: `ready`, `running` or
 /// `retrying`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum StepStatus {

@@ -83,7 +83,7 @@ pub struct Attempt {
 /// user requeues or drops it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadTask {
-    /// The task itself is in the archive.
+    /// The id of the failed task, which is stored in the archive.
     pub task: TaskId,
     pub action: ActionName,
     pub at: Timestamp,

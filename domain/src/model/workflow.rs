@@ -35,8 +35,8 @@ impl Workflow {
     pub const VERSIONS_MAX: u32 = 1_000;
 }
 
-/// The labels for the runs of a stored workflow. They are part of the state because scheduled runs are
-/// created without the gateway.
+/// The labels for the runs of a stored workflow. The labels are kept in the state because the state machine
+/// creates scheduled runs itself, so the gateway cannot supply them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunLabels(pub Labels);
 

@@ -14,7 +14,7 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Answers {
     by_age: VecDeque<AnswerRecord>,
-    /// Sequence number of each record. The front of `by_age` has the number `first`.
+    /// The sequence number of each key's record. Subtracting `first` gives the record's position in `by_age`.
     by_key: BTreeMap<IdempotencyKey, u64>,
     first: u64,
     bytes: usize,
@@ -90,7 +90,8 @@ mod tests {
 
     #[test]
     fn the_weight_of_an_answer_covers_its_memory() {
-        // The index stores a key and a number per record, in a B-tree whose nodes are two thirds full.
+        // `by_key` stores a key and a sequence number per record. Assume that its B-tree nodes are two thirds
+        // full.
         let shared = (size_of::<IdempotencyKey>() + size_of::<u64>()) * 3 / 2;
         let takes = size_of::<AnswerRecord>() + shared;
         assert!(takes <= weight(&record(1, Answer::Done)), "{takes} bytes");

@@ -10,7 +10,7 @@ use crate::model::{
     task::Task,
 };
 
-/// An attribute other than the status.
+/// An attribute, other than the status, by which runs or tasks can be filtered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Facet {
     /// The registered name of a run's workflow. An inline workflow uses the name in its definition.

@@ -116,8 +116,8 @@ pub struct Meta {
     pub messages_sent: u64,
     /// Number of the last named snapshot.
     pub snapshots_made: u64,
-    /// The highest version of any evicted state key. New keys start above this version, so the versions of a
-    /// key never repeat.
+    /// The highest version of any deleted state key whose record was evicted. New keys start above this
+    /// version, so a recreated key never repeats a version number.
     pub version_forgotten: u64,
 }
 
@@ -139,13 +139,13 @@ pub struct AnswerRecord {
     pub answer: Answer,
 }
 
-/// Maximum number of findings in one report.
+/// The maximum number of stuck runs and tasks in one report.
 const STUCK_MAX: usize = 1_000;
 
 impl State {
-    /// Restores an answer from disk. Answers must be restored in log order. The disk retains answers longer
-    /// than memory does, so this method also replays the evictions that happened before the answer was
-    /// stored.
+    /// Restores an answer from disk. Answers must be restored in log order. The disk may still hold answers
+    /// that had been evicted from memory, so this method first repeats the evictions that were due when
+    /// `record` was stored.
     pub fn restore_answer(&mut self, record: AnswerRecord) {
         self.answers.expire(record.at);
         self.answers.insert(record);

@@ -72,9 +72,9 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         self.rows.get(key).map(|slot| slot.row.clone())
     }
 
-    /// Returns the live row, or its final form if it ended since the last [`Table::drain`]. Nodes call
-    /// `drain` at different times, so never base a decision on the result. Use it only for rows of the entry
-    /// that is being applied.
+    /// Returns the live row, or its final form if it ended since the last [`Table::drain`]. Never base a
+    /// decision on the result: it can differ between nodes, because they call `drain` at different times. Use
+    /// this method only for rows that the current log entry affects.
     pub fn latest(&self, key: &K) -> Option<&V> {
         self.get(key).or_else(|| self.archived.get(key).map(|(row, _)| &**row))
     }
@@ -195,8 +195,8 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
     pub fn drain(&mut self) -> Vec<Change<K, V>> {
         let mut changes = Vec::new();
         for key in core::mem::take(&mut self.touched) {
-            // Removed rows are handled below. If a row was removed and reinserted, its key occurs twice, and
-            // the flag prevents a second write.
+            // Removed rows are handled after this loop. If a row was removed and reinserted, its key is
+            // listed twice, and clearing `slot.touched` prevents a second write.
             if let Some(slot) = self.rows.get_mut(&key).filter(|slot| slot.touched) {
                 (slot.stored, slot.touched) = (true, false);
                 changes.push(Change::Put(key, slot.row.clone()));

@@ -12,7 +12,7 @@ fn cached(age_max: Option<Duration>, outputs: &[(&str, &str)]) -> Arc<Definition
 const KEY: CacheKey = CacheKey([1; 16]);
 
 impl Cluster {
-    /// Creates a run and reports the cache key of its step.
+    /// Creates a run and supplies the evaluated cache key of its first step, which triggers the cache lookup.
     fn look_up(&mut self, id: u128, definition: &Arc<Definition>, key: CacheKey) {
         self.ok(create_run(id, definition));
         self.evaluated(id, 0, Evaluation::Cacheable { key, config: None });

@@ -28,7 +28,7 @@ fn a_lost_connection_gets_its_grace_time() {
 }
 
 impl Command {
-    /// A command that connects the same component with the same session.
+    /// Converts an `EndSession` command into a `ConnectComponent` command for the same component and session.
     fn connect_instead(self) -> Command {
         match self {
             Command::EndSession { component, session, .. } => {

@@ -152,7 +152,7 @@ fn a_full_list_evicts_and_counts_its_oldest_dead_letters() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 9, vec![]);
     cluster.configure(|config| config.tasks_dead_max = 2);
-    // The list is sorted by end time, not by id.
+    // Task 5 fails first and is evicted first, because eviction goes by end time, not by id.
     [5, 1, 3].into_iter().for_each(|id| die(&mut cluster, id));
     assert_eq!(dead(&cluster), [single(1), single(3)]);
     assert_eq!(cluster.state.meta.dead_overflowed, 1);

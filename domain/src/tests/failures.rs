@@ -42,7 +42,7 @@ fn a_cleanup_step_waits_for_earlier_running_steps() {
     }
 }
 
-/// A step, a group of two, and a step that always runs.
+/// Builds a task step, followed by a parallel group of two steps, followed by a step with `if: always()`.
 fn with_group(members: Option<&str>) -> Vec<StepDef> {
     let mut steps = vec![
         step("work", &[], does("a")),

@@ -26,7 +26,7 @@ impl Cluster {
         self.propose(Command::CreateRun(Box::new(create))).result
     }
 
-    /// Returns the started runs and the queued runs of the group.
+    /// Returns the started runs and the queued runs of the concurrency group `g`.
     fn in_group(&self) -> (Vec<RunId>, Vec<RunId>) {
         let workflow = if self.state.rules() == Rules::V0 { "test" } else { "other" };
         self.state.group(&workflow.into(), &"g".into())
@@ -199,7 +199,7 @@ fn stored_run(id: u128, name: &str, group: Option<Group>, dedupe_key: Option<&st
 }
 
 impl Cluster {
-    /// Two stored workflows with the same title.
+    /// Stores two workflows under different names. Both definitions have the same `name` field.
     fn staging_and_production(&mut self) {
         for (number, name) in [(1, "app-staging"), (2, "app-prod")] {
             self.ok(crate::tests::workflows::applied(name, number));
@@ -259,7 +259,7 @@ fn a_stopping_run_does_not_suppress_duplicates() {
     assert_eq!(answers(Rules::V0), [run_id(1), run_id(3)]);
 }
 
-/// Starts a run of a workflow that calls itself. Every one of these runs belongs to the group.
+/// Starts a run of a workflow that calls itself. The caller and the called runs share one concurrency group.
 fn calls_itself(rules: Rules, on_conflict: OnConflict, detach: bool) -> Cluster {
     let mut cluster = Cluster::under(rules);
     cluster.connect(ANN, 10, vec![]);

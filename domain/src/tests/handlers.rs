@@ -2,7 +2,8 @@
 
 use crate::tests::*;
 
-/// Two steps with compensations, followed by `last`. Every handler is a task `b`.
+/// A workflow that has two steps with compensations, followed by `last`. Every handler consists of one task
+/// with the action `b`.
 fn guarded(last: StepKind) -> Arc<Definition> {
     let mut steps = vec![step("one", &[], does("a")), step("two", &[0], does("a")), step("last", &[1], last)];
     (steps[0].compensate, steps[1].compensate) = (Some(1), Some(2));

@@ -107,13 +107,15 @@ impl Replicas {
 
     fn check_effects(&mut self, effects: Vec<Effect>, advances: bool) {
         let pending: BTreeSet<Effect> = outstanding(&self.stable).collect();
-        // When one log entry handles several deadlines, a later deadline may make an earlier effect obsolete.
+        // Skip this check for `AdvanceTime`. That command may handle several deadlines, and a later deadline
+        // may make the effect of an earlier one obsolete.
         for effect in effects.iter().filter(|_| !advances) {
             let lasting = matches!(
                 effect,
                 Effect::DeliverTask { .. } | Effect::Evaluate { .. } | Effect::SendMessage { .. }
             );
-            // A single log entry may both start a run and end it, because a related run can stop it.
+            // An effect is also obsolete if its run has ended. A run can start and end within one log entry
+            // if a related run stops it.
             let over = match effect {
                 Effect::Evaluate { run, .. } | Effect::SendMessage { run, .. } => {
                     !self.stable.runs.contains(run)
@@ -189,7 +191,7 @@ fn check_backlog(state: &State) {
     assert_eq!((queued as usize, running as usize), (counts.tasks_queued, counts.tasks_running));
 }
 
-/// Stops all faults and carries out all effects, so that all work can end.
+/// Stops injecting faults and carries out all outstanding effects, so that every run and task can end.
 fn finish(rng: &mut Rng, replicas: &mut Replicas) {
     for run in replicas.stable.runs.iter().map(|(id, _)| *id).collect::<Vec<_>>() {
         replicas.apply(Command::ResumeRun { run }.into());

@@ -75,8 +75,8 @@ impl Models {
         }
     }
 
-    /// Checks that keys with the prefix have the snapshot's values and that all other keys are unchanged.
-    /// Values that expired before the restore may be missing.
+    /// Checks the state keys after a restore. Keys that match `restore.prefix` must have the snapshot's
+    /// values, and all other keys must be unchanged. Values that expired before the restore may be missing.
     fn check_restored(&self, restore: &RestoreSnapshot, after: &Values, _: Timestamp) {
         let then = &self.snapshots[&restore.snapshot];
         let wanted =
@@ -87,7 +87,7 @@ impl Models {
             let fits = match (wanted(key), was) {
                 (false, _) => now == had,
                 (true, None) => now.is_none() || restore.keep_new && now == had,
-                // An expired value counts as missing.
+                // The key may be absent, because its value in the snapshot may have expired.
                 (true, Some(_)) => now == was || now.is_none() || restore.keep_new && now == had,
             };
             assert!(fits, "{key}: {now:?} after the restore of {was:?} over {had:?}");

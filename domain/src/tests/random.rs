@@ -71,7 +71,8 @@ pub(super) fn random_command(rng: &mut Rng, state: &State, next: u128) -> Comman
             version: "1".into(),
             capabilities: if rng.chance(60) { vec!["a".into(), "b".into()] } else { vec!["a".into()] },
             labels: Labels::new(),
-            // The number of slots never shrinks, because the running attempts could then exceed it.
+            // Never reduce a worker's slots, because the worker could end up with more running attempts than
+            // slots.
             slots: state
                 .components
                 .get(&name.parse().expect("a legal name"))
@@ -105,7 +106,8 @@ pub(super) fn random_command(rng: &mut Rng, state: &State, next: u128) -> Comman
         },
         18..=19 => random_state_write(rng),
         20 if rng.chance(20) => Command::Configure(Box::new(ClusterConfig {
-            // Limits only rise, because a lower limit applies only to work that starts later.
+            // Never lower a limit. Work that is already running could exceed the new limit and fail the
+            // invariant checks.
             runs_active_max: state.config().runs_active_max + rng.below(2) as u32,
             tasks_running_max: state.config().tasks_running_max + rng.below(2) as u32,
             head_start: Duration::from_millis(rng.below(10_000)),
@@ -231,7 +233,8 @@ fn random_schedule(rng: &mut Rng, next: u128) -> Command {
     }
 }
 
-/// Picks an id that an earlier command may have used. Its row may be live, recently ended or deleted.
+/// Picks an id that an earlier command may have used. The run or task with that id may be live, recently
+/// ended or deleted.
 fn used_id(rng: &mut Rng, next: u128) -> u128 {
     let earlier = u64::try_from((next - 1_000) / 10).expect("a short history");
     1_000 + 10 * u128::from(rng.below(earlier + 1))

@@ -1,4 +1,5 @@
-//! Random workflows with steps of every kind, the results of their expressions, and input from outside.
+//! Generates random workflows with steps of every kind. Also generates the results of their expressions, and
+//! external input such as signals and approvals.
 
 use alloc::format;
 
@@ -34,7 +35,7 @@ pub(super) fn random_definition_of(rng: &mut Rng, number: u128, count: StepIx) -
     Arc::new(Definition { steps, blocks, handlers, timeout, outputs, ..(*definition).clone() })
 }
 
-/// Steps that may use blocks 1 to `blocks`.
+/// Generates random steps, which may refer to the blocks numbered 1 to `blocks`.
 fn random_steps(rng: &mut Rng, count: StepIx, blocks: BlockIx) -> Vec<StepDef> {
     let mut steps = Vec::new();
     for place in 0..count {
@@ -171,7 +172,7 @@ pub(super) fn random_evaluation(rng: &mut Rng, state: &State, id: RunId, point: 
     }
 }
 
-/// Generates the child run for a `workflow` step. The child sometimes continues an earlier call.
+/// Generates the child run for a `workflow` step. The child sometimes reuses results, as it would in a retry.
 fn random_call(rng: &mut Rng, state: &State, run: &Run) -> Evaluation {
     let number = u128::from(rng.below(30)) << 64 | u128::from(rng.below(1_000));
     let definition = random_definition_of(rng, number, 2);

@@ -78,7 +78,7 @@ pub(super) fn random_message(rng: &mut Rng, state: &State, next: u128) -> Comman
     })
 }
 
-/// Acknowledges or returns an in-flight message. This mostly happens in order, and sometimes with a stale
+/// Acknowledges or returns an in-flight message. Usually picks the oldest message, and sometimes uses a stale
 /// token.
 pub(super) fn random_answer(rng: &mut Rng, state: &State, component: &ComponentId) -> Command {
     let with: Vec<&QueuedMessage> = state

@@ -1,4 +1,5 @@
-//! Executes runs in rounds, to observe the order of steps and which steps run in parallel.
+//! Executes runs in rounds, where each round ends all tasks that are currently running. The rounds show the
+//! order of the steps and which steps run in parallel.
 
 use alloc::string::String;
 
@@ -26,7 +27,7 @@ pub(super) fn sequence(names: &[&str]) -> Vec<StepDef> {
     names.iter().enumerate().map(|(place, name)| named(name, needs(place).as_slice())).collect()
 }
 
-/// Executes a run of these steps until it ends, and returns the rounds.
+/// Executes a run of these steps until it ends. Returns the cluster and the names of the tasks in each round.
 pub(super) fn rounds(rules: Rules, steps: Vec<StepDef>, bad: &[&str]) -> (Cluster, Vec<String>) {
     let mut cluster = Cluster::under(rules);
     cluster.connect(ANN, 20, vec![]);

@@ -41,7 +41,7 @@ fn set(spec: ScheduleSpec) -> Command {
     Command::SetSchedule { spec: Box::new(spec), expect: Expect::Any }
 }
 
-/// The plan that a leader proposes for a schedule with one occurrence every minute.
+/// Builds the `PlanSchedule` command that a leader would propose for a schedule that is due every minute.
 fn plan_of(schedule: &Schedule, now: Timestamp) -> Command {
     let mut instant = Timestamp((schedule.after.0 / MINUTE + 1) * MINUTE);
     let mut missed: Option<Missed> = None;
@@ -58,7 +58,7 @@ impl Cluster {
         self.state.schedules.get(&id(name)).expect("the schedule exists")
     }
 
-    /// Carries out the outstanding plans.
+    /// Computes and records the next occurrence of every schedule that needs one, as the leader would.
     fn plan(&mut self) {
         let owed: Vec<Effect> = outstanding(&self.state).collect();
         for effect in owed {
@@ -394,8 +394,8 @@ fn runs_of_a_schedule_have_the_labels_of_their_workflow() {
     assert!(cluster.state.run_labels.is_empty());
 }
 
-/// Simulates leader changes. Each leader has an outdated copy of the schedule, and proposes its plans late,
-/// twice or not at all.
+/// Simulates leader changes. Each leader has an outdated copy of the schedule, and proposes the next
+/// occurrence late, twice or not at all.
 fn turns(seed: u64) -> (usize, usize) {
     let mut rng = Rng(seed);
     let (mut cluster, mut disk) = (Cluster::new(), Store::default());

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 
 use crate::tests::*;
 
-/// The rows that the tables have handed over.
+/// The rows that have been written to the simulated disk.
 #[derive(Default)]
 pub(super) struct Store {
     runs: BTreeMap<RunId, Arc<Run>>,

@@ -67,9 +67,9 @@ impl Candidate {
 struct Group {
     /// The runs that have started, including suspended runs.
     active: BTreeSet<RunId>,
-    /// The queued runs with their group limits: top-level runs at index 0, child runs at index 1. A single
-    /// queue could deadlock. A top-level run at the front could be waiting for a parent's run slot, while
-    /// that parent waits for a child further back.
+    /// The queued runs, each with its concurrency limit. Top-level runs are at index 0, and child runs at
+    /// index 1. A shared queue could deadlock: the first run could be waiting for a run slot, while the run
+    /// that holds the slot waits for a child further back in the queue.
     waiting: [BTreeMap<(Place, RunId), u32>; 2],
 }
 

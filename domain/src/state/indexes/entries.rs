@@ -37,14 +37,15 @@ pub(crate) struct RunEntries {
     pub approvals: Vec<(RunId, StepIx)>,
     pub event_waits: Vec<(RunId, StepIx)>,
     pub idle: IdleEntry,
-    /// The workflow name and `dedupe` key. Set only while this run suppresses duplicates.
+    /// The workflow name and `dedupe` key. Set only while this run prevents new runs with the same key from
+    /// starting.
     pub dedupe: Option<(Text, Text)>,
 }
 
 impl RunEntries {
     pub(crate) fn of(run: &Run, settings: IndexSettings) -> RunEntries {
         let IndexSettings { head_start, rules } = settings;
-        // A run that is being cancelled or is cleaning up no longer suppresses duplicates.
+        // Once a run is being cancelled or is cleaning up, a new run with the same `dedupe` key may start.
         let value = run.dedupe.as_ref().filter(|_| rules == Rules::V0 || run.is_replaceable());
         RunEntries {
             candidate: Candidate::of(run, place(run.created_at, run.priority, head_start), rules),

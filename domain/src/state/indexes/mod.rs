@@ -117,7 +117,8 @@ pub struct Counts {
 
 fn place(ready_at: Timestamp, priority: Priority, head_start: Duration) -> Place {
     let start = u64::try_from(head_start.as_millis()).unwrap_or(u64::MAX);
-    // Move lower priorities back, because moving higher priorities forward could make a position negative.
+    // Implement the head start by moving lower priorities back in the queue. Moving higher priorities forward
+    // could make a position negative.
     ready_at.0.saturating_add(start.saturating_mul(u64::from(5 - priority.level())))
 }
 

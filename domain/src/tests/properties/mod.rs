@@ -48,7 +48,7 @@ pub(super) trait Property: Default {
     }
 }
 
-/// The events that a broken rule would record in this state.
+/// An injected bug: a function that returns the events that a broken rule would record in the given state.
 pub(super) type Plant = fn(&State, &mut Rng) -> Vec<Event>;
 
 struct History<P> {
@@ -119,7 +119,7 @@ impl<P: Property> History<P> {
         self.property.end(&self.state)
     }
 
-    /// Stops all faults and carries out all effects, so that all work can end.
+    /// Stops injecting faults and carries out all outstanding effects, so that every run and task can end.
     fn finish(&mut self) -> Result<(), String> {
         for command in finishing(&self.state) {
             self.apply(command)?;

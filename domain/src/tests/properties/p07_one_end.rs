@@ -15,13 +15,14 @@ impl Property for OneEnd {
         for recorded in happened.events {
             let Some(run) = recorded.event.run() else { continue };
             match &recorded.event {
-                // The state machine cannot detect the reuse of an archived id. In production, the gateway
-                // never generates an id twice.
+                // Treat a reused id as a new run, because the state machine cannot detect that an archived
+                // run had the same id. In production, the gateway never generates an id twice.
                 Event::RunCreated(_) => {
                     self.ended.remove(&run);
                     self.open.insert(run);
                 }
-                // This event reports the end and changes nothing.
+                // A health event may follow the end of a run, because it only reports the outcome and changes
+                // nothing.
                 Event::Health(_) => {}
                 _ if self.ended.contains(&run) => {
                     return Err(format!("after the end of {run}: {:?}", recorded.event));

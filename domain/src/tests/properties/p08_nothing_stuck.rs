@@ -32,7 +32,7 @@ fn all_work_progresses_and_ends() {
 
 #[test]
 fn queueing_a_running_task_is_detected() {
-    // A broken rule that queues a task while its attempt is running.
+    // Simulates a bug that queues a task while its attempt is running.
     let broken = breaks::<NothingStuck>(|state, _| {
         let running = state.tasks.iter().find(|(_, task)| task.status == TaskStatus::Running);
         running.map(|(task, _)| Event::TaskRequeued { task: *task }).into_iter().collect()

@@ -62,7 +62,8 @@ impl NeedsFirst {
         None
     }
 
-    /// A `goto` to a group leads to all of its members.
+    /// Marks a step as the target of a `goto`. Since `Rules::V1`, targeting a group also targets all of its
+    /// members.
     fn goto_target(&mut self, run: RunId, target: StepIx, steps: &[StepDef]) {
         if !self.gone_to.insert((run, target)) || self.rules == Some(Rules::V0) {
             return;

@@ -1,8 +1,8 @@
 //! P10: all concurrency limits hold after every event. This covers executing runs, running attempts, worker
 //! slots, concurrency groups and `foreach` items.
 //!
-//! Since `Rules::V1`, suspended and paused runs hold no run slot. If such a run is stopped, its cleanup may
-//! exceed the limit, but no other run starts while the limit is exceeded.
+//! Since `Rules::V1`, suspended and paused runs hold no run slot. If such a run is stopped, it executes its
+//! cleanup even if all slots are taken. No other run starts while `maxConcurrentWorkflows` is exceeded.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -76,7 +76,7 @@ impl LimitsHold {
             }
             Some((_, Role::Step(_) | Role::Handler(_))) => {}
         }
-        // An id may occur again after its run was deleted.
+        // A history may reuse the id of a deleted run, so forget the concurrency group of that earlier run.
         self.groups.remove(&create.id);
         if let Some(group) = &create.group {
             let kept = create.origin.workflow.as_ref().filter(|_| state.rules() >= Rules::V1);

@@ -55,7 +55,8 @@ impl NeverEarly {
                 }
             }
             Event::TaskRequeued { task } => not_before("a pause was over", self.pauses.remove(task), at)?,
-            // The timeout clock stops while the run is suspended or paused.
+            // Read the deadline again whenever the run continues, because a suspension or pause can postpone
+            // it.
             Event::RunStarted { run } | Event::RunResumed { run } | Event::RunContinued { run } => {
                 if let Some(deadline) = state.runs.latest(run).and_then(Run::running_deadline) {
                     self.deadlines.insert(*run, deadline);

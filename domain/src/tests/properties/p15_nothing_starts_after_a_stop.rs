@@ -1,5 +1,5 @@
 //! P15: once a run is paused, cancelled or timed out, neither the run nor its children start an attempt.
-//! Handlers are exempt. Running attempts are notified.
+//! Handlers are exempt. Attempts that are running when the run is cancelled are asked to stop.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -27,8 +27,8 @@ impl NothingStarts {
             }
             match self.parents.get(&at) {
                 Some((parent, handler)) => {
-                    // A handler runs because its parent was stopped, so the handler is blocked only if the
-                    // parent is paused.
+                    // A handler must run even though its parent was cancelled or timed out. Only a paused
+                    // parent blocks the handler.
                     if *handler {
                         return self.paused.contains(parent).then(|| format!("{parent} is paused"));
                     }
@@ -42,7 +42,8 @@ impl NothingStarts {
 
 impl Property for NothingStarts {
     fn watch(&mut self, happened: &AppliedCommand<'_>) -> Result<(), String> {
-        // Events of one log entry take effect together, so only attempts in later entries count.
+        // The events of one log entry take effect together, so an assignment is a violation only if an
+        // earlier entry paused or stopped the run.
         for recorded in happened.events {
             let Event::TaskAssigned { task, .. } = &recorded.event else { continue };
             let Some((run, _)) = task.step() else { continue };

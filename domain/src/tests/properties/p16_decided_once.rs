@@ -7,8 +7,8 @@ use crate::tests::properties::*;
 #[derive(Default)]
 struct DecidedOnce {
     decided: BTreeMap<(RunId, StepIx), bool>,
-    /// The steps that call workflows. Their decision comes from the called run and is independent of their
-    /// output.
+    /// The steps that call workflows. Such a step takes its condition result from the called run, regardless
+    /// of the step's own output.
     calls: BTreeSet<(RunId, StepIx)>,
 }
 
