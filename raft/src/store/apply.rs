@@ -54,7 +54,7 @@ pub enum Job {
     Apply(Vec<Record>, oneshot::Sender<Vec<BatchOutcome>>),
     Inspect(Inspection),
     ReportPosition(oneshot::Sender<AppliedPosition>),
-    /// Return the changes made since the previous request of this kind.
+    /// Return the changes made since they were last taken.
     TakeChanges(oneshot::Sender<Changes>),
     /// Switch to the state of an installed snapshot.
     Replace(Box<Replacement>, oneshot::Sender<()>),
