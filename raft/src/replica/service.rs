@@ -155,7 +155,7 @@ impl NodeService {
             }
             Err(error) => Err(error),
         };
-        // Installing a snapshot moves its folder. If the folder is still here, the snapshot was rejected or
+        // Installing a snapshot deletes this folder. If it is still here, the snapshot was rejected or
         // not needed.
         let leftover = folder.clone();
         if let Ok(Ok(())) = orc_runtime::blocking(move || std::fs::remove_dir_all(leftover)).await {
