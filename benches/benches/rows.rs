@@ -99,7 +99,7 @@ fn drain(criterion: &mut Criterion, node: &mut Node) {
                 node.apply(&resume);
                 took + node.drain()
             };
-            // Each round writes the rows to disk twice.
+            // Each round flushes the rows twice, so halve the total to get the time per flush.
             (0..count).map(one).sum::<Duration>() / 2
         });
     });

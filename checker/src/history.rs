@@ -46,8 +46,8 @@ pub enum Call {
         task: String,
         /// The token sent with the call. A test may deliberately send a wrong token.
         token: u64,
-        /// The output or the error message. It also serves as the idempotency key, so repeated calls take
-        /// effect only once.
+        /// The output or the error message. This text also serves as the idempotency key, so repeated calls
+        /// take effect only once.
         mark: String,
     },
     /// Sends a durable message.
@@ -196,8 +196,8 @@ struct Line {
     outcome: Option<Outcome>,
 }
 
-/// Writes a history. Each line is written in a single call, so killing the recorder can damage only the last
-/// line.
+/// Writes a history. Each line takes a single write call, so killing the recording process can damage only
+/// the last line.
 pub struct Recorder<W> {
     sink: Mutex<W>,
 }

@@ -15,7 +15,7 @@ use crate::{
 
 /// Every change must create exactly one version.
 pub const VERSION_SKIPPED: Rule = Rule::new(6, "versions do not count up");
-/// The old value in an event must be the value of the previous change.
+/// The old value in an event must equal the value that the key's previous change stored.
 pub const OLD_VALUE_WRONG: Rule = Rule::new(6, "wrong previous value");
 pub const EXPIRED_EARLY: Rule = Rule::new(14, "a key expired early");
 

@@ -128,7 +128,7 @@ fn action(op: &Op, ended: bool, names: &mut ValueIds) -> Option<Action> {
     }
 }
 
-/// Maps values to numbers.
+/// Assigns a numeric id to each distinct value.
 #[derive(Default)]
 struct ValueIds(HashMap<String, u32>);
 

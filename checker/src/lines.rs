@@ -32,7 +32,7 @@ impl fmt::Display for Place {
 /// How to handle an incomplete last line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TornLine {
-    /// Ignore the line, because the recorder may have been killed.
+    /// Ignore the incomplete line, because the recording process may have been killed while writing it.
     Skipped,
     /// Report an error: the file is incomplete.
     Refused,

@@ -95,7 +95,7 @@ pub struct Log {
     pub events: Vec<Event>,
     /// The file and line of each event.
     files: Vec<Place>,
-    /// The last event number of each node.
+    /// The sequence number of the last event that each node exported.
     pub ends: BTreeMap<String, u64>,
 }
 
@@ -149,7 +149,8 @@ impl Log {
             return false;
         }
         let Some(index) = self.find(event.seq) else { return false };
-        // A repeated number in one file is reported as a gap, not as a difference.
+        // A sequence number that occurs twice in one file is reported as a gap, not as a difference between
+        // nodes.
         let differs = self.files[index].file != place.file && !self.events[index].is_equivalent(event);
         if differs {
             let what =
@@ -159,12 +160,12 @@ impl Log {
         differs
     }
 
-    /// The index of the event with this number.
+    /// The index of the event with sequence number `seq`.
     pub fn find(&self, seq: u64) -> Option<usize> {
         self.events.binary_search_by_key(&seq, |event| event.seq).ok()
     }
 
-    /// The number of events up to and including this number.
+    /// The number of events whose sequence number is at most `seq`.
     pub fn count_up_to(&self, seq: u64) -> usize {
         self.events.partition_point(|event| event.seq <= seq)
     }

@@ -236,7 +236,8 @@ impl Checker<'_> {
         self.log.events[index].rev
     }
 
-    /// The result of an attempt that is being cancelled is acknowledged, but has no effect.
+    /// Whether the task was being cancelled at `rev`. In that case, the cluster acknowledges a result but
+    /// ignores it.
     fn cancelled(&self, task: &str, rev: u64) -> bool {
         let from = self.log.events.partition_point(|event| event.rev < rev);
         let then = self.log.events[from..].iter().take_while(|event| event.rev == rev);

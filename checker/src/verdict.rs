@@ -86,7 +86,7 @@ pub struct Counts {
     pub stale: u64,
     /// Acknowledged results of attempts.
     pub results: u64,
-    /// Results that were reported for an attempt that already had a reported result.
+    /// Additional results for attempts whose result had already been reported.
     pub repeated: u64,
     /// Results reported for attempts that had certainly ended or never existed.
     pub stale_offered: u64,
@@ -128,7 +128,7 @@ pub struct Findings {
     pub counts: Counts,
     /// Reasons why the recording proves nothing.
     pub void: Vec<String>,
-    /// Checks that reached their limit.
+    /// Checks that gave up at their time or memory limit.
     pub undecided: Vec<String>,
     /// Further information for the reader.
     pub notes: Vec<String>,
@@ -189,9 +189,9 @@ pub enum Verdict {
     Valid,
     /// At least one promise was broken.
     Violated,
-    /// The recording proves nothing, because too little happened.
+    /// The recording proves nothing, for example because too few operations succeeded.
     Void,
-    /// A check reached its limit.
+    /// A check gave up at its time or memory limit.
     Undecided,
 }
 
@@ -216,7 +216,7 @@ pub struct Report {
     pub violations: Vec<Violation>,
     /// Reasons why the recording proves nothing.
     pub void: Vec<String>,
-    /// Checks that reached their limit.
+    /// Checks that gave up at their time or memory limit.
     pub undecided: Vec<String>,
     /// Further information for the reader.
     pub notes: Vec<String>,

@@ -27,7 +27,7 @@ pub const NOT_IN_THE_LOG: Rule = Rule::new(17, "delivered but not in the log");
 /// A delivered event differs from its copy in the log.
 pub const DIFFERS_FROM_LOG: Rule = Rule::new(17, "delivered with other content than in the log");
 pub const NOT_ASKED_FOR: Rule = Rule::new(17, "delivered but not asked for");
-/// The stream was followed to the end, but events are missing.
+/// The client read the stream to the end of the log, but did not receive the last events.
 pub const STOPPED_SHORT: Rule = Rule::new(17, "stream without the last events").harms(Harm::Lost);
 /// A bookmark separates events of the same rev.
 pub const REV_SPLIT: Rule = Rule::new(17, "rev split by a bookmark");
@@ -37,10 +37,10 @@ pub const REV_SPLIT: Rule = Rule::new(17, "rev split by a bookmark");
 pub enum Line {
     Open(Open),
     Event(Box<Event>),
-    /// All requested events up to this number were delivered. The server sends the number as the id of a
-    /// heartbeat.
+    /// All requested events up to this sequence number were delivered. The server sends the number as the id
+    /// of a heartbeat.
     Bookmark(u64),
-    /// Events before this number are no longer available.
+    /// Events before this sequence number are no longer available.
     Reset(u64),
 }
 
@@ -198,7 +198,8 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Moves the stream to event `seq`, and checks that no requested event before `end` was skipped.
+    /// Advances the stream's position to `seq`. Reports any requested event between the previous position and
+    /// sequence number `end` as missing.
     fn reach(&mut self, seq: u64, end: u64, quoted: Quote, findings: &mut Findings) {
         if let Some(after) = self.after {
             let (first, last) = (self.log.count_up_to(after), self.log.count_up_to(end - 1));

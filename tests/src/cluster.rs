@@ -15,8 +15,8 @@ use crate::{
 pub struct Options {
     /// Additional arguments to pass to every `orc server` process.
     pub arguments: Vec<String>,
-    /// If set, each node gets a simulated machine. The value holds two alternating file systems and the disk
-    /// size in MiB. If unset, all nodes use the loopback interface.
+    /// If set, each node gets a simulated machine. The value holds the two file systems that the disks
+    /// alternate between, and the disk size in MiB. If unset, all nodes use the loopback interface.
     pub machines: Option<([FileSystem; 2], u64)>,
     /// The clocks that tests can set, separately for each node.
     pub clocks: clock::Clocks,
@@ -246,7 +246,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The command that removes a node. It is sent to the other nodes.
+    /// Builds the CLI command that removes node `id`. The command contacts only the other nodes.
     pub fn removal(&self, id: u64) -> Result<tokio::process::Command> {
         let others: Vec<String> =
             self.ids().into_iter().filter(|other| *other != id).map(|other| self.url(other)).collect();

@@ -18,7 +18,8 @@ pub fn example(name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Builds the whole workspace, because a separate build would compile shared dependencies again.
+/// Builds the examples as part of the whole workspace, because building their package alone would recompile
+/// shared dependencies.
 fn build(release: bool) -> Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);

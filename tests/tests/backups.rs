@@ -126,8 +126,8 @@ async fn a_backup_of_a_follower_under_load_restores_to_a_working_cluster() -> Re
     new.start_worker("new", 32)?;
     every_run_completed(&client, &runs, Duration::from_secs(60)).await?;
     counted_once(&client, &runs, 3).await.context("results from before and after the backup count once")?;
-    // The worker that holds the attempt is not connected to the new cluster. The attempt is lost after the
-    // grace period, and the task is retried.
+    // The worker that was executing the slow run is not connected to the restored cluster. Its attempt counts
+    // as lost after the grace period, and the task is retried.
     let result = client.runs().handle(nap.id().to_owned()).wait().timeout(Duration::from_secs(60)).await?;
     ensure!(result.steps()[0].attempts == 2, "{:?}", result.steps());
 

@@ -75,7 +75,8 @@ async fn each_event_starts_one_run_across_leader_changes() -> Result<()> {
     let listener = json!({"name": "listener", "triggers": {"event": {"type": "load.*"}},
                           "steps": [{"name": "it", "delay": "1ms"}]});
     client.workflows().apply(&listener, None).await?;
-    // The burst emits all events at once, so that the leader dies while the triggered runs are in progress.
+    // The `burst` workflow emits all its events in parallel, so that the runs they trigger are still in
+    // progress when the leader is killed.
     let emits: Vec<_> =
         (0..200).map(|at| json!({"id": format!("t{at}"), "emit": {"type": "load.told"}})).collect();
     let burst = json!({"name": "burst", "steps": [{"name": "all", "parallel": emits}]});
@@ -312,7 +313,8 @@ async fn task_logs_are_readable_on_any_node() -> Result<()> {
         let page = page?;
         ensure!(page.missing.is_empty(), "all nodes answer: {page:?}");
         lines.extend(page.items.into_iter().map(|line| (line.node, line.stream.to_string(), line.text)));
-        // The first line arrived while the run was in progress. Let the run end now.
+        // Create the file that the task is waiting for. The run cannot end earlier, which proves that the
+        // first log line arrived while the run was in progress.
         std::fs::write(&gate, "")?;
     }
     let line = |stream: &str, text: &str| ("node-1".to_owned(), stream.to_owned(), text.to_owned());
@@ -346,7 +348,8 @@ async fn task_logs_are_readable_on_any_node() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_waits_for_one_run_need_few_threads() -> Result<()> {
     const WAITS: usize = 4_000;
-    // The runtime, read and evaluation thread pools all grow with the number of cores.
+    // The limit depends on the number of cores, as do a node's thread pools for async tasks, reads and
+    // evaluation.
     let threads_max = 24 + 4 * std::thread::available_parallelism()?.get();
     let mut cluster = Cluster::start("waits", 3, Options::default()).await?;
     let leader = cluster.leader().await?;

@@ -1,5 +1,6 @@
 //! Tests that data written by released versions (`tests/stored`) can still be opened. Reads must return the
-//! originally recorded answers under both the old and the new rules, and unfinished work must complete.
+//! originally recorded answers, both before and after the rules version is raised. Unfinished work must
+//! complete.
 
 use std::{
     collections::BTreeMap,

@@ -1,6 +1,6 @@
-//! A state with a clock and a log. Applies commands as log entries and measures how long each entry takes.
-//! The other work of the apply thread (publishing rows and handing over changes) happens outside of the
-//! measured time.
+//! A state with a clock and a log. Applies commands as log entries and measures how long each entry takes. A
+//! real node also publishes the changed rows and hands them over for storage. That work happens outside of
+//! the measured time.
 
 use std::{
     collections::VecDeque,
@@ -84,7 +84,7 @@ impl Cluster {
         }
     }
 
-    /// The results of the worker's oldest attempts.
+    /// Returns the commands that complete the worker's `count` oldest attempts.
     pub fn results(&mut self, count: usize) -> Vec<Command> {
         let output = || Json::from(r#"{"text":"hello","length":5}"#);
         let attempts = self.attempts.drain(..count);

@@ -9,7 +9,7 @@ use orc_domain::{
     Task, TaskId, VersionRecord,
 };
 
-/// The number of changed rows that triggers a flush. About 100 ms of load changes this many rows.
+/// A flush is triggered when this many rows have changed, which corresponds to about 100 ms of load.
 const WAITING_MAX: usize = 8_192;
 
 struct Held<K, V>(BTreeMap<K, Arc<V>>);

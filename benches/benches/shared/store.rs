@@ -24,7 +24,7 @@ pub fn open(data: &Path, log_cache_bytes: usize) -> Opened {
     store::open(data, options).expect("the folder is writable")
 }
 
-/// The runtime that awaits the answers of the store's threads.
+/// Creates the async runtime on which a benchmark waits for answers from the store's threads.
 pub fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime of one thread")
 }

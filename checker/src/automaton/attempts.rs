@@ -51,7 +51,8 @@ struct Task {
     started: u64,
     failed: u64,
     lost: u64,
-    /// The work is done, but the outputs of the step may still need to be evaluated.
+    /// Whether the task's work is done. If the task belongs to a step, the step's outputs may still need to
+    /// be evaluated.
     done: bool,
     ended: Option<(usize, Ending)>,
 }
@@ -206,7 +207,8 @@ impl Attempts {
             if !of_step {
                 return cursor.violated(NEVER_CREATED, id, []);
             }
-            // The step has no attempts, but other tasks may depend on it.
+            // This step never had an attempt. Record it as a task anyway, because other tasks may depend on
+            // it.
             let begun = Task { begun: cursor.index, ..Task::default() };
             self.tasks.insert(id.to_owned(), begun);
         }

@@ -74,7 +74,7 @@ impl Runs {
         }
         self.paused_runs_are_exempt |= kind == "cluster.rulesRaised" && fields.rules > Some(0);
         let Some(id) = fields.run_id.as_deref() else { return };
-        // These events refer to a run without changing it.
+        // Schedule and error events refer to a run without changing it.
         if kind.starts_with("schedule.") || kind.starts_with("error") {
             return;
         }
@@ -94,7 +94,7 @@ impl Runs {
             self.active -= u64::from(std::mem::take(&mut run.is_active));
         }
         match kind {
-            // Child runs do not count against the limit.
+            // Child runs do not count against the limit of concurrent runs.
             "workflow.started" | "workflow.continued" if run.parent.is_none() && !run.is_active => {
                 run.is_active = true;
                 self.active += 1;
@@ -134,7 +134,7 @@ impl Runs {
     /// attempts even if an ancestor is paused.
     pub(super) fn blocked_by(&self, id: &str, rev: u64) -> Option<usize> {
         let (mut at, mut ends_with) = (id, true);
-        // The limit prevents an endless loop if a corrupt log makes a run its own ancestor.
+        // Bound the loop, because a corrupt log could make a run its own ancestor.
         for _ in 0..self.runs.len() {
             let run = self.runs.get(at)?;
             if !ends_with && run.stopping.is_some() {
@@ -183,7 +183,8 @@ impl Run {
             let rule = match ending(kind) {
                 Some(Ending::Completed) if how == Ending::Completed => COMPLETED_TWICE,
                 Some(_) => ENDED_TWICE,
-                // This event follows the step's completion within the same log entry.
+                // `step.outputKept` is valid for an ended step: it follows the completion within the same log
+                // entry.
                 None if kind == "step.outputKept" => return,
                 None => AFTER_ITS_END,
             };

@@ -21,7 +21,7 @@ struct Generated {
 #[derive(Clone, Copy, PartialEq)]
 enum Fault {
     Nothing,
-    /// One acknowledged write has no effect.
+    /// The register loses one acknowledged write.
     Forgets,
 }
 
@@ -60,7 +60,7 @@ fn make(rng: &mut SplitMix64, clients: u64, operations: u64, fault: Fault) -> Ge
     Generated { logged: store.logged, ops }
 }
 
-/// The register, which also writes the log.
+/// A simulated register that records its changes in an event log.
 struct Store<'a> {
     rng: &'a mut SplitMix64,
     register: (u64, Option<u64>),
@@ -80,7 +80,7 @@ impl Store<'_> {
                 return;
             }
             Call::CompareAndSet { version, value, .. } => {
-                // Usually expect the current version, so that most writes succeed.
+                // Most compare-and-sets are given the current version, so that they succeed.
                 *version = if self.rng.below(3) > 0 { current } else { self.rng.below(4) };
                 if *version != current {
                     op.outcome = Outcome::Rejected { conflict: true };
@@ -186,7 +186,8 @@ fn the_search_agrees_with_brute_force() {
         let legal = by_brute_force(&sorted(&made.ops), Register::default());
         illegal += u32::from(!legal);
         assert_eq!(by_search(&made.ops), legal, "SEED={seed}");
-        // The witness check does not verify why an operation was rejected.
+        // The witness check does not verify why an operation was rejected. Clear the reasons, so that the
+        // brute-force search ignores them too.
         for op in made.ops.iter_mut().filter(|op| matches!(op.outcome, Outcome::Rejected { .. })) {
             op.outcome = Outcome::Rejected { conflict: false };
         }

@@ -21,9 +21,9 @@ pub struct Interval {
     pub called_at: u64,
     /// The latest time at which the operation can have taken effect, or `None` if its outcome is unknown.
     pub returned_at: Option<u64>,
-    /// Lower ranks are tried first. Operations that change nothing have rank 0, and acknowledged writes have
-    /// rank 1. Writes with an unknown outcome have higher ranks. Among them, the writes that are least likely
-    /// to fit elsewhere come first.
+    /// The search tries operations with lower ranks first. Operations that change nothing have rank 0, and
+    /// acknowledged writes have rank 1. Writes with an unknown outcome have higher ranks. The less likely
+    /// such a write is to fit elsewhere in the order, the earlier it is tried.
     pub rank: u8,
     /// An earlier operation that is interchangeable with this one and must be placed first. Both have an
     /// unknown outcome.
@@ -48,7 +48,7 @@ pub enum Verdict {
     Undecided(&'static str),
 }
 
-/// The point at which the longest partial order got stuck.
+/// The furthest point that the search reached before it had to backtrack.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stuck {
     /// The next operation that had to be placed but did not fit.
@@ -88,7 +88,7 @@ struct Search<'a> {
     /// The operations placed so far, each paired with the preceding register state.
     placed: Vec<(usize, Register)>,
     state: Register,
-    /// The position in the list, and the rank that is being tried.
+    /// The search is currently at entry `at` of `list`, and tries only operations whose rank is `rank`.
     at: usize,
     rank: u8,
     best: Stuck,
@@ -121,8 +121,9 @@ impl<'a> Search<'a> {
                     self.list.lift(op);
                     (self.at, self.rank) = (self.list.first(), 0);
                 }
-                // It is always safe to place an operation that leaves the state unchanged. This placement has
-                // already failed, so the alternatives would fail too.
+                // Placing an operation that leaves the state unchanged never rules out a valid order. The
+                // search has already tried this placement and failed, so any other choice here would fail
+                // too.
                 Some(next) if next == self.state => return self.backtrack(),
                 Some(_) | None => self.at = self.list.next[self.at],
             }

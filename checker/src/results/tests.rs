@@ -37,7 +37,7 @@ fn good() -> Op {
     op("d", (60, 70), report("task_9", 2, "good"), accepted(7))
 }
 
-/// A write that is acknowledged at rev 6. It proves that the first attempt had ended by time 58.
+/// A write that is acknowledged at rev 6. It proves that the first attempt in `GOOD` had ended by time 58.
 fn known() -> Op {
     op("c1", (55, 57), write("k", "a"), done(6, 1))
 }
@@ -107,7 +107,7 @@ fn p11_a_stale_result_is_accepted() {
         vec![known(), op("c", (58, 59), report("task_9", 1, "good"), accepted(5))],
         STALE_ACCEPTED,
     );
-    // A token that was never assigned.
+    // The result carries token 3, which was never assigned.
     let findings = findings_of(GOOD, vec![op("c", (20, 70), report("task_9", 3, "good"), accepted(7))], "");
     assert_eq!(findings.broken(), [(11, STALE_ACCEPTED.name)], "{}", findings.report());
     assert_eq!((findings.counts.stale_offered, findings.counts.stale_accepted), (1, 1));

@@ -33,7 +33,7 @@ pub(super) fn check(history: &History, log: &Log, keys: &Keys, findings: &mut Fi
             of_key.entry(key).or_default().push(op);
         }
     }
-    // A history that uses `a.b` must contain all writes to `a.*`.
+    // A history that uses the key `a.b` must contain all writes to `a.*`, so check those sibling keys too.
     let folders: BTreeSet<&str> = of_key.keys().filter_map(|key| folder(key)).collect();
     for key in keys.names().into_iter().filter(|key| folder(key).is_some_and(|of| folders.contains(of))) {
         of_key.entry(key).or_default();

@@ -12,7 +12,7 @@ use crate::{
     verdict::{Findings, Harm, Rule},
 };
 
-/// A process sees an older state than before.
+/// A client process saw an older state than in one of its earlier operations.
 pub const GOES_BACK: Rule = Rule::new(2, "a session reads an older state than before").harms(Harm::Stale);
 /// An operation has a lower rev than an operation that ended before it was called.
 pub const OUT_OF_ORDER: Rule =
@@ -63,7 +63,7 @@ struct Placed<'a> {
     rev: u64,
 }
 
-/// The newest operations that have ended.
+/// The ended operations with the highest revs: overall, among the writes, and for each client process.
 #[derive(Default)]
 struct Newest<'a> {
     any: Option<Placed<'a>>,
@@ -94,8 +94,8 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
-    /// Returns the position of an operation in the log. The position is the rev in the answer, except that a
-    /// read may be placed earlier.
+    /// Returns the position of an operation in the log. The position is the rev in the answer, but a read may
+    /// have returned the state of an earlier rev.
     fn place(&mut self, placed: &Placed<'_>) -> u64 {
         let Placed { op, rev, .. } = *placed;
         let own = self.newest.of_process.get(op.process.as_str());

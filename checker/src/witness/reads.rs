@@ -1,6 +1,7 @@
 //! Finds the position of a read in the log. The position is the earliest state that matches the answer. That
 //! state must include all operations that ended before the call, and must not be newer than the rev of the
-//! answer. A node determines this rev after the read, so the rev can be newer than the data, but never older.
+//! answer. A node determines the answer's rev after reading the data, so the rev can be newer than the data,
+//! but never older.
 
 use crate::{
     history::{Answer, Op},

@@ -19,9 +19,9 @@ use crate::{
 /// The time between two faults and the duration of a fault, in milliseconds.
 const PAUSE: std::ops::Range<u64> = 200..3000;
 const LASTS: std::ops::Range<u64> = 100..6000;
-/// The duration of a long fault, and the time within which the cluster must recover from it. The fault lasts
-/// twice the recovery time, so a write that succeeds just after the fault begins cannot be mistaken for a
-/// recovery.
+/// `LONG` is the duration of a long fault. The cluster must accept writes again within `RECOVERY_TIMEOUT`,
+/// while the fault is still active. The fault lasts twice that time, so a write that succeeds just after the
+/// fault begins cannot be mistaken for a recovery.
 const LONG: Duration = Duration::from_secs(16);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
 const LATENCY_MAX: Duration = Duration::from_millis(3);
@@ -74,7 +74,7 @@ impl Faults {
         kinds.retain(|kind| *kind != Kind::Bridge || harness.nodes >= 5);
         rng.shuffle(&mut kinds);
         kinds.truncate(rng.usize(1..=5).max(only.len()));
-        // Nodes vote only during elections, so add a fault that forces elections.
+        // `PowerAtVote` strikes only during an election, so add a fault that forces elections.
         if kinds == [Kind::PowerAtVote] {
             kinds.push(Kind::Kill);
         }
@@ -184,7 +184,7 @@ impl Faults {
                 let most = self.rng.u64(5..120);
                 nodes.iter().for_each(|node| self.nodes.slow_disk(*node, most));
             }
-            // The fault strikes at the next vote, so discard earlier votes.
+            // The power must fail at the next vote, so clear the record of earlier votes.
             Kind::PowerAtVote => drop(simulation::votes_given()),
             Kind::Members => {}
         }
@@ -199,7 +199,8 @@ impl Faults {
     fn set_clock(&mut self, node: u64) {
         let off = self.rng.i64(-3_600_000..3_600_000);
         self.nodes.skew(node, off);
-        // If most clocks are wrong, the cluster cannot recognize the jump.
+        // The monotonic clock may jump only while most nodes have a correct wall clock. Otherwise, the
+        // cluster could not detect the jump.
         let leaps = off > 0 && 2 * self.nodes.wrong_clocks() < self.harness.nodes && self.rng.bool();
         if leaps {
             self.nodes.leap(node, Duration::from_millis(off.unsigned_abs()));
@@ -213,7 +214,7 @@ impl Faults {
         tracing::info!(?kind, ?nodes, "a fault ends");
         match kind {
             Kind::Kill | Kind::Power | Kind::PowerAll => {
-                // Do not restart nodes that have since been removed and switched off.
+                // Do not restart nodes that were removed from the cluster and switched off during the fault.
                 let members = self.harness.members();
                 nodes.iter().filter(|node| members.contains(node)).for_each(|node| sim.bounce(host(*node)));
                 if kind == Kind::PowerAll && 2 * self.nodes.wrong_clocks() >= self.harness.nodes {
@@ -242,7 +243,8 @@ impl Faults {
                 "P20: under {kind:?} of node-{} no write was acknowledged for {longest:?}, the last one at {last:?}",
                 nodes[0]
             );
-            // The node cannot receive packets from its peers, but it must notice that it has no quorum.
+            // Under `Unheard`, the old leader receives no packets from its peers. It must notice that it has
+            // no quorum and reject calls.
             let refused = self.harness.refused.borrow().get(&format!("node-{}", nodes[0])).copied();
             ensure!(
                 kind != Kind::Unheard || refused.is_some_and(|last| last > began + RECOVERY_TIMEOUT),
@@ -273,7 +275,8 @@ impl Faults {
         let mut all = self.harness.members();
         all.iter().for_each(|node| self.nodes.skew(*node, 0));
         let minority = (self.harness.nodes - 1) / 2;
-        // A node that is about to be removed may still be needed for the membership change.
+        // Sometimes keep a minority of the nodes down. Never do so during a membership change, which may
+        // still need the node that is about to be removed.
         if self.rng.u32(..3) == 0 && self.change.is_none() {
             self.rng.shuffle(&mut all);
             all.truncate(minority);
@@ -293,7 +296,7 @@ impl Faults {
         Ok(())
     }
 
-    /// Cuts the power of nodes that voted in the last step, before they do anything else.
+    /// Cuts the power of nodes that voted in the last simulation step, before they do anything else.
     fn cut_voters(&mut self, sim: &mut Sim<'_>) -> Result<()> {
         if !self.active.iter().any(|active| active.kind == Kind::PowerAtVote) {
             return Ok(());

@@ -90,7 +90,7 @@ pub struct Harness {
     pub time_lost: Cell<bool>,
     /// Descriptions of violations that were observed.
     pub violations: RefCell<Vec<String>>,
-    /// Nodes that stay down for now.
+    /// The nodes that are kept down while the majority shows that it can work alone.
     pub down: RefCell<Vec<u64>>,
 }
 

@@ -12,7 +12,7 @@ use crate::{
     http::{ApiRequest, Http},
 };
 
-/// Only the most recent runs are interrupted, because older ones have ended.
+/// The number of most recent runs that may be interrupted. Older runs have already ended.
 const LATEST: usize = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 

@@ -54,8 +54,8 @@ pub fn outcome(
     }
 }
 
-/// Reads, writes, compares and deletes a few keys until the faults are over. If `home` is `None`, the client
-/// uses all nodes.
+/// Sends reads, writes, compare-and-sets and deletions for a few keys until the faults are over. `home` is
+/// the node that the client uses, or `None` for all nodes.
 pub async fn keys(harness: Rc<Harness>, name: String, home: Option<u64>, mut rng: Rng) -> Result<()> {
     let (mut http, mut op) = (Http::default(), 0);
     while harness.phase() <= Phase::Recovery {

@@ -43,8 +43,8 @@ pub struct Args {
     /// The first seed
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// The number of concurrent simulations. Use two per core to keep all cores busy, because results are
-    /// awaited in order
+    /// The number of concurrent simulations. Use two per core: results are collected in seed order, so a slow
+    /// seed would otherwise leave cores idle
     #[arg(long, default_value_t = 4)]
     jobs: usize,
     /// The duration of the faults, in simulated seconds

@@ -30,12 +30,13 @@ pub struct Nodes {
     skews: RefCell<BTreeMap<u64, i64>>,
     /// The maximum write latency of each disk, in milliseconds.
     delays: RefCell<BTreeMap<u64, u64>>,
-    /// Chooses the version that each node runs, if the cluster begins with an old version.
+    /// Chooses the program version that each node runs. It is set only if the cluster starts on an old
+    /// version.
     programs: RefCell<Option<Programs>>,
 }
 
-/// Each node starts with an old version. After a restart, the node usually runs the new version, but
-/// sometimes the old one.
+/// Simulates upgrades and downgrades. Each node starts on an old version of the program. After a restart, the
+/// node usually runs the new version, but sometimes the old one.
 struct Programs {
     rng: Rng,
     started: BTreeSet<u64>,
@@ -113,7 +114,8 @@ pub fn add(sim: &mut Sim<'_>, nodes: &Rc<Nodes>, node: u64, joins: &[u64]) {
             nodes.booted(node);
             let config = config(node, &joins, nodes.rules(node))?;
             let ended = server::run(config, Secrets::default(), std::future::pending()).await;
-            // The simulation prints only the outermost cause of an error.
+            // Put the whole chain of causes into one message, because the simulator prints only the outermost
+            // error.
             Ok(ended.map_err(|error| anyhow!("node-{node}: {:#}", anyhow!(error)))?)
         }
     });

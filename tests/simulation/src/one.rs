@@ -71,8 +71,8 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
         crate::mutants::plant(name)?;
     }
     let (place, lasts, only) = (folder.clone(), Duration::from_secs(args.lasts), args.faults.clone());
-    // The simulation needs a fresh thread, because the standard library has already drawn random numbers for
-    // the main thread.
+    // The simulation needs a fresh thread. On the main thread, the standard library has already drawn random
+    // numbers that do not come from the seed.
     let (done, simulated) = mpsc::sync_channel(1);
     std::thread::Builder::new().spawn(move || done.send(simulate(&place, seed, lasts, &only)))?;
     let simulated = simulated.recv_timeout(LONGEST).map_err(|error| match error {
@@ -102,7 +102,8 @@ impl Disks {
         Ok(disks)
     }
 
-    /// The disks of a process that may have been killed.
+    /// Takes ownership of the disks of the process with this id, so that they are removed even if that
+    /// process was killed.
     pub fn of(process: u32) -> Disks {
         let memory = Path::new("/dev/shm");
         let parent = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
@@ -112,7 +113,7 @@ impl Disks {
 
 impl Drop for Disks {
     fn drop(&mut self) {
-        // The system cleans up whatever is left.
+        // Ignore errors, because the operating system eventually cleans up temporary folders.
         let _ = fs::remove_dir_all(&self.0);
     }
 }

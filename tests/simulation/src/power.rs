@@ -19,7 +19,8 @@ static DISKS: Mutex<Option<Disks>> = Mutex::new(None);
 /// The synced state of everything below a folder.
 struct Disks {
     root: PathBuf,
-    /// Files in synced folders have a second hard link here, so that their deletion can be undone.
+    /// A folder that holds a second hard link to each file of a synced folder, so that a power cut can undo
+    /// the file's deletion.
     pinned: PathBuf,
     /// The length of each file at its last sync, by inode.
     lengths: HashMap<u64, u64>,
@@ -46,7 +47,7 @@ pub fn begin(root: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The path of a disk, relative to the current folder. The disk itself survives every power cut.
+/// The path of a disk, relative to the current folder. The disk's root folder survives every power cut.
 pub fn disk(name: &str) -> io::Result<PathBuf> {
     fs::create_dir_all(disks().as_ref().expect("begun").root.join(name))?;
     Ok(Path::new(DISKS_FOLDER).join(name))
@@ -106,7 +107,7 @@ impl Disks {
         Ok(())
     }
 
-    /// Creates the second hard link of a file.
+    /// Hard-links a file into `pinned`, so that a power cut can undo the file's deletion.
     fn pin(&self, entry: &fs::DirEntry) -> io::Result<Entry> {
         let found = entry.metadata()?;
         if found.is_dir() {
@@ -133,9 +134,10 @@ impl Disks {
                     let file = fs::OpenOptions::new().write(true).open(&path)?;
                     let (length, synced) =
                         (file.metadata()?.len(), self.lengths.get(&number).copied().unwrap_or(0));
-                    // A part of the last write may survive. RocksDB deletes old files at unpredictable times,
-                    // so the random numbers are derived from the file's name rather than from the order of
-                    // files. The `LOG` files differ between runs and are never torn.
+                    // A random part of the last write may survive. The random choice depends on the file's
+                    // name rather than on the order of files, because RocksDB deletes old files at
+                    // unpredictable times. RocksDB's `LOG` files differ between simulations of the same seed,
+                    // so they never keep a partial write.
                     let mut random = Rng::with_seed(
                         name.bytes()
                             .fold(seed, |sum, byte| sum.wrapping_mul(31).wrapping_add(u64::from(byte))),
@@ -151,7 +153,7 @@ impl Disks {
         Ok(())
     }
 
-    /// Everything that exists after a restart counts as synced.
+    /// Marks everything in `folder` as synced, because data that has survived a power cut is on the disk.
     fn settle(&mut self, folder: &Path) -> io::Result<()> {
         self.sync_folder(folder, fs::metadata(folder)?.ino())?;
         for entry in fs::read_dir(folder)? {

@@ -44,8 +44,8 @@ fn took_effect(interruption: &Interrupted, events: &[(String, u64)]) -> bool {
     match interruption.what {
         "pause" => then("workflow.paused"),
         "resume" => then("workflow.resumed"),
-        // A repeated cancellation produces no event. A run that reaches its timeout ends as timed out, even
-        // if it was cancelled.
+        // Cancelling a run a second time produces no event, so an earlier cancellation event counts too. A
+        // run that reaches its timeout ends as timed out, even if it was cancelled.
         _ => {
             let by_then = events
                 .iter()

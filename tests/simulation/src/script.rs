@@ -50,7 +50,7 @@ pub async fn run(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
     operator::done(&harness).await?;
     sleep(AFTER_FAULTS).await;
     harness.enter(Phase::Ending);
-    // A call in progress may still start a run.
+    // Wait for the clients before waiting for the runs, because a pending call may still start a run.
     over(&mut starts).await?;
     ended(&harness, &mut http).await?;
     harness.enter(Phase::Convergence);
@@ -153,7 +153,7 @@ async fn written(harness: &Harness) -> Result<()> {
             let (call, idempotency) = (Call::Write { key, value }, format!("first-{op}"));
             let mut http = Http::default();
             let asked = load::call_key(harness, &mut http, "first", op, node, call, &idempotency);
-            // Give up quickly on a lost answer, because other nodes may already accept writes.
+            // Use a short timeout: this node's answer may be lost while other nodes already accept writes.
             let Ok(done) = timeout(POLL_INTERVAL * 5, asked).await else { continue };
             if matches!(done?, Outcome::Ok(_)) {
                 return Ok(());

@@ -34,11 +34,11 @@ thread_local! {
 pub fn begin(seed: u64) {
     RANDOM.set(Some(Rng::with_seed(seed)));
     ON.set(true);
-    // Create these maps only now, because the first hash map of a thread draws the random keys for all later
-    // maps.
+    // Create these maps only after seeding the random generator. A thread's first hash map draws the random
+    // hash keys for all later maps.
     SKEWS.set(Some(HashMap::new()));
     LEAPS.set(Some(HashMap::new()));
-    // Outside of a runtime, the clock returns zero.
+    // Outside of a Tokio runtime, the simulated clock returns zero, so this instant marks time zero.
     ZERO.set(Some(Instant::now()));
 }
 
@@ -60,7 +60,7 @@ fn since_boot() -> Duration {
     tokio::time::Instant::now().into_std().saturating_duration_since(zero) + leapt.unwrap_or_default()
 }
 
-/// The simulated time since the start. Between two steps, this is the last known value.
+/// The simulated time since the start. Between two simulation steps, returns the most recently computed time.
 pub fn elapsed() -> Duration {
     let elapsed = turmoil::sim_elapsed().unwrap_or_else(|| LAST.get());
     LAST.set(elapsed);

@@ -18,12 +18,12 @@ use crate::{
 };
 
 const SLOTS: u32 = 8;
-/// The maximum amount by which a wait may end early. This allows for one simulation step plus 1/2,000 of the
-/// longest wait.
+/// How early a wait step may end without counting as a violation. The tolerance is one simulation step plus
+/// 1/2,000 of the longest wait.
 const EARLY_MAX: Duration = Duration::from_millis(102);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Durations in milliseconds that exceed the attempt timeout. The result then arrives while the next attempt
-/// may be running.
+/// Execution times in milliseconds that exceed the attempt timeout. The result of such a slow attempt may
+/// arrive while the next attempt is running.
 const TOO_LONG: std::ops::Range<u64> = 5_100..6_200;
 
 /// Executes attempts until all nodes are running again.
@@ -34,7 +34,8 @@ pub async fn work(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()
     while harness.phase() <= Phase::Ending {
         let node = Harness::http(harness.random_member(&mut rng));
         if !registered {
-            // A component is identified by its id, not by its display name.
+            // The display name deliberately differs from the id, because the cluster must identify a
+            // component by its id alone.
             let body =
                 json!({"type": "worker", "name": "impostor", "capabilities": ["work"], "slots": SLOTS});
             let asked = http.call(&node, ApiRequest::new(Method::PUT, &component).json(body)).await;

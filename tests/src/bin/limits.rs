@@ -33,7 +33,8 @@ fn main() -> Result<ExitCode> {
         overload: Duration::from_secs(60 * arguments.minutes),
         out: arguments.out,
     };
-    // The load generators would normally run on other machines, so here they get only spare CPU time.
+    // In production, clients run on other machines. Lower the priority of the load generators, so that they
+    // take no CPU time from the nodes.
     let load_runtime = Builder::new_multi_thread().enable_all().on_thread_start(lower_priority).build()?;
     let report = Runtime::new()?.block_on(run(&plan, load_runtime.handle()))?;
     let wrong = report.print();

@@ -8,7 +8,8 @@ use tokio::time::{Duration, Instant, sleep};
 use super::injector::Injector;
 use crate::cluster::leader_of;
 
-/// After this many log entries, the leader has truncated its log and must send a snapshot.
+/// The number of log entries that a follower must miss so that the leader truncates its log and has to send a
+/// snapshot.
 const ENTRIES_MISSED: u64 = 1_500;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -47,8 +48,8 @@ impl Injector<'_> {
         self.cluster.ready(node).await
     }
 
-    /// Disconnects a follower until it has missed enough log entries. Returns the node that is then the
-    /// leader.
+    /// Disconnects a follower until it has missed `ENTRIES_MISSED` log entries. Returns the node that is the
+    /// leader afterwards.
     async fn miss(&mut self, node: u64) -> Result<u64> {
         let others: Vec<u64> = self.cluster.ids().into_iter().filter(|other| *other != node).collect();
         let machine = |node| self.cluster.machine(node);

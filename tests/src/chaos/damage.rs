@@ -21,7 +21,7 @@ const FILES_WITHIN: Duration = Duration::from_secs(30);
 const LOG_MIN: u64 = 64 << 10;
 /// How long the test reads from a running node to make it detect the damage.
 const FOUND_WITHIN: Duration = Duration::from_secs(3);
-/// A node that has found the damage may still answer for this long.
+/// How long a node may keep answering requests after it has detected damaged data.
 const ENDING_TAKES: Duration = Duration::from_secs(1);
 
 /// The files to damage.
@@ -38,7 +38,7 @@ pub enum Part {
 }
 
 impl Part {
-    /// The files of a node that belong to this part.
+    /// Lists the files of this kind in a node's data folder.
     fn files(self, data: &Path) -> Result<Vec<PathBuf>> {
         let group = data.join("group-0");
         let log = group.join("log");
@@ -57,7 +57,7 @@ impl Part {
             }
         };
         let least = if self == Part::Log { LOG_MIN } else { 1 };
-        // Skip files that were deleted meanwhile.
+        // Skip files that are too small, or that the node deleted after the folder was listed.
         found.retain(|path| fs::metadata(path).is_ok_and(|file| file.len() >= least));
         Ok(found)
     }
@@ -71,8 +71,8 @@ impl Part {
         }
     }
 
-    /// Whether a node reads all of these files at startup. A node loads only the live rows of the state, so
-    /// damage to other rows or to obsolete SST files may go unnoticed. A node reads a snapshot only when
+    /// Whether a node reads all files of this kind at startup. A node loads only the live rows of the state,
+    /// so damage to other rows or to obsolete SST files may go unnoticed. A node reads a snapshot only when
     /// another node needs one.
     fn is_read_at_start(self) -> bool {
         match self {
@@ -107,7 +107,7 @@ struct Damage {
 }
 
 impl Damage {
-    /// Damages a random file of this part, if there is one.
+    /// Damages a random file of the kind `part`, if such a file exists.
     fn of(part: Part, data: &Path, rng: &mut Rng) -> Result<Option<Damage>> {
         let mut files = part.files(data)?;
         rng.shuffle(&mut files);
@@ -170,10 +170,10 @@ impl Injector<'_> {
         self.refused_or_unread(leader, damage).await
     }
 
-    /// Waits until there is a file to damage, because tables are written only after some time.
+    /// Waits until there is a file to damage. A new node takes some time to write its first SST files.
     async fn has_files(&self, node: u64, part: Part) -> Result<()> {
         let deadline = Instant::now() + FILES_WITHIN;
-        // A file may be deleted while the folder is read.
+        // Retry on errors too, because the node may delete a file while its folder is being listed.
         while !part.files(&self.cluster.data(node)).is_ok_and(|files| !files.is_empty()) {
             ensure!(Instant::now() < deadline, "node-{node} has nothing to damage after {FILES_WITHIN:?}");
             sleep(Duration::from_millis(20)).await;
@@ -242,7 +242,7 @@ impl Injector<'_> {
             let path = format!("{url}/api/v1/events?since={since}&limit=500&consistency=stale");
             let page = async { http.get(path).send().await?.json::<serde_json::Value>().await };
             let Ok(page) = page.await else {
-                // The node may be about to exit.
+                // Tolerate a failed request, because the node may have found the damage and be about to exit.
                 failed += 1;
                 sleep(Duration::from_millis(50)).await;
                 continue;

@@ -9,8 +9,8 @@ use tokio::time::Duration;
 use super::injector::{ENDS_WITHIN, Injector};
 
 /// Each entry has the name of a fail point, the minimum number of times that the node passes the point before
-/// aborting, and whether only followers reach the point. For a follower-only point, the node first falls
-/// behind until it needs a snapshot. This keeps the node from becoming the leader.
+/// aborting, and whether only followers reach the point. For a follower-only point, the test first lets the
+/// node fall behind until it needs a snapshot. A node that is so far behind cannot become the leader.
 const POINTS: [(&str, u64, bool); 12] = [
     ("log.write", 50, false),
     ("log.written", 50, false),

@@ -19,7 +19,7 @@ pub struct Fault {
     /// The number of additional machines.
     pub spares: u64,
     /// The longest permitted time without an acknowledged write, measured from the start of the fault. The
-    /// fault lasts longer than this, so that the cluster must recover by itself.
+    /// fault outlasts this limit, so the cluster must recover while the fault is still active.
     pub outage_max: Option<Duration>,
     /// The shortest and longest duration, in milliseconds.
     pub(super) lasts_ms: (u64, u64),

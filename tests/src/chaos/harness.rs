@@ -76,7 +76,7 @@ impl Harness {
 
     /// Waits until components may poll for tasks.
     pub async fn polling_allowed(&self) {
-        // This cannot fail, because the sender exists as long as `self`.
+        // Waiting cannot fail, because `self` owns the channel's sender.
         let _ = self.polling_paused.subscribe().wait_for(|polling_paused| !polling_paused).await;
     }
 
@@ -88,14 +88,14 @@ impl Harness {
     /// Stops the components once all work is done. `urls` lists the addresses of the remaining nodes.
     pub fn close(&self, urls: &[String]) -> Result<()> {
         let places = urls.iter().map(|url| self.place(url)).collect::<Result<Vec<usize>>>()?;
-        // This is called only once.
+        // Setting the value cannot fail, because `close` is called only once.
         let _ = self.last.set(places);
         self.load.send_replace(Load::Closed);
         Ok(())
     }
 
     /// Picks a node that is running at the end of the round, and returns its index into `urls`. Consecutive
-    /// numbers cycle through these nodes.
+    /// values of `number` cycle through the running nodes.
     pub fn last_place(&self, number: usize) -> usize {
         let places = self.last.get().filter(|places| !places.is_empty());
         places.map_or(number % self.urls.len(), |places| places[number % places.len()])
@@ -113,7 +113,7 @@ impl Harness {
 
     /// Waits until the components must stop.
     pub async fn closed(&self) {
-        // This cannot fail, because the sender exists as long as `self`.
+        // Waiting cannot fail, because `self` owns the channel's sender.
         let _ = self.load.subscribe().wait_for(|load| *load == Load::Closed).await;
     }
 
@@ -123,7 +123,8 @@ impl Harness {
         load.wait_for(|load| *load != Load::Paused).await.is_ok_and(|load| *load == Load::Running)
     }
 
-    /// The name under which the node at this index is recorded. A replacement node inherits the name.
+    /// The name that the recording uses for the node at index `place` of `urls`. A replacement node at the
+    /// same address inherits the name.
     pub fn node(place: usize) -> String {
         format!("node-{}", place + 1)
     }

@@ -18,7 +18,7 @@ pub const ENDS_WITHIN: Duration = Duration::from_secs(30);
 /// The exit code of a node that cannot trust its disk.
 pub const EXIT_DATA: i32 = 74;
 
-/// The maximum number of successive elections. Anything above this limit is an election storm.
+/// The maximum number of successive elections. More elections indicate that the cluster cannot keep a leader.
 const ELECTIONS_MAX: u64 = 3;
 
 /// Everything that a fault needs.

@@ -68,8 +68,8 @@ impl Injector<'_> {
     }
 }
 
-/// The ordered pairs of nodes that `selects` accepts. `selects` receives the distance between the two
-/// positions and the number of nodes.
+/// Returns the ordered pairs of nodes that the predicate `selects` accepts. The predicate's arguments are the
+/// distance between the two nodes in the list, and the length of the list.
 fn pairs(nodes: &[u64], selects: fn(usize, usize) -> bool) -> Vec<(u64, u64)> {
     let count = nodes.len();
     let places = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));

@@ -1,5 +1,5 @@
 //! Starts and stops the load of a round. The clients stop first. The components stop when all work is done,
-//! and the watchers stop when they have received the last change.
+//! and the watchers stop when they have seen the round's final write.
 
 use std::sync::Arc;
 
@@ -74,7 +74,7 @@ impl Load {
         ended(&mut self.components, drop).await.context("a component")
     }
 
-    /// Waits for the watchers, which stop after the last change.
+    /// Waits for the watchers, which stop when they have seen the round's final write.
     pub async fn watchers_end(&mut self) -> Result<()> {
         ended(&mut self.watchers, drop).await.context("a watcher")
     }

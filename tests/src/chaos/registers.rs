@@ -1,5 +1,5 @@
-//! Clients that read, write, compare and delete a few state keys. Each value is written only once. Some
-//! clients always use the same node, while others use all nodes.
+//! Clients that send reads, writes, compare-and-sets and deletions for a few state keys. Each value is
+//! written only once. Some clients always use the same node, while others use all nodes.
 
 use std::sync::Arc;
 
@@ -55,8 +55,8 @@ impl Client {
         Ok(())
     }
 
-    /// Writes the last change, and then reads it from the node at each of these addresses. All calls must
-    /// succeed.
+    /// Writes `LAST_KEY` to signal the end to the watchers, and then reads that key from every node in
+    /// `urls`. Each node must eventually answer.
     pub async fn visit_all(mut self, urls: &[String]) -> Result<()> {
         for url in urls {
             let place = self.harness.place(url)?;

@@ -95,7 +95,8 @@ impl Client {
             });
             let answered = answered.await;
             if matches!(answered, Outcome::Ok(_)) || Instant::now() > deadline {
-                // An earlier attempt may have taken effect, even if the last one was rejected.
+                // Record a failure as an unknown outcome: an earlier attempt may have taken effect, even if
+                // the last one was rejected.
                 let is_ok = matches!(answered, Outcome::Ok(_));
                 return if is_ok { answered } else { Outcome::Unknown };
             }

@@ -164,8 +164,8 @@ fn settings() -> Value {
     json!({"maxConcurrentWorkflows": 2000, "maxConcurrentTasks": 4000, "components": components})
 }
 
-/// The requirements for a meaningful recording. They are written at the start, so that an aborted test can be
-/// checked too.
+/// The requirements for a meaningful recording. They are saved before the test starts, so that the recording
+/// of an aborted test can be checked too.
 fn guards(fault: &Fault) -> Guards {
     let operations_min = OperationsMin { before: 100, during: 0, after: 50 };
     let faults = [fault.name.to_owned()].into();

@@ -33,9 +33,9 @@ const OUTAGE_MIN: Duration = Duration::from_millis(250);
 #[derive(Clone, Debug)]
 struct Delay {
     run: String,
-    /// When the request was sent. This is the earliest time at which the delay can have started.
+    /// When the request to start the run was sent. The delay cannot have begun earlier.
     asked: u64,
-    /// When the request was answered. This is the latest time at which the delay can have started.
+    /// When the request to start the run was answered. The delay had begun by this time.
     begun: u64,
     lasts: Duration,
     ended: u64,

@@ -1,5 +1,5 @@
-//! Clients that watch keys and record the changes until the last change arrives. Each connection goes to a
-//! random node.
+//! Clients that watch keys and record the changes. They stop at the change of `LAST_KEY`, which is the
+//! round's final write. Each connection goes to a random node.
 
 use std::{fs::File, io::Write as _, sync::Arc};
 
@@ -16,7 +16,7 @@ use super::harness::Harness;
 const PATTERN: &str = "hot.*";
 /// This key is written last, when all other writes have ended.
 pub const LAST_KEY: &str = "hot.last";
-/// The last change must arrive within this time after all work has ended.
+/// A watcher must see the write to `LAST_KEY` within this time after all work has ended.
 const LAST_WITHIN: Duration = Duration::from_secs(30);
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -26,11 +26,11 @@ pub struct Watcher {
     record: File,
     http: reqwest::Client,
     rng: Rng,
-    /// The position of the node that the watcher uses at the end.
+    /// Selects the node that the watcher connects to at the end of the round.
     home: usize,
-    /// The number of the last event.
+    /// The sequence number of the last event received.
     last: u64,
-    /// Whether the last change has arrived.
+    /// Whether the watcher has seen the write to `LAST_KEY`.
     has_ended: bool,
 }
 
@@ -42,8 +42,8 @@ impl Watcher {
         Ok(Watcher { harness, record, http, rng, home, last: 0, has_ended: false })
     }
 
-    /// Follows the changes until the last one arrives. At the end, each watcher uses a different node, so the
-    /// last change is checked on several nodes.
+    /// Records changes until `LAST_KEY` is written. At the end of the round, each watcher uses a different
+    /// node, so the delivery of that final change is checked on several nodes.
     pub async fn work(mut self) -> Result<()> {
         let mut deadline = None;
         while !self.has_ended {

@@ -101,7 +101,7 @@ impl Component {
     /// reports the results of those attempts.
     async fn deregister_component(&self, place: usize) {
         let request = self.http.request(Method::DELETE, &self.harness.urls[place], &self.path());
-        // The next poll shows whether the request was executed.
+        // Ignore the response, because the next poll shows whether the component was deregistered.
         let _ = request.send().await;
     }
 

@@ -39,7 +39,7 @@ pub async fn hold(harness: &Arc<Harness>, tasks: &mut JoinSet<()>) -> Result<()>
             }
         });
     }
-    // Wait until the first poll has connected the components.
+    // Give each component time to send its first poll, which connects it to the cluster.
     sleep(Duration::from_secs(1)).await;
     for _ in 0..MESSAGES {
         tasks.spawn(send(harness.clone(), client.clone(), MUTE[0], EXPECTED[0].0));

@@ -34,7 +34,8 @@ pub async fn connections(harness: Arc<Harness>) {
         let url = harness.url(node);
         let opened: Vec<Result<_>> = join_all((0..BURST).map(|_| connect(url, address(PEER), 4 << 10))).await;
         let answers = opened.into_iter().filter_map(Result::ok).map(|mut stream| async move {
-            // An accepted connection receives nothing, and is closed soon.
+            // The node answers only the connections that it rejects. An accepted connection stays silent, so
+            // close it after a short timeout.
             timeout(Duration::from_millis(500), sockets::answer(&mut stream)).await.ok()?.ok()
         });
         join_all(answers)
@@ -68,7 +69,7 @@ pub async fn big_writes(harness: Arc<Harness>) {
     }
 }
 
-/// Writes small values, for the streams that are read without delay.
+/// Writes small values to produce events for the clients that read their watch streams at full speed.
 pub async fn small_writes(harness: Arc<Harness>) {
     let mut ticks = interval(BETWEEN_SMALL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -26,7 +26,7 @@ pub struct Harness {
     pub tasks: Accepted,
     /// The accepted durable messages.
     pub messages: Accepted,
-    /// A run that stays in the queue until the end.
+    /// The id of a run that stays queued until the end of the test.
     pub queued: OnceLock<String>,
     http: reqwest::Client,
 }

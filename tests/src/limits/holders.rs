@@ -16,9 +16,9 @@ use super::{
     sockets::{self, connect},
 };
 
-/// Client addresses, each with its number of connections. The first address exceeds the per-address limit,
-/// and the second uses most of the remaining capacity. At any time, about a quarter of the clients are
-/// waiting to reconnect.
+/// The clients' source addresses, each with its number of connections. The first address exceeds a node's
+/// connection limit per address, and the second takes most of the node's remaining connections. At any time,
+/// about a quarter of the clients are waiting to reconnect.
 const PEERS: [(u8, usize); 2] = [(11, 720), (12, 600)];
 /// The pause after a connection was closed or rejected.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -112,7 +112,7 @@ async fn ask(stream: &mut TcpStream, path: &str) -> Held {
     sent.and(status)
 }
 
-/// Reads a stream of changes, at the given rate or without delay.
+/// Reads a stream of state changes at `bytes_per_second`, or as fast as possible if no rate is given.
 async fn read(url: &str, peer: IpAddr, keys: &str, bytes_per_second: Option<usize>) -> Held {
     let mut stream = connect(url, peer, if bytes_per_second.is_some() { SMALL } else { 64 << 10 }).await?;
     let status = ask(&mut stream, &format!("/state/watch?pattern={keys}.**")).await?;
@@ -121,7 +121,7 @@ async fn read(url: &str, peer: IpAddr, keys: &str, bytes_per_second: Option<usiz
     }
     let deadline = Instant::now() + HOLD;
     while Instant::now() < deadline {
-        // A stream has a heartbeat every 15 s.
+        // A healthy stream is never silent for long, because the node sends a heartbeat every 15 s.
         let taken = match bytes_per_second {
             Some(bytes) => {
                 sleep(Duration::from_secs(1)).await;
@@ -183,7 +183,7 @@ async fn take_nothing(url: &str, peer: IpAddr) -> Held {
     match ask(&mut stream, &format!("/state/keys/{BIG}.0")).await? {
         status if status == "200" => {
             let more = sockets::get(&format!("/state/keys/{BIG}.0")).repeat(20);
-            // The write blocks when the node stops reading ahead.
+            // Use a timeout, because the write blocks once the node stops reading the pipelined requests.
             let _ = timeout(PAUSE, stream.write_all(more.as_bytes())).await;
             closed(&mut stream).await
         }

@@ -1,6 +1,6 @@
-//! Holds a cluster at all of its limits simultaneously while measuring the latency of ordinary calls. Queues,
-//! tables and connections are refilled at a modest rate, so the load generator does not distort the
-//! measurement.
+//! Holds a cluster at all of its limits simultaneously while measuring the latency of ordinary calls. The
+//! load generator refills queues and tables and reopens connections at a modest rate, so that it does not
+//! distort the measurement.
 
 mod calls;
 mod fill;

@@ -24,11 +24,12 @@ use crate::chaos::statistics::Times;
 /// The interval between two calls of one kind.
 const INTERVAL: Duration = Duration::from_millis(50);
 const WRITE: &str = "write of a key";
-/// Once the queue is full, a new run is accepted only after another run has ended.
+/// The name of the probe that starts runs. Once the run queue is full, its call is accepted only after
+/// another run has ended.
 const START: &str = "start of a run";
 /// The key that is written and read.
 pub const KEY: &str = "probe";
-/// A component that replies.
+/// The component that replies to the probes' messages.
 pub const RESPONDER: &str = "pal";
 
 /// An ordinary call.
@@ -90,7 +91,7 @@ pub struct Measurements {
 }
 
 impl Measurements {
-    /// The latencies since the last call of this method.
+    /// Returns the latencies that were measured since the previous `take`.
     pub fn take(&self) -> Latencies {
         std::mem::take(&mut *self.latencies.lock().unwrap_or_else(PoisonError::into_inner))
     }

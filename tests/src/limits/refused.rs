@@ -61,7 +61,7 @@ pub async fn send_repeatedly(harness: Arc<Harness>, over_limit: &'static OverLim
         let id = |name: &str| body[name].as_str().map(str::to_owned);
         match (status.starts_with('2'), over_limit.limit) {
             (false, _) => harness.tally.count(over_limit.limit, status),
-            // The call may succeed if other runs or tasks have ended.
+            // A new run or task may be accepted, because others end and free up capacity.
             (true, "live runs") => id("runId").into_iter().for_each(|id| harness.runs.add(id)),
             (true, "live tasks") => id("taskId").into_iter().for_each(|id| harness.tasks.add(id)),
             (true, _) => harness.tally.count(over_limit.limit, status),
@@ -92,7 +92,8 @@ fn durable(harness: &Harness, turn: usize) -> Option<RequestBuilder> {
 }
 
 fn signal(harness: &Harness, turn: usize) -> Option<RequestBuilder> {
-    // Use a run that stays queued until the end, because a queued run does not consume signals.
+    // Send the signal to a run that stays queued throughout the test. A queued run consumes no signals, so
+    // they pile up to the limit.
     let run = harness.queued.get()?;
     Some(post(harness, turn, &format!("/runs/{run}/signals/go"), &json!({"data": 1})))
 }

@@ -33,7 +33,7 @@ const RAMP: Duration = Duration::from_secs(15);
 /// Accepted work must end within this time after the overload.
 const END_WITHIN: Duration = Duration::from_secs(600);
 
-/// The number of clients that keep the queue full by starting new runs.
+/// The number of clients that keep the run queue full by starting new runs.
 const REFILL: usize = 10;
 
 /// The settings of the test.
@@ -115,7 +115,7 @@ async fn start_overload(harness: Arc<Harness>) -> Result<JoinSet<()>> {
     refused::OVER_LIMIT_CALLS
         .iter()
         .for_each(|over_limit| drop(tasks.spawn(refused::send_repeatedly(harness.clone(), over_limit))));
-    // The queue must be refilled continually, because runs keep finishing.
+    // The run queue must be refilled continually, because runs keep finishing.
     let runs = refused::OVER_LIMIT_CALLS.iter().find(|over_limit| over_limit.limit == "live runs");
     for _ in 0..REFILL {
         tasks.spawn(refused::send_repeatedly(harness.clone(), runs.context("a limit of live runs")?));
@@ -124,7 +124,7 @@ async fn start_overload(harness: Arc<Harness>) -> Result<JoinSet<()>> {
     tasks.spawn(flood::small_writes(harness.clone()));
     tasks.spawn(flood::headers(harness.clone()));
     calls::hold(&harness, &mut tasks).await?;
-    // The clients above must connect before the nodes reach their connection limits.
+    // Give the clients started above time to connect, because the next step uses up the nodes' connections.
     sleep(Duration::from_secs(3)).await;
     holders::hold(&harness, &mut tasks);
     tasks.spawn(flood::connections(harness.clone()));
@@ -213,7 +213,8 @@ async fn every_task_completed(client: &Client, ids: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Connects the component and receives all queued messages.
+/// Connects the inbox component, which was offline during the overload, and receives all of its queued
+/// messages.
 async fn every_message_comes(client: &Client, ids: &[String]) -> Result<()> {
     let deadline = Instant::now() + END_WITHIN;
     let mut missing: std::collections::BTreeSet<&str> = ids.iter().map(String::as_str).collect();

@@ -21,7 +21,7 @@ pub enum Clocks {
     All,
 }
 
-/// Makes a command use this clock.
+/// Makes a command read its clock offset from the file `clock`.
 pub fn use_clock(command: &mut Command, clock: &Path, clocks: Clocks) -> Result<()> {
     if !clock.exists() {
         set(clock, 0)?;

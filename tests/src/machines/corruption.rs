@@ -13,7 +13,7 @@ use fastrand::Rng;
 
 const PAGE: usize = 4096;
 
-/// The kinds of damage. The inode stays the same for processes that have the file open.
+/// The kinds of damage. Files are changed in place, so processes that have a file open see the damage too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileDamage {
     /// One bit is flipped.

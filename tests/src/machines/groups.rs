@@ -78,7 +78,8 @@ impl Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // Processes that have exited are no longer in the group.
+        // Move the remaining processes to the root group, because only an empty group can be removed.
+        // Processes that have exited are no longer listed.
         let pids = fs::read_to_string(self.folder.join("cgroup.procs")).unwrap_or_default();
         for pid in pids.lines() {
             let _ = fs::write(self.controller.join("cgroup.procs"), pid);

@@ -41,10 +41,10 @@ pub fn enter() -> Result<()> {
     std::process::exit(status.code().unwrap_or(1));
 }
 
-/// Starts the inner program and waits for it to exit.
+/// Starts a copy of this program inside the new namespaces, and waits for the copy to exit.
 async fn outside() -> Result<ExitStatus> {
     let own = std::env::current_exe().context("finding the running program")?;
-    // The inner program is killed if this process dies, and all its namespaces disappear with it.
+    // If this process dies, the child is killed, and the new namespaces disappear with the child.
     let mut command = tokio::process::Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "--"]);
     command.args(["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--"]);
@@ -54,7 +54,8 @@ async fn outside() -> Result<ExitStatus> {
         tokio::select! {
             ended = inner.wait() => return Ok(ended?),
             _ = term.recv() => signal_first_process(inner.id(), "TERM")?,
-            // The terminal also sends this signal to the inner program.
+            // SIGINT needs no forwarding, because the terminal also sends it to the program inside the
+            // namespaces.
             _ = int.recv() => {}
         }
     }

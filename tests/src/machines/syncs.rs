@@ -42,7 +42,7 @@ impl FailingSync {
 
 impl Drop for FailingSync {
     fn drop(&mut self) {
-        // strace exits when the thread does.
+        // strace may have exited already, because it ends together with the traced thread.
         if matches!(self.strace.try_wait(), Ok(None)) {
             let _ = send(self.strace.id(), "TERM");
             let _ = self.strace.wait();

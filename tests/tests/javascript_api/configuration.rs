@@ -51,8 +51,8 @@ fn documented_configuration() -> Value {
     })
 }
 
-/// These keys are accepted but have no effect: nothing waits for an interval, and data is always stored on
-/// each node's disk.
+/// These keys are accepted but have no effect. `orc` schedules and persists work without waiting for an
+/// interval, and always stores data on each node's disk.
 const WITHOUT_EFFECT: [&str; 3] = ["schedulingInterval", "persistenceInterval", "storageType"];
 
 async fn the_documented_configuration_is_accepted_by_every_node(fixture: &Fixture) -> Result<()> {

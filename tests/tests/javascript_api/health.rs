@@ -58,7 +58,8 @@ async fn enable_monitoring_off_disables_checks_and_metrics(fixture: &mut Fixture
     fixture
         .with_config(json!({ "enableMonitoring": false }), async {
             let since = fixture.orc.events().last_seq().await?;
-            // Wait for five intervals, measured by the cluster's own clock.
+            // Let five health check intervals pass. A delay step measures this time on the cluster's own
+            // clock.
             let second = json!({ "name": "A second", "steps": [{ "name": "Wait", "delay": 1000 }] });
             fixture.ended(&fixture.create_workflow(second).await?).await?;
             let recorded = fixture.orc.events().types(["health.*"]).since(since).list(10).await?.items;

@@ -84,7 +84,7 @@ async fn more_than_99_9_percent_of_calls_are_answered_though_the_leader_is_kille
     fixture.cluster.leader().await?;
     fixture.cluster.start_node(leader)?;
     fixture.cluster.ready(leader).await?;
-    // Wait for enough calls to distinguish 99.9 % from 100 %.
+    // Keep the load running until there are enough calls to distinguish a success rate of 99.9 % from 100 %.
     sleep(Duration::from_secs(10).saturating_sub(begun.elapsed())).await;
     let report = load.finish().await?;
     let (answered, lost) = (report.accepted.len(), report.failed.len());

@@ -72,7 +72,8 @@ async fn at_once(fixture: &Fixture) -> Result<usize> {
             if count == 2 {
                 both.add_permits(2);
             }
-            // Wait briefly for the other step, but continue even if that step has not started.
+            // Wait briefly for the other step to start, so that the two overlap. The wait times out if the
+            // steps execute sequentially.
             let company = tokio::time::timeout(Duration::from_millis(300), both.acquire()).await;
             drop(company);
             now.fetch_sub(1, Ordering::SeqCst);
@@ -190,13 +191,13 @@ async fn enable_heartbeat_off_keeps_a_silent_component(fixture: &Fixture) -> Res
     let is_connected = async || {
         anyhow::Ok(fixture.orc.components().get("stopped").await?.status == ComponentStatus::Connected)
     };
-    // The heartbeat interval applies only to sessions that start after the change.
+    // A new heartbeat interval applies only to sessions that start after the setting has changed.
     let often = json!({ "components": { "heartbeatInterval": 100, "enableHeartbeat": false } });
     fixture
         .with_config(often, async {
             until("the worker", async || Ok(is_connected().await?.then_some(()))).await?;
             stopped.signal("STOP")?;
-            // Wait for ten intervals, measured by the cluster's own clock.
+            // Let ten heartbeat intervals pass. A delay step measures this time on the cluster's own clock.
             let second = json!({ "name": "A second", "steps": [{ "name": "Wait", "delay": 1000 }] });
             fixture.ended(&fixture.create_workflow(second).await?).await?;
             ensure!(is_connected().await?, "silence ends no session");

@@ -52,7 +52,7 @@ impl Figures {
     }
 }
 
-/// The quantile `part` of the sorted latencies, in milliseconds.
+/// Returns a quantile of the sorted latencies, in milliseconds. `part` is 0.5 for the median.
 fn at(sorted: &[Duration], part: f64) -> f64 {
     let index = (sorted.len() as f64 * part).ceil() as usize;
     sorted[index.clamp(1, sorted.len()) - 1].as_secs_f64() * 1e3

@@ -28,7 +28,7 @@ pub use stamps::Stamps;
 const GRACE: Duration = Duration::from_secs(10);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(5);
 
-/// The load of a closed loop.
+/// The options of a closed-loop benchmark, in which each caller waits for an answer before it calls again.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Load {
     /// The number of callers. Each has one operation in flight.

@@ -12,10 +12,11 @@ use crate::{Figures, Seen};
 
 const SIZE: usize = 256;
 const DIGITS: usize = 12;
-/// The first values belong to the warm-up and are not counted.
+/// The number of initial values that belong to the warm-up and are not measured.
 const WARM_UP: usize = 50;
 
-/// Numbered values of 256 bytes, each sent and received once. Clones share their table.
+/// Generates numbered values of 256 bytes, each to be sent and received once. All clones share the recorded
+/// times.
 #[derive(Clone, Default)]
 pub struct Stamps(Arc<Mutex<Vec<Stamp>>>);
 

@@ -19,7 +19,8 @@ use tokio::{
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
-/// Puts are counted in short bins. The rate is computed over this many bins, as in `orc bench`.
+/// Puts are counted in time bins of length `BIN`. The rate is computed over `BINS` successive bins, as in
+/// `orc bench`.
 const BIN: Duration = Duration::from_millis(100);
 const BINS: u32 = 3;
 /// The rate counts as recovered when it reaches this fraction of the rate before the kill.
@@ -152,8 +153,8 @@ fn silence(after: &[Acknowledged], killed: Instant, end: Instant) -> (Instant, I
     longest
 }
 
-/// The time from the kill until three successive bins together reach 80 % of the previous rate. Bins that end
-/// before `heard` do not count.
+/// The time from the kill until three successive time bins together reach 80 % of the put rate before the
+/// kill. Bins that end before `heard`, the end of the outage, do not count.
 fn back_after(
     after: &[Acknowledged],
     (killed, heard): (Instant, Instant),

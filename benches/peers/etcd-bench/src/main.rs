@@ -130,7 +130,7 @@ async fn fill(pool: &[Client]) -> Result<()> {
     callers.join_all().await.into_iter().collect::<Result<()>>().context("cannot fill the keys")
 }
 
-/// Returns all keys in turn, in a scattered order.
+/// Maps a sequence number to a key. Successive numbers visit all keys in a scattered order.
 fn key(number: u64) -> String {
     format!("bench/{:08}", number.wrapping_mul(2_654_435_761) % KEYS)
 }
