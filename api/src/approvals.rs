@@ -9,7 +9,7 @@ use super::{Raw, RunStatus, Timestamp};
 #[serde(rename_all = "camelCase")]
 pub struct ApprovalView {
     /// The id of the approval. It consists of `appr_`, the 26 characters of the run's id, and the position of
-    /// the step.
+    /// the waiting step within the run.
     pub id: String,
     /// The run that is waiting for the decision.
     pub run_id: String,

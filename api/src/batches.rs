@@ -28,7 +28,7 @@ open_enum! {
     BatchStatus {
         /// The batch is being executed.
         Running => "running",
-        /// The action has been tried on every run.
+        /// The batch has tried its action on every selected run.
         Completed => "completed",
         /// The batch was cancelled. Changes that it has already made are not undone.
         Cancelled => "cancelled",
@@ -46,7 +46,7 @@ pub struct StartBatch {
     /// If `true`, the node only counts the matching runs and does not change them.
     #[serde(default)]
     pub dry_run: bool,
-    /// The human-readable reason for the request.
+    /// A human-readable reason for starting the batch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -60,8 +60,8 @@ pub struct BatchStarted {
     pub id: Option<String>,
     /// The number of runs that match the filter and whose status allows the action.
     pub matched: u64,
-    /// Whether the number of matching runs exceeds the limit for one batch (100,000). If so, start another
-    /// batch after this batch has ended.
+    /// Whether the number of matching runs exceeds the limit for one batch (100,000). To process the
+    /// remaining runs, start another batch after the first has ended.
     #[serde(default)]
     pub more: bool,
 }
@@ -78,18 +78,19 @@ pub struct BatchView {
     pub status: BatchStatus,
     /// The filter that selected the runs.
     pub filter: RunFilter,
-    /// The human-readable reason that was given in the request.
+    /// The human-readable reason that was given when the batch was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The number of runs that the filter selected.
     pub matched: u64,
     /// The number of runs that were changed.
     pub changed: u64,
-    /// The number of runs that refused the action because their status had changed since the batch started.
+    /// The number of runs for which the action was refused, because their status had changed since the batch
+    /// started.
     pub refused: u64,
-    /// The number of runs for which the request failed.
+    /// The number of runs for which the action failed with an error.
     pub failed: u64,
-    /// The message of the last refusal or failure.
+    /// The error message from the most recent run for which the action was refused or failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
     /// The time at which the batch was created.

@@ -40,7 +40,8 @@ pub struct ClusterStatus {
     /// All nodes of the cluster.
     #[serde(default)]
     pub nodes: Vec<ClusterNode>,
-    /// The version of the state machine's rules that all nodes apply.
+    /// The rules version that all nodes currently use. This version determines how the state machine applies
+    /// log entries.
     #[serde(default)]
     pub rules: u32,
     /// The newest rules version that the reporting node supports. Once all nodes support a version above
@@ -52,7 +53,7 @@ pub struct ClusterStatus {
 /// The answer to `POST /cluster/upgrade`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RulesRaised {
-    /// The version of the rules that all nodes apply now.
+    /// The version of the state machine's rules that all nodes use after the upgrade.
     pub rules: u32,
 }
 
@@ -111,9 +112,9 @@ pub struct AddNode {
 /// The answer to `POST /cluster/nodes`, `POST /cluster/nodes/{id}/promote` and `DELETE /cluster/nodes/{id}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// The ids of the voters after the change.
+    /// The ids of the voters after the membership change.
     pub voters: Vec<String>,
-    /// The ids of the learners after the change.
+    /// The ids of the learners after the membership change.
     pub learners: Vec<String>,
 }
 
@@ -141,7 +142,7 @@ pub struct SnapshotMade {
 }
 
 /// The answer to `GET /status`. It has the same shape as the result of `getStatus()` in the JavaScript
-/// orchestrator API.
+/// orchestrator API (see `docs/internals/javascript-api.md`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SystemStatus {
@@ -203,8 +204,8 @@ pub struct TaskSchedulerStatus {
     pub dead_tasks_overflowed: u64,
     /// Paused actions, whose tasks are not assigned to workers.
     pub paused_actions: Vec<String>,
-    /// The tasks and runs that can never continue, according to the leader's latest check. The list is empty
-    /// in a healthy cluster.
+    /// The tasks and runs that can never continue, as found by the leader's latest deadlock check. The list
+    /// is empty in a healthy cluster.
     pub deadlocks: Vec<String>,
 }
 

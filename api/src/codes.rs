@@ -57,20 +57,20 @@ pub const WORKFLOW_FAILED: &str = "WORKFLOW_FAILED";
 pub const TASK_FAILED: &str = "TASK_FAILED";
 /// Error code of a task that failed because one of its dependencies did not complete.
 pub const DEPENDENCY_FAILED: &str = "DEPENDENCY_FAILED";
-/// Error code from a component: the attempt was cancelled by the node.
+/// Reported by a component when a node has cancelled the attempt.
 pub const CANCELLED: &str = "CANCELLED";
-/// Error code from a component: the attempt exceeded its deadline.
+/// Reported by a component when an attempt has exceeded its deadline.
 pub const TASK_TIMEOUT: &str = "TASK_TIMEOUT";
-/// Error code from a component: the handler panicked.
+/// Reported by a component when a handler has panicked.
 pub const HANDLER_PANIC: &str = "HANDLER_PANIC";
-/// Error code from a component: it has no handler for the action.
+/// Reported by a component that has no handler for a task's action.
 pub const ACTION_UNKNOWN: &str = "ACTION_UNKNOWN";
-/// Error code from a component: the payload does not have the shape that the handler expects.
+/// Reported by a component when a payload does not have the shape that the handler expects.
 pub const INVALID_PAYLOAD: &str = "INVALID_PAYLOAD";
-/// Error code from a component: the handler's output cannot be written as JSON, is too long, or has the wrong
+/// Reported by a component when a handler's output cannot be written as JSON, is too long, or has the wrong
 /// shape.
 pub const INVALID_OUTPUT: &str = "INVALID_OUTPUT";
-/// Error code from a component: it has no handler for the type of the message.
+/// Reported by a component that has no handler for a message's type.
 pub const NO_HANDLER: &str = "NO_HANDLER";
-/// Error code from a component: it is handling too many messages at the same time.
+/// Reported by a component that is already handling too many messages.
 pub const BUSY: &str = "BUSY";

@@ -16,8 +16,8 @@ open_enum! {
         Registered => "registered",
         /// The component has a session.
         Connected => "connected",
-        /// The component's connection broke. The component keeps its attempts if it reconnects within the
-        /// grace period.
+        /// The component's connection broke. If the component reconnects within a grace period, its running
+        /// attempts stay assigned to it.
         Lost => "lost",
         /// The component has a session but receives no new tasks.
         Draining => "draining",
@@ -106,7 +106,8 @@ pub struct DrainComponent {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Poll {
-    /// The maximum number of tasks in the answer. Defaults to the number of free slots.
+    /// The maximum number of tasks in the answer. Defaults to the number of free slots that the component
+    /// has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max: Option<u32>,
     /// How long the node may wait for work before it sends an empty answer. Defaults to 30 s.
@@ -114,7 +115,7 @@ pub struct Poll {
     pub wait: Option<Millis>,
 }
 
-/// The answer to a [`Poll`]. Times are milliseconds since 1970, as in a session.
+/// The answer to a [`Poll`]. Times are milliseconds since 1970, as in the messages of a WebSocket session.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Polled {
     /// The current cluster time. Compare deadlines with this time, not with the component's own clock.
@@ -129,7 +130,8 @@ pub struct Polled {
     /// The attempts that the component must stop.
     #[serde(default)]
     pub cancels: Vec<CancelOrder>,
-    /// Durable messages. The component must handle them in this order and acknowledge each message.
+    /// The durable messages for the component. The component must handle them in the order listed and
+    /// acknowledge each one.
     #[serde(default)]
     pub durable: Vec<DurableOrder>,
 }
@@ -145,7 +147,7 @@ pub struct SendMessage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload: Option<Raw>,
     /// Whether the message is stored in the component's queue until the component acknowledges it. The sender
-    /// then receives no reply.
+    /// of such a durable message receives no reply.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub durable: bool,
 }
@@ -159,7 +161,7 @@ pub struct MessageReply {
     /// The content of the reply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload: Option<Raw>,
-    /// The reason why there is no reply.
+    /// The reason why the message failed. This field is set instead of `payload`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
 }

@@ -34,7 +34,8 @@ impl Event {
     }
 }
 
-/// The answer to `GET /events`. It contains one page of the events that follow `since`, oldest first.
+/// The answer to `GET /events`. It contains one page of events, oldest first. The page starts after the
+/// sequence number in the `since` query parameter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EventPage {
@@ -42,8 +43,8 @@ pub struct EventPage {
     pub items: Vec<Event>,
     /// The sequence number of the oldest stored event, or 0 if there are no events.
     pub first_seq: u64,
-    /// The sequence number of the newest event regardless of the filter, or 0 if there are no events. A
-    /// stream of new events starts after this number.
+    /// The sequence number of the newest event in the cluster, whether or not that event matches the query.
+    /// The value is 0 if there are no events. To receive only new events, start a stream after this number.
     pub last_seq: u64,
 }
 
@@ -63,8 +64,8 @@ pub struct StreamReset {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PostEvent {
-    /// The type of the event, as words separated by dots. The first word must differ from the prefixes of
-    /// built-in events.
+    /// The type of the event, as words separated by dots. The prefixes of built-in events, such as
+    /// `workflow`, are reserved and cannot be the first word.
     #[serde(rename = "type")]
     pub kind: String,
     /// The details of the event, as any JSON value.

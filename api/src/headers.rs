@@ -1,15 +1,15 @@
 //! The HTTP headers and media types that the API uses. Header names are in lower case, as HTTP libraries
 //! expect.
 
-/// Makes a write safe to retry. Requests with the same key and body take effect only once. For 24 hours,
-/// every node returns the same answer to such requests.
+/// Makes a write safe to retry. The header's value is a key chosen by the client. Requests with the same key
+/// and body take effect only once. For 24 hours, every node returns the same answer to such requests.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Set to `true` if the answer is replayed from an earlier request with the same idempotency key.
 pub const IDEMPOTENT_REPLAYED: &str = "idempotent-replayed";
 /// The log index (`rev`) of the state that the answer reflects.
 pub const ORC_INDEX: &str = "orc-index";
-/// Makes a read wait until the node has applied this log index. A client uses the header to read its own
-/// writes on any node.
+/// Makes a read request wait until the node has applied the log index given in the header. A client uses this
+/// header to see its own writes on any node.
 pub const ORC_MIN_INDEX: &str = "orc-min-index";
 /// The Raft term of the responding node.
 pub const ORC_TERM: &str = "orc-term";
@@ -25,7 +25,7 @@ pub const ORC_USER: &str = "orc-user";
 pub const REQUEST_ID: &str = "x-request-id";
 /// The version of a state key in quotes, such as `"3"`.
 pub const ETAG: &str = "etag";
-/// Applies a write only if the current version matches the header's value (compare-and-set).
+/// Applies a write only if the resource's current version matches the header's value (compare-and-set).
 pub const IF_MATCH: &str = "if-match";
 /// If this header is `*`, the write is applied only if the resource does not exist yet.
 pub const IF_NONE_MATCH: &str = "if-none-match";

@@ -133,7 +133,7 @@ pub struct Page<T> {
     /// The total number of items across all pages. Absent if the items were not counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<u64>,
-    /// Whether `total` is known. Absent on lists that never count all items.
+    /// Whether `total` is known. Absent if the endpoint never counts its items.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_is_exact: Option<bool>,
 }
@@ -168,8 +168,8 @@ pub struct WaitingFor {
     /// A human-readable explanation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// The ids or names of the things being waited for. Examples are tasks, steps, approvers, and the runs
-    /// that have used up a limit.
+    /// The ids or names of the things being waited for. Examples are tasks, steps, approvers, and the active
+    /// runs that fill a concurrency limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub on: Vec<String>,
     /// The time at which a timer ends the wait. Absent if no timer is set.

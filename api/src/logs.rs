@@ -14,7 +14,8 @@ open_enum! {
         Stdout => "stdout",
         /// The standard error.
         Stderr => "stderr",
-        /// A message about the log itself, such as the number of lines that were dropped at this point.
+        /// A message about the log itself, such as the number of lines that were dropped at this position in
+        /// the log.
         System => "system",
     }
 }
@@ -73,8 +74,9 @@ pub struct LogLine {
     /// The step that the task belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_id: Option<String>,
-    /// Identifies the task within a step that has several tasks. For example, `evaluate[7]` is an item, and
-    /// `evaluate[7].score` is a step inside that item. Absent for other steps.
+    /// Identifies the task within a step that has several tasks. For example, `evaluate[7]` is an item of the
+    /// `foreach` step `evaluate`, and `evaluate[7].score` is a step inside that item. Absent if the step has
+    /// only one task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
     /// The number of the attempt, starting at 1. It is 0 for a line about the log itself.
@@ -93,7 +95,8 @@ pub struct LogLine {
 pub struct LogPage {
     /// The lines of this page.
     pub items: Vec<LogLine>,
-    /// The cursor for the next page. Send it as `from` or `Last-Event-ID` to any node.
+    /// The cursor for the next page. Pass it in the `from` query parameter or the `Last-Event-ID` header. The
+    /// cursor is valid on every node.
     #[serde(default)]
     pub next: String,
     /// Whether more lines were available when the page was read.
@@ -102,7 +105,7 @@ pub struct LogPage {
     /// Whether the run or task has ended and this page contains its last lines.
     #[serde(default)]
     pub ended: bool,
-    /// The nodes that did not answer. Their lines are missing from this page.
+    /// The nodes that did not answer. The log lines stored on those nodes are missing from this page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
 }
@@ -111,8 +114,8 @@ pub struct LogPage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogsQuery {
-    /// Selects the lines of this step (such as `evaluate`) or item (such as `evaluate[7]`). This filter
-    /// applies only to the logs of runs.
+    /// Selects the lines of this step (such as `evaluate`) or `foreach` item (such as `evaluate[7]`). This
+    /// filter applies only to the logs of runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
     /// Selects the lines of steps that failed. This filter applies only to the logs of runs, and streams do
@@ -125,7 +128,7 @@ pub struct LogsQuery {
     /// The `next` cursor of the previous page. By default, the page starts at the oldest stored line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The number of lines before the end of the log at which reading starts. Cannot be combined with `from`.
+    /// Starts reading this many lines before the end of the log. Cannot be combined with `from`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<u32>,
     /// The number of lines per page, from 1 to 5000. Defaults to 500. Does not apply to streams.

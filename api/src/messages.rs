@@ -74,7 +74,7 @@ pub struct BroadcastAccepted {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AckMessage {
-    /// The token of the delivery.
+    /// The token that was delivered with the message. It identifies one delivery.
     pub token: u64,
 }
 
@@ -82,7 +82,7 @@ pub struct AckMessage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct NackMessage {
-    /// The token of the delivery.
+    /// The token that was delivered with the message. It identifies one delivery.
     pub token: u64,
     /// The reason why the component could not handle the message.
     pub error: ErrorBody,

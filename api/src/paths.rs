@@ -20,7 +20,8 @@ pub const RUN_CANCEL: &str = "/api/v1/runs/{id}/cancel";
 pub const RUN_PAUSE: &str = "/api/v1/runs/{id}/pause";
 /// `POST` resumes a paused run.
 pub const RUN_RESUME: &str = "/api/v1/runs/{id}/resume";
-/// `POST` ends a run and its children immediately, without running their handlers.
+/// `POST` ends a run and its children immediately, without running their handlers (such as `onCancel` or
+/// `finally`).
 pub const RUN_TERMINATE: &str = "/api/v1/runs/{id}/terminate";
 /// `POST` sends a signal to a run. The signal is stored until a step consumes it.
 pub const RUN_SIGNAL: &str = "/api/v1/runs/{id}/signals/{name}";
@@ -28,7 +29,8 @@ pub const RUN_SIGNAL: &str = "/api/v1/runs/{id}/signals/{name}";
 pub const RUN_RETRY: &str = "/api/v1/runs/{id}/retry";
 /// `POST` repeats a run that has ended. The new run starts from the beginning or from a given step.
 pub const RUN_RERUN: &str = "/api/v1/runs/{id}/rerun";
-/// `GET` lists the children of a run. A child executes a `foreach` item, a called workflow or a handler.
+/// `GET` lists the children of a run. A child executes a `foreach` item, a called workflow or a handler such
+/// as `onFailure`.
 pub const RUN_CHILDREN: &str = "/api/v1/runs/{id}/children";
 /// `GET` reads the steps of a run and their dependencies as a graph.
 pub const RUN_GRAPH: &str = "/api/v1/runs/{id}/graph";
@@ -58,9 +60,9 @@ pub const WORKFLOWS_VALIDATE: &str = "/api/v1/workflows/validate";
 pub const WORKFLOW: &str = "/api/v1/workflows/{name}";
 /// `GET` lists the versions of a workflow.
 pub const WORKFLOW_VERSIONS: &str = "/api/v1/workflows/{name}/versions";
-/// `GET` reads one version with its definition.
+/// `GET` reads one version of a workflow, including its definition.
 pub const WORKFLOW_VERSION: &str = "/api/v1/workflows/{name}/versions/{version}";
-/// `GET` compares two versions.
+/// `GET` compares two versions of a workflow.
 pub const WORKFLOW_DIFF: &str = "/api/v1/workflows/{name}/versions/{version}/diff/{other}";
 /// `GET` reads the steps of a workflow and their dependencies as a graph.
 pub const WORKFLOW_GRAPH: &str = "/api/v1/workflows/{name}/graph";
@@ -211,7 +213,8 @@ pub const CLUSTER_CONFIG: &str = "/api/v1/cluster/config";
 pub const CLUSTER_TRANSFER: &str = "/api/v1/cluster/transfer-leadership";
 /// `POST` makes the responding node take a snapshot of its state.
 pub const CLUSTER_SNAPSHOT: &str = "/api/v1/cluster/snapshot";
-/// `POST` completes an upgrade by switching the cluster to the newest rules version that all nodes support.
+/// `POST` completes an upgrade by switching the cluster to the newest version of the state machine's rules
+/// that all nodes support.
 pub const CLUSTER_UPGRADE: &str = "/api/v1/cluster/upgrade";
 /// `GET` downloads a backup of the state as one file.
 pub const CLUSTER_BACKUP: &str = "/api/v1/cluster/backup";

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Problem {
-    /// The page that explains the code, such as `/docs/problems/state-version-conflict`.
+    /// The documentation page that explains the error code, such as `/docs/problems/state-version-conflict`.
     #[serde(rename = "type", default)]
     pub kind: String,
-    /// The code in human-readable form, such as `State version conflict`.
+    /// The error code in human-readable form, such as `State version conflict`.
     #[serde(default)]
     pub title: String,
     /// The HTTP status.

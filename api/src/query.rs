@@ -25,8 +25,9 @@ pub fn parse_query<Q: DeserializeOwned>(text: &str) -> Result<Q, String> {
     serde_urlencoded::from_str(&merged).map_err(|error| error.to_string())
 }
 
-/// The filters that may be repeated in a query string, each with the separator that joins its values.
-/// Repeated `label` filters must all match. For the other filters, one matching value is enough.
+/// The filters that may be repeated in a query string. Each entry holds a filter's name and the separator
+/// used to join its values. Repeated `label` filters must all match. For the other filters, one matching
+/// value is enough.
 const REPEATABLE: [(&str, char); 5] =
     [("status", ','), ("workflow", ','), ("action", ','), ("fields", ','), ("label", ';')];
 
@@ -259,8 +260,8 @@ pub struct KeysQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StartQuery {
-    /// How long to wait for the run to end, in milliseconds. If this is set, the answer is the state of the
-    /// run instead of [`super::RunStarted`]. By default, the request does not wait.
+    /// How long to wait for the run to end, in milliseconds. If this is set, the node answers with the
+    /// current state of the run instead of a [`super::RunStarted`]. By default, the request does not wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<u64>,
 }

@@ -80,7 +80,7 @@ pub struct TaskRequeued {
 /// The answer to `POST /tasks/dead/requeue`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TasksRequeued {
-    /// The new tasks, in the order of the tasks that they replace, oldest first.
+    /// The new tasks. They are in the same order as the dead-lettered tasks that they replace, oldest first.
     pub tasks: Vec<TaskRequeued>,
     /// The number of selected tasks that are still on the dead-letter list. One call replaces a limited
     /// number of tasks.
@@ -120,7 +120,8 @@ pub struct Explanation {
     /// The latest attempts that have ended, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<AttemptView>,
-    /// Explanations for the tasks or steps that caused the wait or the outcome.
+    /// Nested explanations for the tasks or steps that caused this task, run or step to wait, or to end as it
+    /// did.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub because: Vec<Explanation>,
 }

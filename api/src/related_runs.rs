@@ -37,7 +37,7 @@ pub struct RoleView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OriginView {
-    /// The id of the earlier run.
+    /// The id of the run that was retried or rerun, or that started this detached run.
     pub run_id: String,
     /// How this run was created: `retry`, `rerun` or `detached`. A run is detached if the step that started
     /// it does not wait for its result.
@@ -85,7 +85,8 @@ pub struct ItemView {
     pub index: u32,
     /// The current status of the item.
     pub status: StepStatus,
-    /// The key that identifies the item in a retry or rerun. Absent if the step has no `key`.
+    /// The key that matches the item to its earlier result when the run is retried or rerun. Absent if the
+    /// step has no `key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// The value of the item.
@@ -167,7 +168,7 @@ pub struct GraphNode {
 /// A dependency between two steps of a [`RunGraph`]: `to` depends on `from`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GraphEdge {
-    /// The id of the step that ends first.
+    /// The id of the step that must end before `to` can start.
     pub from: String,
     /// The id of the dependent step.
     pub to: String,

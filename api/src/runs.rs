@@ -12,8 +12,8 @@ use super::{
 open_enum! {
     /// The status of a run.
     RunStatus {
-        /// The run is waiting because a limit on active runs has been reached, for example in its concurrency
-        /// group.
+        /// The run is waiting because a limit on active runs has been reached, such as the limit of its
+        /// concurrency group.
         Queued => "queued",
         /// At least one step is active.
         Running => "running",
@@ -21,7 +21,8 @@ open_enum! {
         Paused => "paused",
         /// No step is active: the run waits for a timer, an event, a signal or an approval.
         Waiting => "waiting",
-        /// The run was cancelled, but its active attempts and its handlers have not ended yet.
+        /// The run was cancelled, but its active attempts and its handlers (such as `onCancel`) have not
+        /// ended yet.
         Cancelling => "cancelling",
         /// Terminal: the run has completed.
         Completed => "completed",
@@ -110,8 +111,8 @@ pub struct StartRun {
     /// The name of the run's concurrency group. Overrides the workflow's `concurrency.group`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrency_key: Option<String>,
-    /// The value of `trigger` in the run's expressions, such as `{"body": …}`. Use it to test a workflow that
-    /// is normally started by a webhook or an event.
+    /// The value of the `trigger` variable in the run's expressions, such as `{"body": …}`. Use it to test a
+    /// workflow that is normally started by a webhook or an event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Raw>,
 }
@@ -130,7 +131,7 @@ pub struct RunStarted {
     /// Whether the request returned an active run with the same `dedupe` key instead of starting a new run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deduplicated: bool,
-    /// The earlier run that this run originates from, if any.
+    /// The run that this run originates from. Present only for a retry, a rerun or a detached run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginView>,
 }
@@ -156,7 +157,7 @@ pub struct Reason {
 pub struct RunChanged {
     /// The id of the run.
     pub id: String,
-    /// The status of the run after the change.
+    /// The status of the run after the request was applied.
     pub status: RunStatus,
 }
 
@@ -210,14 +211,15 @@ pub struct RunView {
     /// The log index at which the run was created.
     #[serde(default)]
     pub rev: u64,
-    /// The name and version of the stored workflow, such as `train@3`. Absent if the request contained the
-    /// definition.
+    /// The name and version of the stored workflow, such as `train@3`. Absent if the run was started from an
+    /// inline definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow_version: Option<String>,
     /// What started the run: `api`, `cli`, `cron`, `webhook`, ...
     #[serde(default)]
     pub started_by: String,
-    /// The value of `trigger` in the run's expressions. Absent if the run was not started by a trigger.
+    /// The value of the `trigger` variable in the run's expressions. Absent if the run was not started by a
+    /// trigger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Raw>,
     /// The steps of the run, in the order of the definition.
@@ -226,10 +228,10 @@ pub struct RunView {
     /// The parent of the run, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<ParentView>,
-    /// The earlier run that this run originates from, if any.
+    /// The run that this run originates from. Present only for a retry, a rerun or a detached run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginView>,
-    /// The handlers that the run has started, oldest first.
+    /// The handlers (such as `onFailure` or `finally`) that the run has started, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub handlers: Vec<HandlerView>,
     /// The number of received signals that no step has consumed yet.
@@ -328,7 +330,8 @@ pub struct RunSummary {
     pub title: Option<String>,
     /// The current status of the run.
     pub status: RunStatus,
-    /// The detailed outcome of the run, such as `gated`. Absent until the run has ended.
+    /// The detailed outcome of the run, such as `success` or `gated` (a condition was false). Absent until
+    /// the run has ended.
     #[serde(default)]
     pub conclusion: Option<String>,
     /// The priority of the run.
@@ -357,8 +360,8 @@ pub struct RunSummary {
     /// The log index at which the run was created.
     #[serde(default)]
     pub rev: u64,
-    /// The name and version of the stored workflow, such as `train@3`. Absent if the request contained the
-    /// definition.
+    /// The name and version of the stored workflow, such as `train@3`. Absent if the run was started from an
+    /// inline definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow_version: Option<String>,
     /// What started the run: `api`, `cli`, `cron`, `webhook`, ...

@@ -59,8 +59,8 @@ fn numbers(text: &str, separator: char) -> Option<[u64; 3]> {
     numbers?.try_into().ok()
 }
 
-/// Converts days since 1970 to (year, month, day). The calendar is split into eras of 400 years. Years begin
-/// on 1 March, so the leap day falls at the end of a year.
+/// Converts days since 1970 to (year, month, day). The algorithm splits the calendar into eras of 400 years.
+/// It treats 1 March as the start of the year, so that the leap day falls at the end.
 fn civil_from_days(days: u64) -> (u64, u64, u64) {
     let days = days + 719_468;
     let (era, day_of_era) = (days / 146_097, days % 146_097);

@@ -22,8 +22,8 @@ pub struct SetSchedule {
     /// `queue`, `allow` or `cancelRunning`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap: Option<String>,
-    /// How late a run may start, for example after downtime. A run that would start even later is skipped.
-    /// Defaults to 10 minutes.
+    /// How long after its scheduled time a run may still start, for example when the cluster was down. A run
+    /// that misses this window is skipped. Defaults to 10 minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<Millis>,
     /// The maximum random delay added to each scheduled time. All nodes compute the same delay for a given
@@ -55,11 +55,11 @@ pub struct ScheduleView {
     /// What happens if a run is due while an earlier run of the schedule is still active: `skip`, `queue`,
     /// `allow` or `cancelRunning`.
     pub overlap: String,
-    /// How late a run may start after its scheduled time.
+    /// How long after its scheduled time a run may still start.
     pub catch_up: Millis,
     /// The maximum random delay after each scheduled time.
     pub jitter: Millis,
-    /// The inputs that were given for the runs.
+    /// The inputs that the schedule passes to each run.
     #[serde(default)]
     pub inputs: Option<Raw>,
     /// Whether the schedule is paused. A paused schedule does not start runs.
@@ -68,7 +68,7 @@ pub struct ScheduleView {
     pub version: u64,
     /// The time at which the schedule was created.
     pub created_at: Timestamp,
-    /// The next scheduled time. Absent until it has been computed.
+    /// The next time at which a run is due. Absent until the cluster has computed that time.
     #[serde(default)]
     pub next: Option<Timestamp>,
     /// The latest run that the schedule started.
@@ -83,7 +83,8 @@ pub struct ScheduleView {
     /// The number of runs that the schedule has started.
     #[serde(default)]
     pub started: u64,
-    /// The number of runs that were skipped because of an active run, a pause or a limit.
+    /// The number of runs that were skipped because an earlier run was still active, a pause was in effect,
+    /// or a limit was reached.
     #[serde(default)]
     pub skipped: u64,
     /// The number of runs that were missed because they would have started later than `catchUp` allows.

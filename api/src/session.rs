@@ -94,9 +94,9 @@ tagged_messages! {
         "durable" => Durable(DurableOrder),
         /// The cluster has recorded an `ack` or `nack`, or has rejected it as stale.
         "settled" => Settled(Settled),
-        /// The cluster has recorded a result.
+        /// The cluster has recorded the result of an attempt.
         "accepted" => Accepted(Accepted),
-        /// The cluster has rejected a result. The attempt is void.
+        /// The cluster has rejected the result of an attempt. The attempt is no longer valid.
         "refused" => Refused(Refused),
         /// The node does not know whether a result was recorded. The component must send the result again.
         "retry" => Retry(RetryResult),
@@ -180,8 +180,9 @@ pub struct Hello {
     /// has 0 slots.
     #[serde(default)]
     pub slots: u32,
-    /// The attempts that the component still holds from an earlier session. The cluster treats any unlisted
-    /// attempt of the component as lost.
+    /// The attempts from an earlier session that the component is still running or still has a result for. If
+    /// an attempt is assigned to the component but missing from this list, the cluster treats the attempt as
+    /// lost.
     #[serde(default)]
     pub held: Vec<AttemptRef>,
     /// How long the component stays registered after its last session ends. By default, it stays registered
@@ -292,11 +293,12 @@ pub struct DurableOrder {
     pub number: u64,
     /// The token of this delivery. The acknowledgement must contain this token.
     pub token: u64,
-    /// The delivery round. If a message is not acknowledged, all later deliveries in the same round become
-    /// invalid. Those messages are redelivered in a later round.
+    /// The number of the delivery round. The cluster delivers a component's messages in rounds. If one
+    /// message is not acknowledged, the deliveries that follow it in the same round become invalid, and those
+    /// messages are redelivered in a later round.
     #[serde(default)]
     pub round: u64,
-    /// The number of the delivery, starting at 1.
+    /// How many times the message has been delivered, including this delivery.
     #[serde(default)]
     pub delivery: u32,
 }
@@ -307,7 +309,7 @@ pub struct DurableOrder {
 pub struct Ack {
     /// The id of the message.
     pub message_id: String,
-    /// The token of the delivery.
+    /// The token that was delivered with the message. It identifies one delivery.
     pub token: u64,
 }
 
@@ -317,7 +319,7 @@ pub struct Ack {
 pub struct Nack {
     /// The id of the message.
     pub message_id: String,
-    /// The token of the delivery.
+    /// The token that was delivered with the message. It identifies one delivery.
     pub token: u64,
     /// The reason why the component could not handle the message.
     pub error: ErrorBody,
@@ -333,14 +335,14 @@ pub struct Nack {
 pub struct Settled {
     /// The id of the message.
     pub message_id: String,
-    /// The token of the delivery.
+    /// The token that was delivered with the message. It identifies one delivery.
     pub token: u64,
     /// Whether the `ack` or `nack` was ignored because the message has been redelivered in the meantime.
     #[serde(default)]
     pub stale: bool,
 }
 
-/// Confirms that the cluster has recorded a result.
+/// Confirms that the cluster has recorded the result of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Accepted {
@@ -350,7 +352,7 @@ pub struct Accepted {
     pub token: u64,
 }
 
-/// Reports that the cluster has rejected a result.
+/// Reports that the cluster has rejected the result of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Refused {
@@ -394,7 +396,7 @@ open_enum! {
         Superseded => "superseded",
         /// The node is shutting down. The component should connect to another node.
         Shutdown => "shutdown",
-        /// The last attempt of a draining component has ended.
+        /// The component was draining, and its last attempt has ended.
         Drained => "drained",
         /// The component violated the protocol.
         Protocol => "protocol",
@@ -428,7 +430,8 @@ pub struct Fail {
     /// delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<u64>,
-    /// The output of the failed attempt. The output of the last attempt becomes the output of the step.
+    /// The output of the failed attempt. If this is the task's last attempt, its output becomes the output of
+    /// the task's step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Raw>,
 }

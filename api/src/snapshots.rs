@@ -30,11 +30,11 @@ pub struct SnapshotView {
     pub name: Option<String>,
     /// The JSON object that was given when the snapshot was created.
     pub metadata: Raw,
-    /// Whether this is one of the automatic snapshots that the cluster creates every
-    /// `state.snapshotInterval`. Older automatic snapshots are deleted.
+    /// Whether the cluster created the snapshot automatically. The `state.snapshotInterval` setting
+    /// determines how often this happens. The cluster deletes older automatic snapshots.
     #[serde(default)]
     pub automatic: bool,
-    /// The number of keys that had a value.
+    /// The number of keys that had a value when the snapshot was created.
     pub keys: u64,
     /// The log index of the state that the snapshot contains.
     pub rev: u64,
@@ -75,7 +75,8 @@ pub struct SnapshotRestored {
     /// The log index of the restore. Absent for a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rev: Option<u64>,
-    /// The first changes that the restore would make. Only a dry run fills this list.
+    /// A preview of the changes that the restore would make, limited to the first ones. The list is empty
+    /// unless this is a dry run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<KeyDifference>,
 }

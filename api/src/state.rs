@@ -41,7 +41,7 @@ pub struct StateEntry {
 pub struct StateDeleted {
     /// The name of the key.
     pub key: String,
-    /// The version that the deletion created.
+    /// The key's new version. A deletion creates a version, just as a write does.
     pub version: u64,
     /// The log index of the deletion.
     #[serde(default)]

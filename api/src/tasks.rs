@@ -55,8 +55,8 @@ pub struct ScheduleTask {
     /// The input of the handler, as any JSON value. Defaults to `null`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload: Option<Raw>,
-    /// The ids of tasks that must complete first. In a batch, an entry can also be the `ref` of another task
-    /// in the batch.
+    /// The ids of tasks that must complete first. When one request schedules several tasks, an entry can also
+    /// be the `ref` of another task in that request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependencies: Vec<String>,
     /// The time limit of one attempt. Defaults to the cluster's `tasks.taskTimeout`.
@@ -71,7 +71,7 @@ pub struct ScheduleTask {
     /// Labels that a worker must have to receive the task.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// A name that other tasks in the same batch can use to depend on this task.
+    /// A name that other tasks in the same request can use to depend on this task.
     #[serde(default, rename = "ref", skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
     /// The earliest start time, given as a timestamp or as a delay from now. By default, the task starts as
@@ -185,7 +185,7 @@ pub struct TasksScheduled {
 pub struct TaskChanged {
     /// The id of the task.
     pub id: String,
-    /// The status of the task after the change.
+    /// The status of the task after the request was applied.
     pub status: TaskStatus,
 }
 
@@ -257,7 +257,8 @@ pub struct TaskView {
     /// The dead-lettered task that this task replaces, if any.
     #[serde(default)]
     pub requeued_from: Option<String>,
-    /// The time at which the task was dead-lettered. Only set in the dead-letter list.
+    /// The time at which the task was dead-lettered. Present only when the task is returned as part of the
+    /// dead-letter list.
     #[serde(default)]
     pub dead_at: Option<Timestamp>,
 }
@@ -317,7 +318,8 @@ pub struct FailAttemptLeaving {
     /// The delay before the next attempt. Overrides the task's retry policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<Millis>,
-    /// The output of the failed attempt. The output of the last attempt becomes the output of the step.
+    /// The output of the failed attempt. If this is the task's last attempt, its output becomes the output of
+    /// the task's step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Raw>,
 }

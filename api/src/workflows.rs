@@ -15,7 +15,7 @@ pub struct WorkflowApplied {
     pub name: String,
     /// The version whose content matches the submitted definition.
     pub version: u64,
-    /// Whether the request created the version.
+    /// Whether the request created a new version.
     pub created: bool,
     /// A hash of the version's content.
     pub digest: String,

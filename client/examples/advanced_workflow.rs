@@ -16,9 +16,9 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The steps run one after another. `foreach` runs a step for each item, in parallel. In a condition, a bare
-/// name such as `accuracy` refers to the most recent step output with that name. If the run fails later,
-/// `compensate` undoes a completed step.
+/// Returns the workflow's definition. Its steps run one after another. `foreach` runs a step for each item,
+/// in parallel. In a condition, a bare name such as `accuracy` refers to the most recent step output with
+/// that name. If the run fails later, `compensate` undoes a completed step.
 fn definition() -> Value {
     json!({
         "name": "Example: model training",

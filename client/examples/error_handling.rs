@@ -45,7 +45,7 @@ async fn main() -> Result<()> {
     let failed = wait_for_event(&mut error_events, "error.recoveryFailed", task.id()).await?;
     println!("Failed to recover from: {}", failed["originalError"]["message"]);
 
-    // A component does not reply in time.
+    // If a component does not reply in time, the sender receives a timeout error.
     let request = orc.components().send(COMPONENT, "ponder", "?").timeout(Duration::from_millis(200));
     let timeout_error = request.await.err().context("the component takes longer than the timeout")?;
     ensure!(timeout_error.code() == "COMPONENT_TIMEOUT", "the caller receives a timeout: {timeout_error}");
@@ -68,7 +68,8 @@ async fn main() -> Result<()> {
     let error = wait_for_event(&mut error_events, "error", run.id()).await?;
     println!("Workflow {} failed: {}", error["workflowId"], error["message"]);
 
-    // After the cause is fixed, a retry starts a new run that reuses the results of completed steps.
+    // Fix the cause of the failure, then retry the run. The retry is a new run that reuses the results of
+    // completed steps.
     repaired.store(true, Ordering::Relaxed);
     let retried = run.retry(&RetryRun::default()).await?;
     let result = orc.runs().handle(&retried.run_id).wait().timeout(TIMEOUT).await?;

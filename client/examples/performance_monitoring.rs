@@ -91,7 +91,7 @@ async fn component_latency(orc: &Client) -> Result<Latencies> {
     Ok(took)
 }
 
-/// The number of tasks that complete although their first attempt fails.
+/// Returns the number of tasks that completed even though their first attempt failed.
 async fn recoveries(orc: &Client) -> Result<usize> {
     let unlucky = |number: usize| async move {
         let retry = Retry { limit: Some(3), delay: Some(Millis(10)), ..Retry::default() };

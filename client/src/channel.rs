@@ -23,7 +23,7 @@ use crate::socket::{self, OpenError};
 use crate::wire::calls::{AnswerHead, CallHead, Headers, join, split};
 use crate::wire::{Problem, headers, paths};
 
-/// The maximum number of calls queued for the writer. Callers wait while the queue is full.
+/// The maximum number of calls waiting to be written to the WebSocket. Callers wait while the queue is full.
 const QUEUED_CALLS_MAX: usize = 1_024;
 /// The maximum number of calls that are written together.
 const CALLS_PER_WRITE_MAX: usize = 256;
@@ -34,8 +34,9 @@ const PING_AFTER: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_millis(3_500);
 /// How long a write may take before the connection is considered lost.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an idle channel stays open. This is much shorter than the node's idle timeout, so the node never
-/// closes an idle channel just as the client sends a call.
+/// How long the client keeps an idle channel open. This time is much shorter than the node's idle timeout, so
+/// the client always closes the channel first. Otherwise, the node could close it just as the client sends a
+/// call.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// A call in the form in which it is written to a channel.
@@ -82,8 +83,8 @@ struct QueuedCall {
 /// The channel to one node.
 #[derive(Debug, Default)]
 pub(crate) struct Channel {
-    /// The queue of the task that owns the connection. The task runs on the async runtime of the first
-    /// caller. If that runtime has shut down, the next call spawns a new task.
+    /// Passes calls to the background task that owns the connection. That task runs on the async runtime of
+    /// the first caller. If that runtime has shut down, the next call spawns a new task.
     driver: Mutex<Option<mpsc::Sender<QueuedCall>>>,
     channels_unsupported: AtomicBool,
 }
@@ -139,8 +140,8 @@ async fn drive(base: String, mut waiting: mpsc::Receiver<QueuedCall>) {
     }
 }
 
-/// Classifies a failure to open a channel. A status of 429 or above is a temporary refusal. Any other status
-/// means that the server does not support channels.
+/// Classifies a failure to open a channel. An HTTP status of 429 or above is a temporary refusal. Any other
+/// status means that the server does not support channels.
 fn classify_open_error(error: &OpenError) -> NoAnswer {
     match error.answer() {
         Some(response) if response.status().as_u16() >= 429 => {
@@ -171,7 +172,8 @@ impl Shared {
     fn register_call(&self, id: u64, reply: Reply) {
         let mut pending = self.pending.lock();
         if pending.is_empty() {
-            // Restart the silence timer, because the node had nothing to answer until now.
+            // No call was pending, so the node had no reason to send anything. Reset `last_received` so that
+            // this idle time is not mistaken for an unresponsive node.
             *self.last_received.lock() = Instant::now();
         }
         pending.insert(id, reply);
@@ -219,8 +221,8 @@ impl OpenChannel {
     }
 
     /// Writes a batch of calls, skipping any call whose caller has stopped waiting. Answers often wake
-    /// several callers at the same time. The writer therefore yields first, so that those callers can add
-    /// their next calls to the batch.
+    /// several callers at the same time. This method therefore yields to the async runtime before writing, so
+    /// that those callers can add their next calls to the batch.
     async fn write(
         &mut self,
         batch: &mut Vec<QueuedCall>,

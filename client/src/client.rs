@@ -46,8 +46,8 @@ struct Inner {
     channels: Vec<Channel>,
     /// The index of the node that answered most recently.
     preferred: AtomicUsize,
-    /// The highest log index that any write has returned. Each read request requires at least this index, so
-    /// that the client sees its own writes.
+    /// The highest log index that any write has returned. Each read request makes the node wait until it has
+    /// applied this index, so that the client sees its own writes.
     index_seen: AtomicU64,
     timeout: Duration,
     attempt_timeout: Duration,
@@ -83,8 +83,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the timeout of one attempt (default 5 s). For long-polling calls, the wait time is added to this
-    /// timeout.
+    /// Sets the timeout for each attempt to send a call (default 5 s). For a long poll, the timeout is
+    /// extended by the time that the node may hold the request.
     #[must_use]
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.attempt_timeout = timeout;
@@ -298,8 +298,9 @@ impl Client {
         self.inner.retries
     }
 
-    /// Whether a call fails as soon as every node has refused the connection. After the first answer from any
-    /// node, the client instead waits for the cluster to become reachable again.
+    /// Whether a call fails as soon as every node has refused the connection. This is always false once any
+    /// node has answered. From then on, the client retries refused calls in case the cluster becomes
+    /// reachable again.
     pub(crate) fn fails_when_refused(&self) -> bool {
         self.inner.fails_when_refused && !self.inner.answered.load(Ordering::Relaxed)
     }

@@ -63,8 +63,8 @@ impl Components {
         self.client.call_unit(Call::mutation(Method::DELETE, paths::fill(paths::COMPONENT, id))).await
     }
 
-    /// Drains a component, so that it receives no new tasks. If the body sets a deadline, tasks that are
-    /// still running at the deadline are reassigned to other workers.
+    /// Drains a component, so that it receives no new tasks. If `body` sets a deadline, tasks that are still
+    /// running at the deadline are reassigned to other workers.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -82,8 +82,8 @@ impl Components {
     }
 
     /// Fetches messages and at most `max` tasks for a polling component. If there is no work, the node holds
-    /// the request for up to `wait`. If a poll fails but may have been executed, the client does not retry it
-    /// automatically. In that case, call this method again.
+    /// the request for up to `wait`. The client does not automatically retry a failed poll that the node may
+    /// have executed. In that case, call this method again.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -226,8 +226,9 @@ impl Components {
     }
 }
 
-/// A message that has not been sent yet. The cluster does not store this kind of message. The client
-/// therefore retries only if it is certain that the component did not receive the message.
+/// A message that has not been sent yet. The cluster does not store non-durable messages, so a retry could
+/// deliver the message twice. The client therefore retries only when the component is known not to have
+/// received it.
 #[derive(Debug)]
 #[must_use = "the request is only sent when it is awaited"]
 pub struct Send {

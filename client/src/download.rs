@@ -123,7 +123,7 @@ impl Download {
     }
 }
 
-/// The reason why an attempt failed.
+/// The reason why an attempt to start the download failed.
 enum Failure {
     Problem(Box<crate::Problem>),
     Transport(TransportError),

@@ -14,7 +14,7 @@ pub enum Error {
     /// No node answered before the deadline of the call.
     #[error("no node answered in {attempts} attempts")]
     Unreachable {
-        /// The number of attempts.
+        /// How many times the client tried to send the call.
         attempts: u32,
         /// `Some(false)` if the call had no effect, or `None` if the outcome is unknown.
         executed: Option<bool>,
@@ -27,11 +27,11 @@ pub enum Error {
     DeadlineExceeded {
         /// The time limit of the call.
         timeout: Duration,
-        /// The number of attempts.
+        /// How many times the client tried to send the call.
         attempts: u32,
         /// `Some(false)` if the call had no effect, or `None` if the outcome is unknown.
         executed: Option<bool>,
-        /// The failure of the last attempt. `None` if the call simply timed out while waiting.
+        /// The failure of the last attempt. `None` if the deadline passed while the client was only waiting.
         #[source]
         last: Option<Box<Error>>,
     },
@@ -53,7 +53,8 @@ pub enum Error {
         /// The error in the reply.
         error: ErrorBody,
     },
-    /// Events were deleted before they could be read. The stream continues with `first_seq`.
+    /// Events were deleted before they could be read. The stream continues with the event whose sequence
+    /// number is `first_seq`.
     #[error("events before {first_seq} are no longer kept")]
     EventsReset {
         /// The sequence number of the oldest stored event.
@@ -67,7 +68,7 @@ pub enum Error {
     Usage(String),
 }
 
-/// The reason why an attempt received no answer.
+/// The reason why an attempt to send a call received no answer.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransportError {
@@ -175,7 +176,8 @@ impl Error {
 }
 
 /// Whether the same request may succeed later. Errors caused by overload or by a missing leader are
-/// temporary. A component timeout is not retried, because the caller's time limit is already used up.
+/// temporary. `COMPONENT_TIMEOUT` does not count as temporary, because the node has already waited for the
+/// component's reply for as long as the caller allowed.
 pub(crate) fn is_retryable(problem: &Problem) -> bool {
     let is_transient =
         matches!(problem.status, 429 | 502..=504) && problem.code != crate::wire::codes::COMPONENT_TIMEOUT;

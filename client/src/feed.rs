@@ -1,5 +1,5 @@
 //! An event stream that survives broken connections. It reconnects to another node and resumes after the last
-//! event.
+//! event that it received.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use crate::sse::{SseEvent, SseParser};
 use crate::wire::headers;
 use crate::{Client, Error, backoff};
 
-/// Nodes send a keep-alive comment every 15 s. The connection is considered lost after three missed comments.
+/// A node sends a keep-alive comment line on the event stream every 15 s. The connection is considered lost
+/// if nothing arrives for three such intervals.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
 
 /// An event stream with its current connection, if there is one.
@@ -40,8 +41,9 @@ impl Feed {
         Self { client, target, position, failures: 0, connection: None }
     }
 
-    /// Reads the events in the next chunk. If there is no connection, this method only tries to connect and
-    /// returns no events. A new connection resumes after the event id `last`. An error ends the stream.
+    /// Reads the next chunk from the connection and returns the events in it. If there is no connection, this
+    /// method only tries to connect and returns no events. A new connection resumes after the event id
+    /// `last`. An error ends the stream.
     pub(crate) async fn read(&mut self, last: &str) -> Result<Vec<SseEvent>, Error> {
         let mut events = Vec::new();
         let Some(connection) = &mut self.connection else {

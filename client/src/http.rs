@@ -112,7 +112,7 @@ impl Call {
     }
 }
 
-/// The reason why an attempt failed.
+/// The reason why an attempt to send a call failed.
 enum Failure {
     Transport {
         error: TransportError,
@@ -142,7 +142,8 @@ impl Failure {
     }
 
     /// Returns the delay before the next attempt. The next node is tried immediately unless the failed node
-    /// sent `Retry-After`. The backoff grows after every round in which all nodes have failed.
+    /// sent `Retry-After`. Once all nodes have failed in turn, the client backs off. The delay grows with
+    /// each such round.
     fn pause(&self, attempts: u32, nodes: u32) -> Duration {
         match self {
             Self::Problem { retry_after: Some(retry_after), .. } => (*retry_after).min(backoff::PAUSE_MAX),
@@ -285,8 +286,8 @@ impl Client {
         Ok(Answer { status: response.status().as_u16(), index, retry_after, body: response.bytes().await? })
     }
 
-    /// Returns the headers of a call. For a read request, an extra header requires the node to have applied
-    /// this client's writes.
+    /// Returns the headers of a call. For a read request, an extra header makes the node wait until it has
+    /// applied this client's earlier writes.
     fn headers_of(&self, call: &Call) -> Vec<(&'static str, String)> {
         let mut headers = call.headers.clone();
         if !call.is_mutation() && self.index_seen() > 0 {
@@ -333,7 +334,8 @@ fn final_error(failure: Failure, attempts: u32, executed: Option<bool>) -> Error
             Error::Usage(format!("the request cannot be sent: {last}"))
         }
         Failure::Transport { error: last, .. } => Error::Unreachable { attempts, executed, last },
-        // The last answer says nothing about earlier attempts, which may have had an effect.
+        // The problem's own `executed` field describes only the last attempt. An earlier attempt may have
+        // taken effect, so use the value that covers all attempts.
         Failure::Problem { problem, .. } => Error::Problem(Box::new(Problem { executed, ..*problem })),
     }
 }

@@ -171,8 +171,8 @@ impl Start {
         self
     }
 
-    /// Sets the value of `trigger` in the run's expressions, such as `{"body": …}`. Use it to test a workflow
-    /// that is normally started by a webhook or an event.
+    /// Sets the value of the `trigger` variable in the run's expressions, such as `{"body": …}`. Use it to
+    /// test a workflow that is normally started by a webhook or an event.
     pub fn trigger<V: Serialize>(mut self, trigger: V) -> Self {
         self.trigger = Some(wire::raw(&trigger));
         self
@@ -197,8 +197,8 @@ impl Start {
         Ok((RunHandle { client, id: started.run_id.clone() }, started))
     }
 
-    /// Starts the run and waits for it to end: `orc.runs().start(workflow).wait().timeout(limit).await?`.
-    /// Only one request is needed if the run ends within 20 s.
+    /// Starts the run and waits for it to end: `orc.runs().start(workflow).wait().timeout(limit).await?`. If
+    /// the run ends within 20 s, a single request both starts the run and returns its result.
     pub fn wait(self) -> RunWait {
         RunWait { client: self.client.clone(), target: WaitTarget::Start(Box::new(self)), timeout: None }
     }
@@ -280,7 +280,8 @@ impl RunHandle {
         RunWait { client: self.client.clone(), target: WaitTarget::Run(self.id.clone()), timeout: None }
     }
 
-    /// Cancels the run. Active attempts are given time to stop, and the workflow's handlers are executed.
+    /// Cancels the run. Active attempts are given time to stop, and the workflow's handlers (such as
+    /// `onCancel`) are executed.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -411,7 +412,7 @@ enum WaitTarget {
 
 impl RunWait {
     /// Sets a timeout after which the wait fails with [`Error::DeadlineExceeded`]. By default, the wait
-    /// continues for as long as nodes answer.
+    /// continues indefinitely, provided that the cluster stays reachable.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self

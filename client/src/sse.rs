@@ -7,8 +7,8 @@ const BYTES_MAX: usize = 4 * 1024 * 1024;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SseEvent {
     pub(crate) event: String,
-    /// The content of the event. An event with empty content only reports that all events up to `id` have
-    /// been sent.
+    /// The content of the event. An event with empty content is a progress marker: it means that the node has
+    /// sent all events up to `id`.
     pub(crate) data: String,
     pub(crate) id: String,
 }
@@ -66,7 +66,7 @@ impl SseParser {
                 self.has_data = true;
                 self.event.data.push_str(value);
             }
-            // A comment (an empty field name), or a field that this client does not use.
+            // Ignore comment lines, which have an empty field name, and fields that this client does not use.
             _ => {}
         }
     }

@@ -142,9 +142,9 @@ impl State {
 
     /// Streams the changes made after a log index, such as the `rev` that a read or a write returned. The
     /// cluster need not have reached that index yet. The stream ends with the error `EVENTS_COMPACTED` if
-    /// some of the changes are no longer stored. To recover, first get a sequence number from
-    /// [`crate::Events::last_seq`]. Then read the keys, and pass the sequence number to
-    /// [`State::watch_since`].
+    /// some of the changes are no longer stored. To recover from that error, first get the newest sequence
+    /// number from [`crate::Events::last_seq`]. Then read the current values of the keys, and pass the
+    /// sequence number to [`State::watch_since`].
     #[must_use]
     pub fn watch_from_rev(&self, pattern: &str, rev: u64) -> Changes {
         self.changes(pattern, Some(rev), None)

@@ -107,8 +107,8 @@ impl Tasks {
         self.client.call(Call::post(paths::fill(paths::TASK_FAIL, id), failure)?).await
     }
 
-    /// Reports the failure of an attempt together with its output. The output of the last attempt becomes the
-    /// output of the step.
+    /// Reports the failure of an attempt together with its output. If this is the task's last attempt, its
+    /// output becomes the output of the task's step.
     ///
     /// # Errors
     /// Returns the same errors as [`Tasks::fail`]. Nodes that run the first release of `orc` reject a failure
@@ -393,7 +393,7 @@ pub struct TaskWait {
 
 impl TaskWait {
     /// Sets a timeout after which the wait fails with [`Error::DeadlineExceeded`]. By default, the wait
-    /// continues for as long as nodes answer.
+    /// continues indefinitely, provided that the cluster stays reachable.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self

@@ -38,7 +38,7 @@ pub(crate) async fn wait_until<T: DeserializeOwned>(
             Some(timeout) if begun.elapsed() >= timeout => {
                 return Err(Error::DeadlineExceeded { timeout, attempts, executed: None, last: None });
             }
-            // A node may answer early, for example while it shuts down. Sleep to avoid a busy loop.
+            // A node may end a long poll early, for example while it shuts down. Sleep to avoid a busy loop.
             _ if sent_at.elapsed() < remaining => tokio::time::sleep(backoff::pause(0)).await,
             _ => {}
         }

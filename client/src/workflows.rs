@@ -42,8 +42,8 @@ impl Workflows {
             .await
     }
 
-    /// Validates a workflow without storing it. Unlike a local check, this method also reports secrets that
-    /// are missing on every node.
+    /// Validates a workflow without storing it. The cluster also reports any secret that the workflow
+    /// declares but that no node has. An offline check cannot detect such secrets.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -79,7 +79,7 @@ impl Workflows {
         self.client.call(Call::get(paths::fill(paths::WORKFLOW_VERSIONS, name)).query(query)).await
     }
 
-    /// Reads one version with its definition.
+    /// Reads one version of a workflow, including its definition.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -88,7 +88,7 @@ impl Workflows {
         self.client.call(Call::get(paths::fill(&path, &version.to_string()))).await
     }
 
-    /// Reads the definition of a version as JSON text. `None` selects the latest version.
+    /// Reads the definition of a workflow version as JSON text. `None` selects the latest version.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -109,7 +109,7 @@ impl Workflows {
         self.client.call(Call::get(paths::fill(&path, &to.to_string()))).await
     }
 
-    /// Reads the steps of a version and their dependencies. `None` selects the latest version.
+    /// Reads the steps of a workflow version and their dependencies. `None` selects the latest version.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -19,11 +19,12 @@ struct Fixture {
     other: FakeNode,
     run: JoinHandle<Result<(), WorkerError>>,
     shutdown: oneshot::Sender<()>,
-    /// Each permit allows one `gated` attempt to finish.
+    /// Attempts of the test action `gated` block on this semaphore. Each permit lets one attempt finish.
     gate: Arc<Semaphore>,
-    /// A permit is added whenever a `gated` or `stubborn` attempt starts.
+    /// Gains a permit whenever an attempt of the test action `gated` or `stubborn` starts.
     begun: Arc<Semaphore>,
-    /// A permit is added whenever a `stubborn` attempt is dropped.
+    /// Gains a permit whenever the worker drops an attempt of the test action `stubborn`, which never
+    /// finishes by itself.
     dropped: Arc<Semaphore>,
 }
 

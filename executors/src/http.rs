@@ -14,7 +14,7 @@ use reqwest::{Client, Method, RequestBuilder, Response};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Used if neither the request nor the attempt has a time limit.
+/// The timeout of an HTTP request if neither the payload nor the attempt sets a time limit.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const BODY_BYTES_MAX: usize = 1024 * 1024;
 
@@ -26,13 +26,13 @@ static CLIENT: LazyLock<Client> = LazyLock::new(|| {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Request {
-    /// Defaults to `POST` if the request has a body, and to `GET` otherwise.
+    /// The HTTP method. Defaults to `POST` if the request has a body, and to `GET` otherwise.
     #[serde(default)]
     method: Option<String>,
     url: String,
     #[serde(default, deserialize_with = "crate::texts")]
     headers: BTreeMap<String, String>,
-    /// A string is sent unchanged. Any other value is sent as JSON.
+    /// The request body. A string is sent unchanged. Any other value is sent as JSON.
     #[serde(default)]
     body: Option<Value>,
     #[serde(default)]
@@ -49,7 +49,7 @@ pub(crate) struct Request {
 pub(crate) struct Answer {
     status: u16,
     headers: BTreeMap<String, String>,
-    /// Parsed as JSON if the content type says so, otherwise text.
+    /// The response body. It is parsed if its content type is JSON, and returned as text otherwise.
     body: Value,
 }
 
@@ -81,8 +81,8 @@ fn prepare(request: Request) -> Result<RequestBuilder, TaskError> {
     let mut builder = CLIENT.request(method, &request.url);
     let has_type = request.headers.keys().any(|name| name.eq_ignore_ascii_case("content-type"));
     for (name, value) in &request.headers {
-        // HTTP ignores white space around a value. Secrets that were read from a file often end with a line
-        // break.
+        // Trim the header value, because a secret that was read from a file often ends with a line break.
+        // Trimming is safe, since HTTP ignores white space around a header value.
         let value = HeaderValue::from_str(value.trim()).map_err(|_| {
             invalid(format!("the value of the header {name} has a line break or another control character"))
         })?;

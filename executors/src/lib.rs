@@ -28,8 +28,8 @@ pub const BUILTIN: [&str; 5] = ["agent", "echo", "http", "run", "sleep"];
 /// The cluster's limit for the size of a result.
 const RESULT_BYTES_MAX: usize = 256 * 1024;
 
-/// Deserializes a map of strings. Expressions can produce numbers and booleans, which are converted to
-/// strings.
+/// Deserializes a map of strings. Numbers and booleans are converted to strings, because a workflow
+/// expression can produce such values.
 fn texts<'de, D: Deserializer<'de>>(values: D) -> Result<BTreeMap<String, String>, D::Error> {
     let values = BTreeMap::<String, Value>::deserialize(values)?;
     Ok(values.into_iter().map(|(name, value)| (name, text(value))).collect())
@@ -50,8 +50,8 @@ pub struct UnknownExecutor {
     pub name: String,
 }
 
-/// Registers the built-in actions listed in `allow` on a worker. The `agent` action gets only the
-/// `claude-code` provider.
+/// Registers the built-in actions listed in `allow` on a worker. The `agent` action is registered with
+/// `claude-code` as its only provider.
 ///
 /// ```no_run
 /// # async fn example(orc: orc_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -103,7 +103,7 @@ mod tests {
 
     use super::*;
 
-    /// The context of an attempt without a session.
+    /// Creates an attempt context for tests. The context is not connected to a cluster.
     pub(crate) fn context() -> (TaskCtx, StopHandle) {
         let order =
             r#"{"taskId":"task_1","token":17,"attempt":2,"attemptsMax":3,"action":"a","runId":"run_1"}"#;

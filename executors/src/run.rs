@@ -1,5 +1,6 @@
-//! The `run` action runs a script in its own folder with a scrubbed environment. The script writes the task's
-//! output to the file `$ORC_OUTPUT`. Standard output and standard error are logged.
+//! The `run` action runs a script in its own folder. The script inherits only a few of the worker's
+//! environment variables. It writes the task's output to the file `$ORC_OUTPUT`. Standard output and standard
+//! error are logged.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -17,7 +18,7 @@ use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped, TAIL_B
 use crate::shell::Shell;
 use crate::{RESULT_BYTES_MAX, Workdir, too_large};
 
-/// How much of each stream is kept if the result would otherwise be too large.
+/// How many bytes of stdout and of stderr are kept if the task's result would otherwise be too large.
 const SHORT_TAIL_BYTES: usize = 4 * 1024;
 
 #[derive(Debug, Deserialize)]
@@ -32,7 +33,7 @@ pub(crate) struct Run {
     /// the flag, so their scripts continue after a failure.
     #[serde(default)]
     errexit: bool,
-    /// Defaults to a temporary folder.
+    /// The script's working directory. Defaults to a temporary folder.
     #[serde(default)]
     workdir: Option<PathBuf>,
     #[serde(default, deserialize_with = "crate::texts")]
@@ -41,7 +42,7 @@ pub(crate) struct Run {
     args: Vec<Value>,
     #[serde(default)]
     timeout: Option<Millis>,
-    /// All other fields are the script's input.
+    /// The remaining fields of the payload, which are passed to the script as its input.
     #[serde(flatten)]
     input: Map<String, Value>,
 }
@@ -103,8 +104,8 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
     };
     let output = read_output(&files.output);
     let Some(failure) = failure else { return result(&finished, output?) };
-    // A failed script may have left an incomplete line in `$ORC_OUTPUT`. Its stdout and stderr are more
-    // useful than a parse error, so ignore that error.
+    // A failed script may have left an incomplete line in `$ORC_OUTPUT`. Ignore any error from parsing that
+    // file, because the script's stdout and stderr explain the failure better.
     let left = result(&finished, output.unwrap_or_default()).or_else(|_| result(&finished, Map::new()));
     if let Ok(left) = left {
         ctx.leave(&left);
@@ -164,8 +165,9 @@ fn read_lines(text: &str) -> Result<Map<String, Value>, TaskError> {
     Ok(output)
 }
 
-/// Parses a value as JSON and falls back to a string. A number stays a string if parsing would change its
-/// spelling. This preserves versions such as 1.10 and commit ids such as 1234e56.
+/// Parses a value as JSON and falls back to a string. Text that looks like a number stays a string if the
+/// parsed number would be printed differently. This preserves versions such as 1.10 and commit ids such as
+/// 1234e56.
 fn read_value(text: String) -> Value {
     let is_whole = |parsed: &Value| match parsed {
         Value::Number(number) => number.to_string() == text.trim(),

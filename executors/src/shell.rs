@@ -34,7 +34,7 @@ impl Shell {
         }
     }
 
-    /// The command that executes a script with arguments.
+    /// Returns the command line that runs `script` with `arguments` in this shell.
     pub(crate) fn argv(&self, script: &Path, arguments: impl Iterator<Item = String>) -> Vec<OsString> {
         let file = script.display().to_string();
         let has_place = self.0.iter().any(|word| word.contains(FILE));
@@ -57,8 +57,8 @@ fn name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// Returns the options that make a shell stop at the first failing command. They apply only to a shell
-/// without arguments.
+/// Returns the options that make a shell stop at the first failing command. The list is empty if the step's
+/// `shell` already has arguments.
 fn errexit(words: &[String]) -> &'static [&'static str] {
     match parts(words) {
         ("bash", []) => &["-eo", "pipefail"],

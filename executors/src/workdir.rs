@@ -50,9 +50,10 @@ impl FolderLock {
         loop {
             fs::create_dir_all(folder)?;
             let lock = File::open(folder)?;
-            // On file systems without locks, the folder is protected only by its last-use timestamp.
+            // Ignore the error if the file system does not support locks. In that case, only a recent
+            // modification time protects the folder from the cleanup of unused folders.
             lock.lock_shared().ok();
-            // The folder may have been removed between the two calls above.
+            // The cleanup may have removed the folder before the lock was acquired. If so, try again.
             if folder.is_dir() {
                 lock.set_modified(SystemTime::now()).ok();
                 return Ok(Self(lock));
@@ -63,7 +64,7 @@ impl FolderLock {
 
 impl Drop for FolderLock {
     fn drop(&mut self) {
-        // The retention period starts when the attempt ends.
+        // Update the modification time, so that the folder's retention period starts when the attempt ends.
         self.0.set_modified(SystemTime::now()).ok();
     }
 }

@@ -8,7 +8,8 @@ use super::handler::TaskError;
 use super::messages::MessageHandlers;
 use crate::wire::session::{Ack, ComponentMessage, DurableOrder, Nack, Settled};
 
-/// The maximum number of handled messages to remember while their acknowledgements are unconfirmed.
+/// The maximum number of message ids that the worker remembers in order to avoid handling a message twice. An
+/// id is kept until the cluster confirms the message's acknowledgement.
 const HANDLED_IDS_MAX: usize = 1_024;
 
 /// A message whose handler has finished.
@@ -25,15 +26,17 @@ pub(super) struct Durable {
     waiting: VecDeque<DurableOrder>,
     /// Whether a message is being handled.
     busy: bool,
-    /// The latest delivery round in which a message was not acknowledged. Messages from this round or earlier
-    /// rounds are skipped, because the cluster will redeliver them.
+    /// The highest `DurableOrder::round` in which a message was not acknowledged. The worker skips the
+    /// remaining messages of that round and of earlier rounds, because the cluster will redeliver them.
     failed_round: Option<u64>,
     /// The ids of handled messages whose acknowledgement is not confirmed. If such a message is delivered
     /// again, it is acknowledged without running the handler.
     done: BTreeSet<String>,
-    /// Maps the delivery token of each acknowledged message to its delivery round.
+    /// Maps the delivery token of each acknowledged message to its `DurableOrder::round`. If the cluster
+    /// rejects an acknowledgement as stale, the worker skips the rest of that round.
     rounds: BTreeMap<u64, u64>,
-    /// The number of the current session. Acknowledgements for earlier sessions are not sent.
+    /// The number of the current session. The worker does not acknowledge messages that were delivered in an
+    /// earlier session.
     session: u64,
     handled: (mpsc::Sender<Handled>, mpsc::Receiver<Handled>),
 }
@@ -52,7 +55,7 @@ impl Durable {
         }
     }
 
-    /// Resets the queue for a new session. The cluster redelivers the discarded messages.
+    /// Discards the queued messages when a new session starts. The cluster will deliver them again.
     pub(super) fn begin_session(&mut self) {
         self.session += 1;
         self.waiting.clear();
@@ -65,7 +68,8 @@ impl Durable {
         self.busy || !self.waiting.is_empty()
     }
 
-    /// Adds a message. Returns the acknowledgements that can be sent immediately.
+    /// Queues a message for handling. Returns acknowledgements for any redelivered messages that were already
+    /// handled.
     pub(super) fn receive(&mut self, order: DurableOrder) -> Vec<ComponentMessage> {
         if self.failed_round.is_some_and(|failed_round| order.round <= failed_round) {
             return Vec::new();

@@ -33,7 +33,7 @@ pub trait TaskHandler: Send + Sync + 'static {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct TaskError {
-    /// A stable upper-case error code. A task can list such codes in `nonRetryable`.
+    /// A stable upper-case error code. A task can list such codes in `nonRetryable` to prevent retries.
     pub code: String,
     /// A human-readable explanation.
     pub message: String,
@@ -124,7 +124,7 @@ pub struct TaskCtx {
     deadline: Option<Instant>,
     stop: watch::Receiver<Option<StopReason>>,
     logs: Logs,
-    /// The channel for the attempt's heartbeats. `None` in a detached context.
+    /// The channel for the attempt's heartbeats. `None` if the context was created by `TaskCtx::detached`.
     heartbeats: Option<mpsc::Sender<AttemptRef>>,
     /// The output to report if the attempt fails.
     left: Arc<Mutex<Option<Raw>>>,
@@ -171,8 +171,8 @@ impl TaskCtx {
     /// progress.
     pub fn heartbeat(&self) {
         let Some(heartbeats) = &self.heartbeats else { return };
-        // The channel has capacity for one heartbeat per attempt. If the channel is full, an earlier
-        // heartbeat is still waiting to be sent.
+        // The channel has capacity for one heartbeat per attempt. If the channel is full, this heartbeat is
+        // dropped, because an earlier one is still waiting to be sent.
         heartbeats.try_send(AttemptRef { task_id: self.order.task_id.clone(), token: self.order.token }).ok();
     }
 
@@ -278,15 +278,15 @@ impl TaskCtx {
         self.log_to(stream, line);
     }
 
-    /// Returns the logged lines that have not been sent yet. A detached context never sends its lines, so in
-    /// that case the result contains the most recent lines.
+    /// Returns the logged lines that have not been sent yet. A context created by `TaskCtx::detached` never
+    /// sends its lines, so a test can use this method to read the most recent ones.
     #[must_use]
     pub fn logged(&self) -> Vec<Logged> {
         self.logs.waiting(self.order.token)
     }
 
     /// Waits until the attempt is cancelled or exceeds its deadline. The handler must then finish within the
-    /// worker's grace period. Otherwise, the handler's future is dropped.
+    /// grace period set by `Worker::cancel_grace`. Otherwise, the handler's future is dropped.
     pub async fn cancelled(&self) {
         stopped(self.stop.clone()).await;
     }

@@ -47,7 +47,7 @@ impl HeldAttempts {
             .collect()
     }
 
-    /// Whether `token` is newer than any attempt that the worker holds for the task.
+    /// Whether `token` belongs to a newer attempt than any that the worker holds for the task.
     pub(super) fn is_newer(&self, task: &str, token: u64) -> bool {
         self.attempts.get(task).is_none_or(|attempt| attempt.token < token)
     }
@@ -78,8 +78,8 @@ impl HeldAttempts {
         true
     }
 
-    /// Stores a result for an attempt that this worker is not running. The result is kept until a node
-    /// accepts or rejects it.
+    /// Stores a result for an attempt that this worker is not running. This is needed when a node cancels an
+    /// attempt that the worker does not know. The result is kept until a node accepts or rejects it.
     pub(super) fn add_result(&mut self, task: String, token: u64, result: Arc<str>) {
         let stage = Stage::Ended { result, due: Instant::now() };
         self.attempts.entry(task).or_insert(Attempt { token, stage });

@@ -19,8 +19,8 @@ use crate::wire::Problem;
 use crate::wire::session::{ByeReason, NodeMessage, Welcome, frame_lines};
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long to wait for `welcome`. The node sends that message after the session has been committed to the
-/// log.
+/// How long to wait for the node's `welcome` message. The node sends it after the new session has been
+/// committed to the Raft log.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a batched frame in bytes. A frame with a single message may be larger.
 const FRAME_BYTES_MAX: usize = 256 * 1024;
@@ -120,8 +120,9 @@ impl Incoming {
 }
 
 impl Outgoing {
-    /// Waits until the writer is free, then sends messages from `outbox` as one frame. Returns `None` if the
-    /// connection is lost. This method is cancel safe, because it does not change `outbox` while waiting.
+    /// Waits until the connection can take another frame, then sends messages from `outbox` as one frame.
+    /// Returns `None` if the connection is lost. This method is cancel safe, because it does not change
+    /// `outbox` while waiting.
     pub(super) async fn write(&self, outbox: &mut VecDeque<Arc<str>>) -> Option<()> {
         let permit = self.frames.reserve().await.ok()?;
         let mut frame = String::new();

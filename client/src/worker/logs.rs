@@ -1,6 +1,6 @@
-//! A bounded buffer for log lines, which are sent to a node in batches. When the buffer is full, a caller
-//! either waits or drops the oldest lines of its attempt. A notice in the log reports how many lines were
-//! dropped.
+//! A bounded buffer for log lines, which are sent to a node in batches. When the buffer is full, an attempt
+//! that logs a line either waits for space or loses its oldest buffered lines. A notice in the log reports
+//! how many lines were dropped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
@@ -17,14 +17,15 @@ use crate::wire::{LOG_LINE_BYTES_MAX, LogStream, cut_log_line, dropped_log_lines
 /// How long lines are buffered before a batch is sent.
 const BATCH_TIME: Duration = Duration::from_millis(50);
 /// Buffered lines are sent immediately once they reach this many bytes. This is also the approximate size of
-/// one message.
+/// one `log` message to the node.
 const BATCH_BYTES: usize = 64 * 1024;
-/// The capacity of a worker's log buffer in bytes, including lines that are being written.
+/// The capacity of a worker's log buffer in bytes, including lines that are being sent to a node.
 const BYTES_MAX: usize = 1024 * 1024;
-/// The overhead of each line in bytes.
+/// The number of bytes that each line counts towards the buffer's capacity, in addition to its text.
 const LINE_OVERHEAD: usize = 64;
-/// How long a caller waits for buffer space while no node accepts lines. After this long without a
-/// connection, the cluster considers the attempt lost anyway.
+/// How long an attempt waits for space in the log buffer while no node accepts lines. Waiting longer would
+/// not help, because the cluster considers an attempt lost once its worker has been disconnected for this
+/// long.
 const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The log lines of a worker's attempts that have not been written to a node yet. Cloning is cheap.
@@ -41,15 +42,16 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Buffer {
-    /// The attempts, keyed by their unique fencing tokens.
+    /// The buffered lines of each attempt, keyed by the attempt's unique fencing token.
     attempts: BTreeMap<u64, Attempt>,
     /// The total size of the buffered lines, in bytes.
     bytes: usize,
-    /// The total size of the lines that are being written, in bytes.
+    /// The total size of the lines that are being sent to a node, in bytes.
     taken: usize,
     /// The time at which the first line of the current batch was added.
     since: Option<Instant>,
-    /// The time at which the buffer became full. A successful write resets this field.
+    /// The time at which the buffer became full. This field is cleared whenever lines have been sent to a
+    /// node.
     full_since: Option<Instant>,
 }
 
@@ -59,7 +61,7 @@ struct Attempt {
     lines: VecDeque<Logged>,
     /// The number of lines dropped since the previous batch.
     dropped: u64,
-    /// The number of lines that are being written.
+    /// The number of this attempt's lines that are being sent to a node.
     taken: u64,
 }
 
@@ -130,7 +132,7 @@ impl Logs {
         messages.map(|message| encode_frame([&ComponentMessage::Log(message)]).into()).collect()
     }
 
-    /// Records that the lines returned by [`Self::take`] were written.
+    /// Records that the lines returned by [`Self::take`] were written to the connection.
     pub(super) fn written(&self) {
         let mut waiting = self.0.waiting.lock();
         if waiting.taken == 0 {
@@ -194,7 +196,8 @@ impl Buffer {
         let used = self.bytes + self.taken;
         let most = LOG_LINE_BYTES_MAX + '…'.len_utf8();
         let cost: usize = lines(text).map(|line| line.len().min(most) + LINE_OVERHEAD).sum();
-        // If the buffer is empty, do not wait, even if the text exceeds the buffer's capacity.
+        // Text that exceeds the buffer's capacity would never fit, so an empty buffer accepts text of any
+        // size.
         if used == 0 || used + cost <= BYTES_MAX {
             return None;
         }
@@ -211,8 +214,8 @@ impl Buffer {
 }
 
 impl Attempt {
-    /// Moves all lines of the attempt into messages. If any lines were dropped, the first line is a notice
-    /// that says how many.
+    /// Moves all lines of the attempt into `log` messages for the node. If any lines were dropped, the first
+    /// line is a notice that says how many.
     fn messages(&mut self, token: u64) -> Vec<Log> {
         let dropped = std::mem::take(&mut self.dropped);
         if dropped > 0 {
@@ -260,7 +263,7 @@ mod tests {
         logs.add(&order(token), &LogStream::Stdout, text);
     }
 
-    /// Takes all messages and returns the texts of their lines.
+    /// Empties the log buffer and returns the text of each line.
     fn texts(logs: &Logs) -> Vec<String> {
         let messages = logs.take();
         let lines = messages.iter().flat_map(|message| match ComponentMessage::from_line(message) {

@@ -20,7 +20,8 @@ use crate::wire::{Raw, codes};
 
 /// The maximum number of messages handled concurrently. Further messages are rejected with `BUSY`.
 const HANDLING_MAX: usize = 64;
-/// The maximum size of a reply in bytes. It stays below the session's limit of 1 MiB per line.
+/// The maximum size of a reply in bytes. A reply is sent as one line of the session protocol, and such a line
+/// is limited to 1 MiB.
 const REPLY_MAX: usize = (1 << 20) - 4096;
 
 type Handler = Arc<dyn Fn(Raw) -> BoxFuture<'static, Result<Raw, TaskError>> + Send + Sync>;
@@ -86,7 +87,8 @@ impl MessageHandlers {
         let (work, replies) = (self.work(&message.message_type, message.payload), replies.clone());
         let deadline = time.instant(message.reply_before);
         tokio::spawn(async move {
-            // After `replyBefore`, the sender no longer waits for a reply.
+            // Abandon the handler at the message's `replyBefore` deadline, because the sender stops waiting
+            // at that time.
             if let Ok(result) = timeout_at(deadline, work).await {
                 replies.send(reply(message.message_id, result)).await.ok();
             }
@@ -98,7 +100,8 @@ impl MessageHandlers {
 
 fn reply(message_id: String, result: Result<Raw, TaskError>) -> Reply {
     match result {
-        // An oversized line would close the session, and all other pending messages would be lost.
+        // Replace an oversized reply with an error. Otherwise, the node would close the session, and all
+        // other pending messages would be lost.
         Ok(payload) if payload.get().len() > REPLY_MAX => {
             let text = format!("the reply has {} bytes, the limit is {REPLY_MAX}", payload.get().len());
             reply(message_id, Err(TaskError::permanent(codes::INVALID_OUTPUT, text)))

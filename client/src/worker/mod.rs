@@ -35,8 +35,8 @@ use messages::MessageHandlers;
 use runtime::Runtime;
 
 const CANCEL_GRACE: Duration = Duration::from_secs(5);
-/// How long a worker with a generated id stays registered after its last session. Generated ids are never
-/// reused.
+/// How long a worker with a generated id stays registered after its last session. A generated id is never
+/// reused, so old registrations would otherwise accumulate.
 const TTL: Duration = Duration::from_secs(3600);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -24,7 +24,7 @@ impl RunningWorker {
         let runtime = Runtime::new(worker);
         let connected = runtime.connected();
         let task = tokio::spawn(async move {
-            // Dropping the handle stops the worker, too.
+            // `stopped` also completes when the `RunningWorker` is dropped, so dropping it stops the worker.
             runtime.run(pin!(async { stopped.await.unwrap_or(()) })).await
         });
         Self { task, stop, connected }
@@ -47,7 +47,7 @@ impl RunningWorker {
     /// Returns the same errors as [`Worker::run`].
     pub async fn stop(self) -> Result<(), WorkerError> {
         // Sending fails if the worker has already stopped. In that case, the background task returns the
-        // reason.
+        // reason why the worker stopped.
         self.stop.send(()).ok();
         joined(self.task).await
     }

@@ -25,11 +25,11 @@ use crate::wire::session::{
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
-/// If a session is shorter than this duration, the worker treats it as a failure. This prevents a busy loop
-/// if a node closes every session.
+/// A session that ends sooner than this counts as a failed connection attempt. The worker therefore backs off
+/// instead of reconnecting in a busy loop if a node closes every session.
 const SESSION_MIN: Duration = Duration::from_secs(1);
-/// The lower bound of the silence timeout. Normally, a connection is considered lost when the node has sent
-/// nothing, not even a pong, for 1.5 heartbeat intervals.
+/// A connection is considered lost when the node has sent nothing, not even a pong, for 1.5 heartbeat
+/// intervals. This constant is the minimum for that timeout.
 const SILENCE_MIN: Duration = Duration::from_secs(2);
 /// The capacity of the channels that carry results and replies to the main loop. Senders wait while a channel
 /// is full.
@@ -110,7 +110,7 @@ impl Runtime {
             if self.drain_until.is_some() && self.is_idle() {
                 return Ok(());
             }
-            // Back off after every round in which all nodes have failed.
+            // Back off each time the worker has tried all nodes without success.
             let rounds = (failures > 0 && failures.is_multiple_of(nodes)).then_some(failures / nodes);
             let opened = tokio::select! {
                 opened = self.open(position, rounds) => opened,
@@ -197,8 +197,8 @@ impl Runtime {
                 }
                 Some(ended) = self.ended.1.recv() => {
                     self.held.end(&ended.task_id, ended.token, ended.line);
-                    // Attempts that started together often end together, so their results are sent in one
-                    // frame.
+                    // Attempts that started together often end together. Yield to let the other attempts
+                    // finish, so that their results can be sent in the same frame.
                     if self.held.len() > 1 {
                         tokio::task::yield_now().await;
                     }
@@ -236,8 +236,9 @@ impl Runtime {
         }
     }
 
-    /// Moves the results and log lines that are due into the outbox. Buffered log lines always precede the
-    /// results. If no result is due, the log lines stay buffered until the outbox is empty.
+    /// Queues the results and log lines that are ready to be sent in `outbox`. Buffered log lines are always
+    /// queued before results. If there is no result to send, the log lines stay buffered until `outbox` is
+    /// empty.
     fn fill_outbox(&mut self) {
         let results = self.held.take_due_results();
         if self.outbox.is_empty() {

@@ -1,6 +1,6 @@
 //! The worker's estimate of the cluster time. The node sends the time when a session starts, and the worker
-//! advances that time with a monotonic clock. Deadlines are therefore unaffected if the wall clock on either
-//! side is wrong.
+//! advances that time with a monotonic clock. Deadlines are therefore unaffected if the wall clock of the
+//! worker or the node is wrong.
 
 use std::time::{Duration, SystemTime};
 

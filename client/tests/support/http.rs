@@ -1,4 +1,4 @@
-//! A fake node that records HTTP requests and answers them from a script.
+//! A fake node that records HTTP requests and answers them from a predefined list of answers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

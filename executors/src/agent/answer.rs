@@ -19,7 +19,8 @@ pub(super) struct OutputSchema(Validator);
 
 impl OutputSchema {
     pub(super) fn new(schema: &Value) -> Result<Self, TaskError> {
-        // Schemas come from users, so their patterns are matched by a linear-time regex engine.
+        // Schemas come from users, so a pattern could be crafted to cause excessive backtracking. Use a regex
+        // engine that runs in linear time.
         let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
         let is_schema = |error| format!("outputSchema is not a valid JSON Schema: {error}");
         let validator = options.build(schema);
@@ -49,8 +50,9 @@ pub(super) struct Answer {
 }
 
 impl Answer {
-    /// Extracts the answer from the final `stream-json` message. Without such a message, the whole output is
-    /// the answer. An error reported by the agent takes precedence over the less informative exit status.
+    /// Extracts the agent's answer from the last `result` message of its `stream-json` output. Without such a
+    /// message, the whole output is the answer. If the agent both reports an error and exits with a non-zero
+    /// status, the reported error is returned because it is more informative.
     pub(super) fn of(finished: &Finished) -> Result<Self, TaskError> {
         let output = finished.stdout.text();
         let result_message = ResultMessage::of(&output);
@@ -69,7 +71,7 @@ impl Answer {
         }
     }
 
-    /// Builds a text output. If the text is too long, only its end is kept.
+    /// Builds the task's output from the text of the answer. If the text is too long, only its end is kept.
     pub(super) fn into_text_output(self) -> Result<Value, TaskError> {
         let (mut text, mut truncated) = (self.text.as_str(), self.truncated);
         loop {
@@ -89,7 +91,7 @@ impl Answer {
         }
     }
 
-    /// Builds the output from the JSON in the answer, which must match the schema.
+    /// Builds the task's output from the JSON in the agent's answer. The JSON must match the output schema.
     pub(super) fn into_json_output(self, output_schema: &OutputSchema) -> Result<Value, TaskError> {
         let value = json_in(&self.text).ok_or_else(|| invalid("it has no JSON"))?;
         output_schema.check(&value)?;

@@ -22,8 +22,8 @@ use request::Request;
 
 pub use providers::Agents;
 
-/// How many bytes of an agent's output are kept. The final message must fit, including the overhead of its
-/// JSON encoding.
+/// How many bytes of an agent's output are kept. The limit must be large enough for the final `result`
+/// message, which contains the agent's JSON-encoded answer.
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Returns a handler that runs one of `agents` for every attempt. The payload is
@@ -31,10 +31,10 @@ const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 ///
 /// The agent reads the prompt from its standard input. Its working directory is a temporary folder unless
 /// `workdir` is set. The agent gets the same environment as a `run` script, plus the worker's variables that
-/// begin with `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`. The request is also passed in the variables
-/// `ORC_AGENT_PROMPT`, `ORC_AGENT_MODEL`, `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS` (separated by
-/// commas) and `ORC_AGENT_OUTPUT_SCHEMA`. A variable is omitted if its value is missing or longer than 64
-/// KiB.
+/// begin with `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`. The payload's fields are also passed in the environment
+/// variables `ORC_AGENT_PROMPT`, `ORC_AGENT_MODEL`, `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS`
+/// (separated by commas) and `ORC_AGENT_OUTPUT_SCHEMA`. A variable is omitted if its value is missing or
+/// longer than 64 KiB.
 ///
 /// Standard output and standard error both go to the attempt's log. If the agent prints `stream-json`, the
 /// log shows the agent's messages and tool calls. The answer is then the `result` field of the last `result`

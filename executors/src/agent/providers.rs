@@ -8,7 +8,7 @@ use orc_client::TaskError;
 use super::request::{Request, Setting};
 use crate::Workdir;
 
-/// The default provider.
+/// The name of the agent that is used if the payload has no `provider`.
 pub(super) const CLAUDE_CODE: &str = "claude-code";
 
 /// The coding agents that [`crate::agent_handler`] can run, by name. The default contains only `claude-code`,
@@ -28,8 +28,8 @@ impl Default for Agents {
 
 impl Agents {
     /// Adds an agent, replacing any agent with the same name. `command` is a program and its arguments. The
-    /// program receives the request in its environment and the prompt on its standard input (see
-    /// [`crate::agent_handler`]).
+    /// program receives the task's settings as environment variables and the prompt on its standard input
+    /// (see [`crate::agent_handler`]).
     #[must_use]
     pub fn with(mut self, name: impl Into<String>, command: Vec<String>) -> Self {
         let arguments = command.into_iter().map(|text| Argument::Text(text.into())).collect();
@@ -59,7 +59,8 @@ pub(super) struct Provider(Vec<Argument>);
 #[derive(Clone, Debug)]
 enum Argument {
     Text(OsString),
-    /// A flag and its value. Both are passed only if the request contains the setting.
+    /// A command-line flag, followed by the value of a setting. Both are omitted if the task's payload lacks
+    /// that setting.
     Flag(&'static str, Setting),
 }
 
@@ -74,7 +75,7 @@ impl Provider {
         Self(fixed.into_iter().map(|text| Argument::Text(text.into())).chain(flags).collect())
     }
 
-    /// The program and its arguments for a request.
+    /// Returns the command line that runs the agent for `request`.
     pub(super) fn argv(&self, request: &Request) -> Result<Vec<OsString>, TaskError> {
         if self.0.is_empty() {
             return Err(TaskError::permanent("SPAWN_FAILED", "the command is empty"));

@@ -22,7 +22,7 @@ const VARIABLE_BYTES_MAX: usize = 64 * 1024;
 pub(super) struct Request {
     provider: Option<String>,
     prompt: String,
-    /// Defaults to a temporary folder.
+    /// The agent's working directory. Defaults to a temporary folder.
     pub(super) workdir: Option<PathBuf>,
     allowed_tools: Option<Vec<String>>,
     max_turns: Option<u32>,
@@ -68,7 +68,7 @@ impl Request {
     }
 }
 
-/// A part of the request that is also passed as a variable.
+/// A field of the task's payload that is also passed to the agent as an environment variable.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Setting {
     Prompt,
@@ -131,7 +131,7 @@ mod tests {
         ];
         let given =
             environment(json!({ "prompt": "p", "env": { "MINE": "1", "OPENAI_API_KEY": "f" } }), &worker);
-        // If a name occurs twice, the last value wins.
+        // A variable may occur twice in this list. The agent's process gets the last value.
         let expected = [
             "ANTHROPIC_API_KEY=a",
             "CLAUDE_CONFIG_DIR=c",

@@ -4,8 +4,8 @@
 use orc_client::TaskError;
 use serde_json::{Map, Value};
 
-/// The fields that are copied from the final message to the output. Each pair holds the field's name in the
-/// message and its name in the output.
+/// The fields that are copied from the agent's final `result` message to the task's output. Each pair holds
+/// the field's name in the message and its name in the output.
 const METADATA_FIELDS: [(&str, &str); 4] =
     [("total_cost_usd", "costUsd"), ("num_turns", "turns"), ("usage", "usage"), ("session_id", "sessionId")];
 /// An error message quotes at most this many bytes of the agent's answer.
@@ -37,7 +37,7 @@ fn block(block: &Value) -> String {
     text.unwrap_or_else(|| block.to_string())
 }
 
-/// Parses a line, if it is a message of the given type.
+/// Parses a line of `stream-json` output. Returns `None` unless the line is a message of type `kind`.
 fn message(line: &str, kind: &str) -> Option<Map<String, Value>> {
     if !line.trim_start().starts_with('{') {
         return None;
@@ -46,7 +46,7 @@ fn message(line: &str, kind: &str) -> Option<Map<String, Value>> {
     (message.get("type")?.as_str()? == kind).then_some(message)
 }
 
-/// The final message of a stream.
+/// The `result` message that ends an agent's `stream-json` output.
 pub(super) struct ResultMessage(Map<String, Value>);
 
 impl ResultMessage {
@@ -72,8 +72,8 @@ impl ResultMessage {
         METADATA_FIELDS.into_iter().filter_map(field).collect()
     }
 
-    /// Returns an error if the agent failed. An agent that ran out of turns may report the failure only in
-    /// the `subtype` field.
+    /// Returns an error if the agent failed. An agent that reached its `maxTurns` limit may report the
+    /// failure only in the message's `subtype` field.
     pub(super) fn failure(&self) -> Option<TaskError> {
         let subtype = self.0.get("subtype").and_then(Value::as_str).unwrap_or_default();
         let failed = self.0.get("is_error") == Some(&Value::Bool(true)) || subtype.starts_with("error");

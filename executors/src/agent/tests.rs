@@ -1,4 +1,4 @@
-//! Tests of the handler with shell scripts as agents.
+//! Tests of the `agent` action. Shell scripts stand in for real agents.
 
 use std::fs;
 use std::path::Path;
@@ -27,14 +27,15 @@ async fn outcome(script: &str, mut payload: Value) -> Result<Value, TaskError> {
     run_handler(context().0, fake(script), payload).await
 }
 
-/// A script that writes these lines.
+/// Returns a shell script that prints `lines`.
 fn script_printing(lines: &[Value]) -> String {
     let lines: Vec<String> = lines.iter().map(Value::to_string).collect();
     format!("cat <<'END'\n{}\nEND", lines.join("\n"))
 }
 
 /// Installs a script as an executable file, using a child shell to write it. If this process wrote the file,
-/// programs spawned by other tests could inherit the open descriptor. Executing the script would then fail.
+/// programs spawned by other tests could inherit the open descriptor. Linux refuses to execute a file that is
+/// still open for writing.
 fn install(program: &Path, script: &str) {
     let write = "printf '%s' \"$1\" > \"$0\" && chmod +x \"$0\"";
     let status = Command::new("sh").args(["-c", write]).arg(program).arg(script).status();

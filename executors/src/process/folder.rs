@@ -9,8 +9,9 @@ use std::time::Duration;
 use orc_client::TaskError;
 use tempfile::TempDir;
 
-/// The prefix of folder names. Workers of the first release do not lock their folders, so this prefix must
-/// differ from the prefix that they use.
+/// The name prefix of the attempts' temporary folders. It must differ from the prefix used by the first
+/// release of `orc`. Workers of that release do not lock their folders, so a folder in use would look
+/// abandoned.
 const PREFIX: &str = "orc-attempt-";
 /// The minimum age at which a folder can be removed as abandoned. A newer folder may belong to a worker that
 /// has not locked it yet.
@@ -18,7 +19,7 @@ const ABANDONED_AGE_MIN: Duration = Duration::from_secs(60);
 
 pub(crate) struct Folder {
     dir: TempDir,
-    /// Locked until the attempt ends.
+    /// Keeps the folder locked until the attempt ends, so that other workers do not remove it as abandoned.
     _lock: Option<File>,
 }
 
@@ -29,7 +30,8 @@ impl Folder {
         let dir = tempfile::Builder::new().prefix(PREFIX).tempdir().map_err(|error| {
             TaskError::new("NO_FOLDER", format!("no temporary folder could be made: {error}"))
         })?;
-        // Abandoned folders can be detected only on file systems that support locks.
+        // Continue without a lock if the file system does not support locks. On such a file system, abandoned
+        // folders cannot be detected.
         let lock = File::open(dir.path()).ok().filter(|folder| folder.try_lock().is_ok());
         Ok(Self { dir, _lock: lock })
     }

@@ -45,7 +45,8 @@ impl Lines {
             if index > 0 {
                 self.log().await;
             }
-            // Keep one byte more than the limit, so that the logger marks the line as truncated.
+            // Keep one byte more than the maximum length of a log line, so that the logger marks the line as
+            // truncated.
             let max = self.formatter.map_or(LOG_LINE_BYTES_MAX + 1, |_| FORMATTER_INPUT_BYTES_MAX);
             let room = max.saturating_sub(self.line.len());
             self.line.extend(&piece[..piece.len().min(room)]);

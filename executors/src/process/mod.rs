@@ -26,7 +26,8 @@ pub(crate) use lines::OutputLog;
 use tail::{Reader, Tail};
 use tree::Tree;
 
-/// The variables that a program inherits from the worker even if its environment is scrubbed.
+/// The environment variables that a program always inherits from the worker, even if `Program::scrubbed` is
+/// set.
 const INHERITED_VARIABLES: [&str; 5] = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
 /// How long to wait for processes to exit after SIGTERM.
 const TERM_GRACE: Duration = Duration::from_secs(2);
@@ -51,7 +52,7 @@ pub(crate) struct Program {
     pub(crate) output_log: OutputLog,
 }
 
-/// How much of a stream is kept by default.
+/// How many bytes from the end of a program's output stream are kept by default.
 pub(crate) const TAIL_BYTES: usize = 64 * 1024;
 
 /// The result of a program that has exited.
@@ -63,7 +64,8 @@ pub(crate) struct Finished {
 }
 
 impl Finished {
-    /// The exit status. A signal counts as 128 plus its number, as in shells.
+    /// The program's exit status. If a signal killed the program, the status is 128 plus the signal's number,
+    /// as in shells.
     pub(crate) fn exit_code(&self) -> i32 {
         self.status.code().unwrap_or_else(|| 128 + self.status.signal().unwrap_or_default())
     }
@@ -100,7 +102,8 @@ impl From<Stopped> for TaskError {
 }
 
 /// Runs a program until it exits, is cancelled, or times out. In every case, its descendant processes are
-/// killed too. The name of the attempt's `folder` is used to build a unique marker for these processes.
+/// killed too. An environment variable marks these processes so that they can be found. Its value includes
+/// the name of `folder` to make it unique.
 pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Result<Finished, Stopped> {
     let unique = folder.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
     let marker = format!("{}.{}.{unique}", ctx.task_id(), ctx.token());
@@ -179,8 +182,8 @@ fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskEr
     command.spawn().map_err(|error| TaskError::permanent("SPAWN_FAILED", why_not_started(program, &error)))
 }
 
-/// Explains why a program could not start. The system's error does not say whether the folder or the program
-/// is missing, or which variable is too long.
+/// Explains why a program could not start. The OS error alone does not distinguish a missing working
+/// directory from a missing program. Nor does it say which environment variable is too long.
 fn why_not_started(program: &Program, error: &io::Error) -> String {
     let name = program.argv[0].to_string_lossy();
     if let Some(dir) = &program.dir

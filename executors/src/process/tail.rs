@@ -1,4 +1,5 @@
-//! Keeps the last bytes of a stream. The whole stream is read, so the writer never blocks on a full pipe.
+//! Keeps the last bytes of a program's output stream. The whole stream is read, so the program never blocks
+//! on a full pipe.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -12,18 +13,19 @@ use tokio::time::timeout;
 use super::lines::Lines;
 
 const CHUNK_BYTES: usize = 16 * 1024;
-/// How many times the reader may switch between reading and logging after the program has exited. This number
-/// is enough to empty the pipe.
+/// Limits how much output is still read after the program has exited. The reader task alternates between
+/// reading a chunk and logging it, and may switch this many times. That is enough to empty the pipe.
 const SWITCHES_MAX: u32 = 256;
 
-/// After truncation, a partial first line is dropped if it is shorter than this.
+/// Keeping only the end of a stream can leave a partial first line. That line is dropped if it is shorter
+/// than this many bytes.
 const CUT_LINE_BYTES: usize = 1024;
 
 /// The last bytes of a stream.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tail {
     bytes: VecDeque<u8>,
-    /// Earlier bytes were dropped.
+    /// Whether bytes were dropped from the start of the stream.
     truncated: bool,
 }
 
@@ -38,9 +40,9 @@ impl Tail {
         self.truncated || self.bytes.len() > count
     }
 
-    /// Returns up to `count` bytes from the end of the stream, as text. After truncation, the partial first
-    /// line is dropped unless it is long. That line could start in the middle of a secret, and a partial
-    /// secret cannot be masked.
+    /// Returns up to `count` bytes from the end of the stream, as text. If the text starts in the middle of a
+    /// line, that partial line is dropped unless it is long. A partial line could start in the middle of a
+    /// secret, and a partial secret cannot be masked.
     pub(crate) fn last(&self, count: usize) -> String {
         let skipped = self.bytes.len().saturating_sub(count);
         let bytes: Vec<u8> = self.bytes.iter().skip(skipped).copied().collect();
@@ -58,11 +60,11 @@ impl Tail {
     }
 }
 
-/// Reads a stream in its own task.
+/// Reads a program's output stream in a background task.
 pub(super) struct Reader {
     tail: Arc<Mutex<Tail>>,
-    /// Counts how often the task has switched between reading and logging. The count is even while the task
-    /// is reading.
+    /// Counts how often the background task has switched between reading a chunk and logging it. The count is
+    /// even while the task is reading.
     switches: Arc<AtomicU32>,
     task: JoinHandle<()>,
 }
@@ -98,8 +100,8 @@ impl Reader {
     }
 
     /// Waits for the end of the stream and returns its tail. The wait continues while lines are being logged.
-    /// The method gives up if no data arrives for `grace`, because an untracked process may be keeping the
-    /// stream open.
+    /// The method gives up if no data arrives for `grace`, because a descendant process that escaped being
+    /// killed may be keeping the stream open.
     pub(super) async fn finish(mut self, grace: Duration) -> Tail {
         let begun = self.switches.load(Ordering::Relaxed);
         let mut before = begun;

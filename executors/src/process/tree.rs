@@ -1,8 +1,9 @@
 //! Finds and kills all processes of one attempt. The search reads `/proc`, so it works only on Linux.
 //!
-//! A process is recognized by its process group, by a marker in its initial environment, or by its parent.
-//! The marker catches processes that left the group with `setsid` or a double fork. A process that escapes
-//! all three checks can be found only with elevated privileges.
+//! A process belongs to the attempt if it is in the attempt's process group, if it was started with the
+//! attempt's marker variable in its environment, or if its parent belongs to the attempt. The marker catches
+//! processes that left the group with `setsid` or a double fork. A process that escapes all three checks can
+//! be found only with elevated privileges.
 
 use std::collections::HashSet;
 use std::fs;
@@ -15,8 +16,8 @@ use tokio::time::sleep;
 /// The environment variable that marks the processes of an attempt.
 pub(super) const MARKER: &str = "ORC_TASK_TOKEN";
 
-/// The maximum number of searches for processes to kill. One search is not enough, because processes may fork
-/// in the meantime.
+/// How many times `/proc` is searched for processes to kill, at most. One search is not enough, because a
+/// process may fork after it is found and before it is killed.
 const ROUNDS_MAX: u32 = 50;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -63,8 +64,8 @@ impl Tree {
     }
 
     fn signal(&self, members: &HashSet<Pid>, signal: Signal) {
-        // Send the signal to the group first, to reach processes that were forked after the search. Errors
-        // mean that a process has already exited.
+        // Signal the whole process group first, to reach processes that were forked after `members` was
+        // collected. Errors are ignored, because they mean that a process has already exited.
         kill_process_group(self.group, signal).ok();
         for &member in members {
             kill_process(member, signal).ok();
