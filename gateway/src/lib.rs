@@ -176,7 +176,7 @@ impl Gateway {
     fn reached(&self, phase: Phase) -> impl Future<Output = ()> + Send + 'static {
         let mut phases = self.phase.subscribe();
         async move {
-            // An error means that the gateway was dropped. The phase then counts as reached.
+            // An error means that the gateway was dropped, which also ends the wait.
             let _ = phases.wait_for(|now| *now >= phase).await;
         }
     }

@@ -134,8 +134,8 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
     if let Some(format) = &args.log_format {
         layer.set("log.format", Value::from(format.as_str()), "--log-format");
     }
-    // `--bootstrap` and `--join` are mutually exclusive. Each flag therefore clears the other setting, which
-    // may come from the file or the environment.
+    // `--bootstrap` and `--join` are mutually exclusive. Each flag therefore clears any value that the
+    // configuration file or the environment gave for the other.
     if args.bootstrap {
         layer.set("bootstrap", Value::Bool(true), "--bootstrap");
         layer.set("join", Value::Array(Vec::new()), "--bootstrap");
@@ -165,7 +165,7 @@ async fn stdin_closed() {
         closed.send(()).ok();
     });
     match spawned {
-        // An error means that the thread has ended, so stdin is closed.
+        // An error means that the thread that reads stdin has ended, which also counts as stdin being closed.
         Ok(_) => drop(receiver.await),
         Err(_) => std::future::pending().await,
     }

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-/// Many small allocations are made on one thread and freed on another. The system allocator handles this
-/// pattern slowly.
+/// A node often allocates small objects on one thread and frees them on another. mimalloc handles this
+/// pattern faster than the system allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -25,7 +25,7 @@ use crate::{
     },
 };
 
-/// The maximum number of pieces buffered for the reader.
+/// The maximum number of pieces of the backup file that are buffered for the client.
 const PIECES_MAX: usize = 2;
 /// A reader that accepts no data for this long is disconnected, since an open backup occupies disk space.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -67,8 +67,8 @@ pub async fn backup(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::ready(response).header(header::CONTENT_DISPOSITION, &name).rev(rev))
 }
 
-/// Sends the file. If a read fails or the reader stalls, the body ends before its announced length, so the
-/// reader notices the error.
+/// Sends the backup file. If reading the file fails or the client stalls, the response ends early. The client
+/// can detect this, because the body is shorter than its `Content-Length`.
 async fn send(mut backup: Backup, pieces: Pieces) {
     loop {
         let piece = match backup.next_piece().await {

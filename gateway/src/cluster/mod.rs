@@ -49,7 +49,8 @@ pub async fn snapshot(gateway: Arc<Gateway>, _: Call) -> Answered {
         .retry_after(Duration::from_secs(5)))
 }
 
-/// `POST /cluster/upgrade`: answers when the cluster has agreed on the newer rules.
+/// `POST /cluster/upgrade`: upgrades the cluster to a newer version of the rules. Answers once the cluster
+/// has agreed on that version.
 pub async fn upgrade(gateway: Arc<Gateway>, call: Call) -> Answered {
     let actors = gateway.actors()?;
     let rules = raise(&gateway.cluster, &actors.proposer, actors.rules).await?;
@@ -97,7 +98,8 @@ impl Gateway {
 /// Converts the status of a node to its API form. If the node is down, only its name and addresses are known.
 pub fn show_node(node: &NodeStatus, leader_log: Option<u64>) -> ClusterNode {
     let up = node.role != Role::Down;
-    // The API shows the state hash together with the log index at which the hash was computed.
+    // A state hash is valid for only one log index. If the node reports a hash, that index is therefore shown
+    // as the node's applied index.
     let applied = node.state_hash.map(|(index, _)| index).or(node.applied);
     ClusterNode {
         id: NodeId(node.id).to_string(),

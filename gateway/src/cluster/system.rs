@@ -40,7 +40,7 @@ pub async fn readyz(gateway: Arc<Gateway>, _: Call) -> Answered {
     }
     let behind = health::apply_lag(&gateway.cluster.replica().progress().await);
     let mut reasons = readiness_failures(&behind, &gateway.health());
-    // The health report may be outdated, so the free disk space is checked here, too.
+    // The periodic health report may be outdated, so also check the latest measurement of free disk space.
     let tight = gateway.room().filter(|room| room.stage() != Stage::Plenty);
     reasons.extend(tight.map(|room| format!("{}: {room}: new work is refused", health::DISK_SPACE)));
     match reasons.is_empty() {
@@ -55,8 +55,8 @@ fn readiness_failures(behind: &Check, report: &Report) -> Vec<String> {
     let cannot_write = |check: &&Check| {
         [health::DISK_SPACE, health::DISK_LATENCY].contains(&check.name.as_str()) && check.measured.is_none()
     };
-    // A lag that could not be measured is ignored here. Consensus has a health check of its own, and
-    // `Gateway::not_ready_reason` reports a missing leader.
+    // If the apply lag could not be measured, it does not affect readiness. Other checks cover that case:
+    // consensus has its own health check, and `Gateway::not_ready_reason` reports a missing leader.
     let lags = Some(behind).filter(|check| !check.is_ok && check.measured.is_some());
     let readiness_failures = lags.into_iter().chain(report.unhealthy().filter(cannot_write));
     readiness_failures.map(|check| format!("{}: {}", check.name, check.message)).collect()

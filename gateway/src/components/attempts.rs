@@ -56,7 +56,7 @@ fn too_large() -> Refusal {
     refusal.hint("keep large data elsewhere and answer with a reference to it, or fail the attempt")
 }
 
-/// Converts a failure reported by a component, truncating it to the maximum length that the state stores.
+/// Converts a failure that a component reported. Text that is too long for the replicated state is truncated.
 pub fn failure(code: &str, message: &str) -> Failure {
     let cut = |text: &str, most: usize| Text::from(&text[..text.floor_char_boundary(most)]);
     let code = if code.is_empty() { codes::TASK_FAILED } else { code };
@@ -109,8 +109,8 @@ impl Gateway {
         }
     }
 
-    /// Answers with the status of a task after its result was applied. If the task has no row any more, the
-    /// answer contains the status that the component reported.
+    /// Waits until a task's result has been applied, then answers with the task's status. If the task has
+    /// already been deleted, the answer contains the status that the component reported.
     async fn changed(&self, id: TaskId, accepted: Accepted, reported: TaskStatus) -> Answered {
         self.cluster.wait_applied(accepted.rev).await?;
         let status = match self.cluster.find_task(id).await? {

@@ -26,7 +26,7 @@ use crate::{
     },
 };
 
-/// The maximum total size of the messages of one broadcast, in bytes. All of them are in one log entry.
+/// The maximum total size of a broadcast's messages, in bytes. They must all fit into one log entry.
 const BROADCAST_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// The maximum number of message ids in one call.
 const IDS_MAX: usize = 1_000;
@@ -174,7 +174,8 @@ fn selection(body: SelectDeadMessages) -> Result<DeadMessages, Refusal> {
 }
 
 impl Gateway {
-    /// Sends messages and returns their ids. A repeated call returns the same ids as the first call.
+    /// Queues durable messages and returns their ids. A call that is repeated with the same idempotency key
+    /// returns the original ids.
     async fn enqueue(
         &self,
         call: &Call,

@@ -1,5 +1,5 @@
-//! Messages to components, and their replies. These messages are not in the log, so they are lost if the
-//! component or the node fails. Messages that survive such a failure are handled in `durable`.
+//! Messages to components, and their replies. These messages are not written to the Raft log, so they are
+//! lost if the component or the node fails. The module `durable` handles messages that must survive failures.
 
 use std::{sync::Arc, time::Duration};
 

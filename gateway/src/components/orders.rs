@@ -18,8 +18,9 @@ impl Gateway {
     pub fn task_order(&self, delivery: &Delivery) -> Option<TaskOrder> {
         let (id, place) = (delivery.task.id, self.step_of(delivery.task.id));
         if id.step().is_some() && place.is_none() {
-            // Without the definition of the step, its secrets cannot be filled in, so the attempt fails. If
-            // the run has ended in the meantime, the cluster rejects this failure as stale.
+            // The task belongs to a step, but this node cannot find the step's definition. The definition is
+            // needed to fill in secrets, so fail the attempt. If the run has already ended, the cluster
+            // rejects the failure as stale.
             let message = format!("{} does not know the task's run", self.cluster.node());
             self.fail_undeliverable(id, delivery.token, Failure::new(codes::NOT_READY, message));
             return None;

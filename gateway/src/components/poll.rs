@@ -18,8 +18,9 @@ use crate::{
 };
 
 const WAIT: Duration = Duration::from_secs(30);
-/// How long a poll waits for this node to apply the runs that the assigned tasks belong to. This must be less
-/// than 5 s, because the client gives up 5 s after `wait` has elapsed.
+/// A poll may receive a task before this node has applied the creation of the task's run. This timeout limits
+/// how long the poll waits for the node to catch up. It must be less than 5 s, because the client gives up 5
+/// s after its requested `wait` has elapsed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 
@@ -31,7 +32,8 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
     let row = gateway.cluster.component(&id);
     let row = row.ok_or_else(|| Refusal::from(Rejection::ComponentUnknown { component: id.clone() }))?;
     let max = body.max.unwrap_or(row.slots).max(1) as usize;
-    // The component must have time to poll again before its session expires.
+    // Wait for at most half of the session timeout, so that the component can poll again before its session
+    // expires.
     let wait_max = gateway.cluster.config().component_timeout / 2;
     let wait = body.wait.map_or(WAIT, Duration::from).min(wait_max);
     let coordinator = gateway.actors()?.coordinator.clone();
@@ -41,9 +43,9 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
         () = draining => orc_actors::Polled::default(),
     };
     if polled.tasks.iter().any(|delivery| gateway.lacks_step_of(delivery.task.id)) {
-        // An assigned task belongs to a run that this node has not applied yet, so the node waits for the
-        // run. Refusing the poll would lose the other items already taken. Also, a task must not lose an
-        // attempt because of an election.
+        // This node does not know the run of an assigned task yet, so catch up with the leader. Refusing the
+        // poll instead would lose the other tasks and messages that it has taken. The barrier is retried so
+        // that an election does not cost the task an attempt.
         let catch_up = async {
             while gateway.cluster.read_barrier().await.is_err() {
                 sleep(CATCH_UP_PAUSE).await;
@@ -88,7 +90,8 @@ impl Gateway {
         }
     }
 
-    /// Whether the task belongs to a run that this node has not applied yet or has already deleted.
+    /// Whether the task belongs to a run that is missing on this node. Either the node is lagging, or the run
+    /// has been deleted.
     fn lacks_step_of(&self, task: TaskId) -> bool {
         task.step().is_some() && self.step_of(task).is_none()
     }

@@ -1,5 +1,6 @@
-//! `GET /components/{id}/connect`: the WebSocket of a component's session. The coordinator manages the
-//! session, but results bypass it: `session_results` proposes them directly. Every queue has a limit.
+//! `GET /components/{id}/connect`: the WebSocket of a component's session. The coordinator actor manages the
+//! session. Task results bypass that actor, because `session_results` proposes them directly. All queues of a
+//! session are bounded.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -50,9 +51,10 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 /// the size in bytes.
 const COALESCE_MAX: usize = 64;
 const FRAME_BYTES: usize = 256 * 1024;
-/// Spare capacity of the order queue, on top of one task and one cancellation per slot.
+/// The queue of orders to a component holds one task and one cancellation for each of the component's slots,
+/// plus this many further orders.
 const ORDERS_SPARE: usize = 256;
-/// The maximum number of answers that are queued for the writer.
+/// The maximum number of answers that can wait to be sent to the component.
 const ANSWERS_MAX: usize = 256;
 
 /// Upgrades the connection to the WebSocket of a session.
@@ -78,7 +80,8 @@ pub fn upgrade_of(upgrade: Option<Ws>, otherwise: &str) -> Result<Ws, Refusal> {
 
 type Sink = SplitSink<WebSocket, Message>;
 
-/// Runs a session from `hello` to `bye`. The connection keeps its slot until the session ends.
+/// Runs a session from the `hello` message to the `bye` message. The connection counts against the connection
+/// limits for the whole session.
 async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: Option<Arc<Slot>>) {
     let (sink, frames) = socket.split();
     let mut frames = frames.peekable();
@@ -93,8 +96,8 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
         Some(Ok(ComponentMessage::Hello(hello))) => hello,
         _ => return writer.bye(ByeReason::Protocol).await,
     };
-    // If the component has disconnected, it may already have a session on another node. Opening a session
-    // here would end the other session.
+    // Stop opening the session if the component disconnects. The component may have reconnected to another
+    // node, and a new session here would replace its session there.
     let session = match unless_disconnected(&mut frames, open(&gateway, &id, hello)).await {
         Some(Ok(session)) => session,
         Some(Err(reason)) => return writer.bye(reason).await,
@@ -143,8 +146,8 @@ async fn next_text(
     }
 }
 
-/// Returns the result of `work`, or `None` if the connection ends first. Once the next message has arrived, a
-/// disconnect is no longer detected, because the message must stay unread.
+/// Returns the result of `work`, or `None` if the connection ends first. The function leaves text messages
+/// unread for the caller, so it cannot detect a disconnect that follows a text message.
 async fn unless_disconnected<T>(
     frames: &mut Peekable<impl Stream<Item = Result<Message, warp::Error>> + Unpin>,
     work: impl Future<Output = T>,
@@ -230,7 +233,8 @@ struct Reader {
 }
 
 impl Reader {
-    /// Handles one message. Waits while too many results are pending.
+    /// Handles one message from the component. Waits if too many of the session's task results are still
+    /// being proposed.
     async fn take(&mut self, line: &str) -> Result<(), Broken> {
         self.link.heartbeat();
         match ComponentMessage::from_line(line).map_err(|_| Broken)? {
@@ -298,8 +302,8 @@ impl Writer {
                 Some(answer) = answers.recv() => Some(answer),
             };
             if busy {
-                // One log entry often causes many orders and answers. Yielding gives them time to join this
-                // frame.
+                // Applying one log entry often produces many messages for this component. Yield so that they
+                // can be queued in time to share this frame.
                 tokio::task::yield_now().await;
             }
             let mut frame: Vec<NodeMessage> = first.into_iter().collect();
@@ -316,7 +320,8 @@ impl Writer {
                 return;
             }
             if over {
-                // If the close frame cannot be written, the component has disconnected already.
+                // Ignore errors: a failure to send the close frame means that the component has already
+                // disconnected.
                 let _ = timeout(WRITE_TIMEOUT, self.sink.close()).await;
                 return;
             }
@@ -334,7 +339,8 @@ impl Writer {
     /// Ends the session with a reason.
     async fn bye(&mut self, reason: ByeReason) {
         if self.send(&[NodeMessage::Bye(Bye { reason })]).await.is_ok() {
-            // If the close frame cannot be written, the component has disconnected already.
+            // Ignore errors: a failure to send the close frame means that the component has already
+            // disconnected.
             let _ = timeout(WRITE_TIMEOUT, self.sink.close()).await;
         }
     }

@@ -1,6 +1,6 @@
-//! Proposes the results that arrive through a session. Several results can be pending concurrently. The
-//! answer to each is "accepted", "refused" or "retry". When the limit of pending results is reached, the
-//! session pauses reading.
+//! Proposes the task results that a component sends through its session. Several proposals can be pending
+//! concurrently. For each result, the component receives "accepted", "refused" or "retry". While too many
+//! proposals are pending, the session stops reading from the component.
 
 use std::{sync::Arc, time::Duration};
 
@@ -90,8 +90,8 @@ impl Results {
         self.settle(Settled { message_id, token, stale: false }, command).await;
     }
 
-    /// Proposes the command until the cluster accepts or rejects it, or until the session ends. The component
-    /// therefore need not repeat its message.
+    /// Proposes the command that acknowledges or returns a durable message. The proposal is retried until the
+    /// cluster decides on it or the session ends, so the component need not resend its request.
     async fn settle(&self, named: Settled, command: impl FnOnce(MessageId) -> MessageCommand) {
         let stale = Settled { stale: true, ..named.clone() };
         let Ok(message) = named.message_id.parse() else { return self.send_answer(stale.into()).await };
@@ -101,11 +101,12 @@ impl Results {
             let Ok(proposer) = gateway.actors().map(|actors| actors.proposer.clone()) else { return };
             let outcome = proposer.decide(Command::Message(command), || !answers.is_closed()).await;
             let Some(outcome) = outcome else { return };
-            // An unknown message counts as settled. Either it was acknowledged, perhaps by an earlier
-            // proposal of this command, or the cluster stopped trying to deliver it.
+            // If the cluster no longer knows the message, report success. Either the message was already
+            // acknowledged, perhaps by an earlier proposal of this command, or the cluster gave up delivering
+            // it.
             let is_stale = matches!(outcome.result, Err(Rejection::StaleDelivery { .. }));
-            // If the session has ended, the answer is lost. The message is then delivered again, unless it
-            // was acknowledged.
+            // If the session has ended, the component misses this answer. That is safe, because the cluster
+            // redelivers any message that was not acknowledged.
             let _ = answers.send(if is_stale { stale } else { named }.into()).await;
             drop(permit);
         });
@@ -124,7 +125,8 @@ impl Results {
         let (gateway, answers, command) = (self.gateway.clone(), self.answers.clone(), command(task));
         tokio::spawn(async move {
             let answer = gateway.result(named, command).await;
-            // If the session has ended, the component repeats the result in its next session.
+            // Sending fails if the session has ended. The component then resends the result in its next
+            // session.
             let _ = answers.send(answer).await;
             drop(permit);
         });

@@ -32,8 +32,8 @@ const BATCH_MAX: usize = 128;
 /// events.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// The filters of an event stream. If `run` or `key` is set, events with another run or key are rejected.
-/// Events that have neither a run nor a key are then accepted only if their type is listed in `types`.
+/// The filters of an event stream. If `run` or `key` is set, events about other runs or keys are rejected. In
+/// that case, an event that has neither a run nor a key passes only if its type is listed in `types`.
 #[derive(Debug, Default)]
 pub struct EventFilter {
     /// Patterns of event types. An empty list accepts all types.
@@ -65,7 +65,8 @@ impl Gateway {
     /// Answers with a stream of the events whose sequence number is greater than `after`.
     pub async fn feed(self: Arc<Self>, wanted: EventFilter, after: u64) -> Answered {
         let wanted = Arc::new(wanted);
-        // If there are too many subscriptions, this refuses the call before the stream begins.
+        // Make a trial subscription. If the node has too many subscribers, the call is refused before the
+        // response begins.
         drop(self.subscribe(&wanted).await?);
         let (pieces, mut body) = stream_buffer::stream(self.streams.clone());
         let guard = self.metrics.sse_client();
@@ -94,7 +95,7 @@ impl Gateway {
 struct Feed {
     gateway: Arc<Gateway>,
     wanted: Arc<EventFilter>,
-    /// The number of the last event that was sent or filtered out.
+    /// The sequence number of the last event that was sent or filtered out.
     after: u64,
     names: EventNames,
     pieces: StreamWriter,
@@ -121,9 +122,9 @@ impl Feed {
         }
     }
 
-    /// Sends events until the stream ends. Each round first sends the stored events at the reader's pace, and
-    /// then live events as long as the reader keeps up. While the stream waits for a slow reader, it holds no
-    /// subscription and no events.
+    /// Sends events until the stream ends, alternating between two phases. Stored events are sent at the
+    /// reader's pace until it has caught up. Live events follow until the reader falls behind again. While
+    /// waiting for a slow reader, the stream holds no subscription and no events.
     async fn follow(&mut self) -> StreamEnd {
         if let Err(over) = self.send_text(sse::RETRY.to_owned()).await {
             return over;
@@ -144,8 +145,8 @@ impl Feed {
         }
     }
 
-    /// Sends stored events. When the reader's buffer is full, the function waits for room if `patient` is
-    /// set. Otherwise, it returns.
+    /// Sends stored events. If the reader's buffer fills up, the function either waits for space (if
+    /// `patient` is set) or returns early.
     async fn catch_up(&mut self, patient: bool) -> Result<CatchUp, StreamEnd> {
         let bytes_max = if patient { PIECE_BYTES } else { PIECE_BYTES / 16 };
         let mut bytes = bytes_max;
@@ -161,8 +162,8 @@ impl Feed {
                 Ok(page) => {
                     let found = weight(&page.events);
                     if found > bytes {
-                        // A single event is larger than the reserved room. It is read again when there is
-                        // enough room for it.
+                        // A single event is larger than the space reserved in the buffer. Reserve enough
+                        // space, then read the event again.
                         bytes = found;
                         continue;
                     }
@@ -202,7 +203,7 @@ impl Feed {
                         Some(Ok(event)) => event,
                         Some(Err(_cut)) => return Ok(()),
                         None => {
-                            // Events that the filter rejected count as sent.
+                            // Advance the stream's position past the events that the filter rejected.
                             self.after = self.after.max(examined);
                             // If there is no room for a heartbeat, the reader still has data to read and
                             // needs no heartbeat.
@@ -270,8 +271,9 @@ impl Feed {
         self.pieces.send(room, text).map_err(|_| StreamEnd)
     }
 
-    /// Waits until the buffer has room for a piece. If the buffer is empty but the budget shared by all
-    /// streams is used up, the reader receives heartbeats during the wait.
+    /// Waits until the reader's buffer has space for the next piece of the stream. Even an empty buffer may
+    /// have to wait, because all streams share one memory budget. In that case, the reader receives
+    /// heartbeats in the meantime.
     async fn room(&self, bytes: usize, events: usize) -> Result<Reservation, StreamEnd> {
         loop {
             let room = self.pieces.room(bytes, events, Instant::now() + HEARTBEAT).await;

@@ -117,7 +117,8 @@ impl Gateway {
                         break;
                     }
                 }
-                // Without `since`, the page begins with the oldest event that is still stored.
+                // Older events have been deleted. The caller gave no `since`, so continue with the oldest
+                // stored event.
                 Err(EventsError::Compacted { first_seq }) if since.is_none() => after = first_seq - 1,
                 Err(EventsError::Compacted { first_seq }) => return Err(compacted(first_seq)),
                 Err(EventsError::Read(error)) => return Err(error.into()),
@@ -126,8 +127,8 @@ impl Gateway {
         Ok(found)
     }
 
-    /// The latest events, newest first. Reads the event log backwards in parts, each four times as long as
-    /// the previous one.
+    /// Returns the latest events, newest first. Searches backwards through the event log in ranges, each four
+    /// times as long as the previous range.
     async fn newest_events(
         &self,
         since: Option<u64>,
@@ -147,8 +148,8 @@ impl Gateway {
                 let filter = move |one: &Recorded| one.seq <= last && wanted.accepts(&one.event);
                 match self.cluster.events_within(after, limit, paging::PAGE_BYTES, filter).await {
                     Ok(page) => {
-                        // A read may stop at its limit before the end of the part. The rest of the part must
-                        // be read, too, because it has the newer events.
+                        // A range is read from old to new, and a read may hit its limit early. Keep reading
+                        // to the end of the range, where the newest events are.
                         after = if page.more { page.upto } else { upto };
                         of_part.extend(page.events);
                         let surplus = of_part.len().saturating_sub(limit);
@@ -176,8 +177,8 @@ pub async fn stream(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.feed(wanted, after).await
 }
 
-/// The number of the event after which a stream continues. `Last-Event-ID` takes precedence over `since`:
-/// when a client reconnects, the header has the newer number.
+/// Returns the sequence number after which an event stream resumes. The `Last-Event-ID` header overrides
+/// `since`, because a reconnecting client sends its latest position in that header.
 pub fn resume(call: &Call, since: Option<u64>) -> Result<Option<u64>, Refusal> {
     match call.text_header(headers::LAST_EVENT_ID)? {
         None | Some("") => Ok(since),

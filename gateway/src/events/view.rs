@@ -418,8 +418,8 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Returns the event type for the start or end of a child run that executes an item or a handler. `status` is
-/// `None` for the start.
+/// Returns the event type for the start or end of a child run that executes a `foreach` item or a handler.
+/// `status` is `None` if the run is starting.
 fn child_kind(parent: Option<&Parent>, status: Option<RunStatus>) -> Option<&'static str> {
     match parent?.role {
         Role::Step(_) => return None,
@@ -481,8 +481,8 @@ fn message_kind(event: &MessageEvent) -> &'static str {
     }
 }
 
-/// The type of an event about an error, a recovery or a health check. The JavaScript orchestrator API has the
-/// same names in camel case.
+/// Returns the type of an event about an error, a recovery or a health check. The JavaScript orchestrator API
+/// uses the same event names, written in camel case.
 fn trouble_kind(event: &HealthEvent) -> &'static str {
     match event {
         HealthEvent::Raised { .. } => "error",

@@ -14,9 +14,9 @@ use crate::health::{
     report::{Check, Subject},
 };
 
-/// The maximum number of committed log entries that are not applied yet. An entry holds up to a few hundred
-/// commands and takes a few milliseconds to apply. At this limit, a read therefore returns data that is
-/// several seconds old.
+/// The health limit for the number of log entries that are committed but not yet applied. An entry holds up
+/// to a few hundred commands and takes a few milliseconds to apply. A node at this limit is therefore several
+/// seconds behind.
 pub const APPLY_LAG_MAX: u64 = 1_000;
 /// The maximum number of components listed in a message.
 const NAMED_MAX: usize = 5;
@@ -57,8 +57,8 @@ pub fn apply_lag(progress: &Progress) -> Check {
     subject.at_most(lag, format!("applied up to entry {applied} of {committed} committed"))
 }
 
-/// Checks whether the disk syncs a write within the election timeout. If the disk is slower, a leader that
-/// waits for it may lose the leadership.
+/// Checks whether the disk syncs a write within the election timeout. A leader with a slower disk may lose
+/// its leadership while it waits for a sync.
 pub fn disk_latency(probed: &DiskProbe, limit: Duration) -> Check {
     let subject = Subject::new(DISK_LATENCY, micros(limit), "us");
     match &probed.sync {

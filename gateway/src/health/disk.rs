@@ -22,8 +22,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Disk {
     folder: PathBuf,
     limits: DiskLimits,
-    /// Prevents a second probe from starting while one hangs. Each probe holds the only permit until it is
-    /// done.
+    /// A semaphore with one permit, which a probe holds until it is done. If a probe hangs, no second probe
+    /// can start.
     place: Arc<Semaphore>,
 }
 

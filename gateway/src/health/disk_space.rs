@@ -10,11 +10,11 @@ use std::{
 
 use tokio::{sync::watch, time::sleep};
 
-/// The interval between measurements. On most disks, the reserve at which the node stops is more than the
-/// node can write in one interval, even at 300 MiB/s.
+/// The interval between measurements of free space. A node stops while some space is still free. On most
+/// disks, the node cannot fill that reserve within one interval, even at 300 MiB/s.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The limits that separate the stages.
+/// The thresholds at which free disk space counts as low or as exhausted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskLimits {
     /// Free space counts as low when it falls below this percentage of the disk or below `low_bytes`,
@@ -27,8 +27,8 @@ pub struct DiskLimits {
 }
 
 impl Default for DiskLimits {
-    /// `low_bytes` is 512 MiB, because the write-ahead logs of the two databases may grow to 256 MiB each
-    /// before they shrink.
+    /// `low_bytes` is 512 MiB, because a node has two databases whose write-ahead logs may each grow to 256
+    /// MiB.
     fn default() -> Self {
         DiskLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 }
     }
@@ -101,7 +101,8 @@ pub async fn follow(folder: PathBuf, limits: DiskLimits) -> watch::Receiver<Disk
 
 async fn refresh(sender: &watch::Sender<DiskSpace>, folder: &Path, limits: DiskLimits) {
     let folder = folder.to_owned();
-    // If the disk hangs, only this task waits for it, and no further measurement starts.
+    // Measure on a blocking thread, so that a hung disk stalls only this task. The next measurement starts
+    // only after this one has finished.
     let measuring = orc_runtime::blocking(move || DiskSpace::measure(existing(&folder), limits));
     let Ok(Ok(found)) = measuring.await else { return };
     let (before, now) = (sender.borrow().stage(), found.stage());

@@ -6,8 +6,8 @@ use orc_runtime::SIMULATED;
 use orc_runtime::proc_bytes;
 use tokio::{sync::watch, time::sleep};
 
-/// Interval between measurements. A state that grows by 100 MiB/s cannot fill the memory of a small machine
-/// between two measurements.
+/// The interval between measurements. It is so short that even growth of 100 MiB/s cannot fill a small
+/// machine's memory between two measurements.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The default limit on systems that do not report their memory. It is so high that it has no effect.
 const NO_LIMIT: u64 = 1 << 40;
@@ -20,8 +20,9 @@ pub struct Memory {
     pub used: u64,
     /// The configured maximum in bytes.
     pub max: u64,
-    /// The node rejects new work while it uses more than this number of bytes. Once exceeded, the limit drops
-    /// to 5 % below `max` until memory use recovers. This prevents flapping.
+    /// The node rejects new work while it uses more than this number of bytes. The limit normally equals
+    /// `max`. Once exceeded, it stays 5 % lower until memory use falls below it, so the node does not keep
+    /// switching between accepting and rejecting work.
     pub limit: u64,
 }
 

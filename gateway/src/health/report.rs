@@ -22,7 +22,7 @@ impl Report {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
-    /// The name of the check. It is the same in all reports.
+    /// The name that identifies the check from one report to the next.
     pub name: String,
     pub is_ok: bool,
     /// The measured value. `None` if the measurement failed.

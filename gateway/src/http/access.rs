@@ -19,14 +19,14 @@ pub struct Accepted {
     pub answer: Answer,
     /// The index of the log entry that contains the command.
     pub rev: u64,
-    /// Whether the call repeats an accepted call with the same idempotency key. The repetition changed
-    /// nothing.
+    /// Whether an earlier call with the same idempotency key was already accepted. If so, the command was not
+    /// executed again.
     pub replayed: bool,
 }
 
 impl Gateway {
-    /// Waits until this node has applied the log index given in the request. This is usually the index of the
-    /// caller's last write.
+    /// If the request specifies a minimum log index, waits until this node has applied that index. Clients
+    /// usually pass the index of their last write.
     pub async fn await_min_index(&self, call: &Call) -> Result<(), Refusal> {
         if let Some(index) = call.min_index()? {
             self.cluster.wait_applied(index).await?;
@@ -51,7 +51,8 @@ impl Gateway {
         Ok(self.cluster.earlier_outcome(idempotency).await?.is_some())
     }
 
-    /// Proposes a command. A rejection is converted to a refusal, with details from the archive.
+    /// Proposes a command. If the state machine rejects it, returns an HTTP refusal, which may include
+    /// details about an archived run or task.
     pub async fn command(&self, call: &Call, command: Command) -> Result<Accepted, Refusal> {
         let outcome = self.propose(call.idempotency()?, command).await?;
         self.accepted(call, outcome).await
@@ -82,8 +83,8 @@ impl Gateway {
         }
     }
 
-    /// Turns a rejection into a refusal. If the command targeted a run or task that has ended and is still
-    /// archived, the refusal says how it ended.
+    /// Converts the state machine's rejection to an HTTP refusal. If the command targeted an archived run or
+    /// task, the refusal says how that run or task ended.
     async fn explain(&self, rejection: Rejection, rev: u64) -> Refusal {
         match rejection {
             Rejection::RunNotLive { run } => match self.ended_run(run, rev).await {
@@ -120,7 +121,8 @@ fn too_late(detail: String) -> Refusal {
     Refusal::new(codes::INVALID_TRANSITION, detail).hint("GET it to see how it ended")
 }
 
-/// Returns the internal error for an answer that does not match the kind of command.
+/// Builds the internal error that is returned when the state machine gives the wrong kind of answer to a
+/// command.
 pub fn unexpected(answer: &Answer) -> Refusal {
     Refusal::new(codes::INTERNAL, format!("the answer {answer:?} does not belong to this command"))
 }

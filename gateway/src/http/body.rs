@@ -40,8 +40,8 @@ impl Default for BodyLimits {
 }
 
 impl BodyLimits {
-    /// Reads a body. If the body exceeds a limit, the refusal names the limit. The returned share counts the
-    /// body's memory against the budget.
+    /// Reads a request body. If the body exceeds a limit, the error says which limit. The body counts against
+    /// the node's memory budget until the returned share is dropped.
     pub async fn read(
         &self,
         headers: &HeaderMap,
@@ -65,10 +65,12 @@ impl BodyLimits {
             self.drain(&mut body).await;
             return Err(self.too_large());
         }
-        // Only received bytes count against the budget, since a client may announce more than it sends.
+        // Charge the memory budget only for bytes that arrive, since `Content-Length` may announce more than
+        // the client sends.
         let mut share = budget.nothing();
         let deadline = Instant::now() + self.total_max;
-        // Reserving the announced length is cheap, because memory pages without data take no physical memory.
+        // Allocating the full `Content-Length` up front is cheap, because pages use no physical memory until
+        // they are written.
         let mut whole = BytesMut::with_capacity(announced);
         loop {
             let until = deadline.min(Instant::now() + self.idle_max);
@@ -93,8 +95,8 @@ impl BodyLimits {
         }
     }
 
-    /// Reads and discards the rest of a refused body for a short time. Otherwise, the client would see a
-    /// reset connection instead of the answer.
+    /// Spends a short time reading and discarding the remaining body of a refused request. If the body stayed
+    /// unread, the client would see a connection reset instead of the error response.
     async fn drain(&self, body: &mut BodyStream) {
         let mut left = 4 * self.length_max;
         let pieces = async {

@@ -1,5 +1,5 @@
-//! A budget of memory, in bytes, that all connections of a node share. A holder takes a share before it
-//! allocates; dropping the share returns its bytes.
+//! A memory budget, in bytes, for all connections of a node. Before allocating memory, a connection reserves
+//! a share of the budget. Dropping the share releases the reservation.
 
 use std::{
     sync::{
@@ -35,9 +35,8 @@ impl Budget {
         share.grow(bytes).then_some(share)
     }
 
-    /// Takes a further share for a holder that has `held` bytes already. The holder's total may be at most a
-    /// quarter of the free bytes, which means that even a large number of slow holders cannot use up the
-    /// budget.
+    /// Takes an additional share for a caller that already holds `held` bytes. The caller's total is limited
+    /// to a quarter of the free bytes, so even many slow clients cannot exhaust the budget.
     pub fn take_more(self: &Arc<Self>, bytes: usize, held: usize) -> Option<Share> {
         if held > 0 && signed(held + bytes) > self.free() / 4 {
             return None;

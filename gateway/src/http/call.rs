@@ -35,14 +35,14 @@ pub struct Call {
     pub body: Bytes,
     /// Present if the client asked to upgrade the connection to a WebSocket.
     pub upgrade: Option<warp::ws::Ws>,
-    /// The slot of the connection. A WebSocket keeps the slot, so that its connection still counts against
-    /// the limits.
+    /// Counts the request's connection against the connection limits. A WebSocket handler keeps this value,
+    /// so that the connection is still counted after the upgrade.
     pub slot: Option<Arc<Slot>>,
     pub effect: Effect,
 }
 
-/// Whether a command of this call was accepted. From then on, an error must not claim that nothing was
-/// executed. Clones share the flag.
+/// A flag that is set once the cluster accepts a command of this call. If the call fails afterwards, its
+/// error must not claim that the call had no effect. Clones share the flag.
 #[derive(Debug, Clone, Default)]
 pub struct Effect(Arc<AtomicBool>);
 
@@ -67,7 +67,8 @@ pub enum Consistency {
     Stale,
 }
 
-/// Query parameters common to all read requests. They are removed before a typed query is parsed.
+/// The query parameters that all read requests accept. They are removed before the route's own parameters are
+/// parsed.
 const SHARED: [&str; 1] = ["consistency"];
 
 impl Call {
@@ -214,8 +215,8 @@ impl Call {
         Ok(Some(text))
     }
 
-    /// The caller's idempotency key with a hash of the request. The hash reveals a key that is reused for
-    /// another request.
+    /// Returns the caller's idempotency key and a hash of the request. The hash lets the cluster detect when
+    /// the same key is used for a different request.
     pub fn idempotency(&self) -> Result<Option<Idempotency>, Refusal> {
         let Some(text) = self.text_header(headers::IDEMPOTENCY_KEY)? else { return Ok(None) };
         if text.is_empty() || text.len() > 255 {

@@ -10,7 +10,8 @@ use crate::{
 };
 
 impl Gateway {
-    /// Refuses a call while disk or memory is nearly full, unless the call repeats an accepted one.
+    /// Refuses a call while disk or memory is nearly full, unless an earlier call with the same idempotency
+    /// key was accepted.
     pub async fn refuse_if_full_for(&self, call: &Call) -> Result<(), Refusal> {
         match self.has_room() {
             Err(little) if !self.was_answered(call).await? => Err(little),

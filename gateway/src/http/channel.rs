@@ -30,10 +30,11 @@ use crate::{
 
 /// A client that accepts no data for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum number of unsent refusals for calls that exceeded the concurrency limit. At this maximum, the
-/// channel pauses reading.
+/// Calls beyond the channel's concurrency limit are refused. Once this many refusals are waiting to be sent,
+/// the node stops reading from the channel.
 const REFUSALS_MAX: usize = 1_024;
-/// A channel without calls is closed after this time. Clients close their idle channels earlier.
+/// The node closes a channel that has been idle for this long. Clients use a shorter timeout, so they
+/// normally close it first.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 
 /// Upgrades the connection to a channel for calls.

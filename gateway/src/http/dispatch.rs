@@ -40,7 +40,7 @@ pub struct Arrived {
     pub headers: HeaderMap,
     /// Present if the client asked to upgrade the connection to a WebSocket.
     pub upgrade: Option<warp::ws::Ws>,
-    /// The slot of the connection that the request arrived on.
+    /// Counts the request's connection against the connection limits.
     pub slot: Option<Arc<Slot>>,
     /// Whether this request is within the limit on concurrent calls. If not, the request is refused, and its
     /// body is not read.
@@ -105,7 +105,7 @@ impl Gateway {
         if !arrived.admitted {
             return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
         }
-        // The memory of the body stays reserved in the budget until the call has been handled.
+        // `_held` counts the body against the memory budget until the call has been handled.
         let (body, _held) = self.limits.read(&arrived.headers, arrived.body, &self.calls).await?;
         let budget = self.calls.clone();
         let reads = [Method::GET, Method::HEAD].contains(&arrived.method);
@@ -121,8 +121,8 @@ impl Gateway {
             slot: arrived.slot,
             effect: effect.clone(),
         };
-        // This is checked after the body is read, because a connection with an unread body could not be
-        // reused.
+        // Check for a full disk or memory only after reading the body. A refusal that left the body unread
+        // would make the connection unusable for further requests.
         if prepared.endpoint.adds_data {
             self.refuse_if_full_for(&call).await?;
         }
@@ -138,14 +138,14 @@ impl Gateway {
         if !reads {
             orc_runtime::fail_point("call.answered");
         }
-        // The answer to a write is sent even if the budget has no room for it, because the write has already
-        // happened.
+        // Only answers to reads can be refused for lack of memory. A write has already taken effect, so its
+        // answer is always sent.
         let answered = if reads { answered.and_then(|reply| reply.held(&budget)) } else { answered };
         answered.map_err(|refusal| effect.annotate(refusal))
     }
 
-    /// Adds the headers that every answer has: the log index that the answer reflects, this node, the term
-    /// and the leader.
+    /// Adds the headers that every answer has. They give the log index of the answer's data, this node's id,
+    /// the Raft term and the current leader.
     fn common_headers(&self, map: &mut HeaderMap, index: Option<u64>) {
         let leadership = self.cluster.leadership();
         let mut put = |name: &'static str, value: String| {

@@ -1,7 +1,7 @@
 //! Protects a node from cross-site requests, which a web page sends through its visitor's browser. Browsers
 //! let any page send requests, and only prevent the page from reading the answers. The guard therefore
-//! accepts a page's write requests and WebSockets only if the node serves that page or the page's origin is
-//! listed. Other clients are unaffected, because only browsers send the headers that the guard checks.
+//! accepts writes and WebSockets only from the node's own pages and from origins that the configuration
+//! allows. Other clients are unaffected, because only browsers send the headers that the guard checks.
 
 use std::{borrow::Cow, net::IpAddr};
 
@@ -28,11 +28,11 @@ impl Guard {
         Guard(browsers)
     }
 
-    /// Refuses a request that a web page is not allowed to make. For a preflight request from a listed
+    /// Refuses a request that a web page is not allowed to make. For a CORS preflight request from an allowed
     /// origin, returns the preflight response.
     pub fn check(&self, route: &str, method: &Method, headers: &HeaderMap) -> Result<Option<Reply>, Refusal> {
-        // The host name of a webhook is not checked, because webhooks may arrive through a tunnel with its
-        // own host name. A webhook's signature is stronger proof of its source.
+        // Skip the `Host` check for webhooks, because they may arrive through a tunnel that has its own host
+        // name. Their signature authenticates them better than a host name could.
         if route != paths::HOOK {
             self.check_host(headers)?;
         }
@@ -44,7 +44,7 @@ impl Guard {
         if only_reads || !is_of_another_site(headers) { Ok(None) } else { Err(foreign_page(headers)) }
     }
 
-    /// Returns the origin of the requesting page, if that origin is listed.
+    /// Returns the origin of the requesting page, if the configuration allows that origin.
     pub fn listed(&self, headers: &HeaderMap) -> Option<&str> {
         if self.0.origins.is_empty() {
             return None;
@@ -53,7 +53,8 @@ impl Guard {
         self.0.origins.iter().find(|known| **known == *origin).map(String::as_str)
     }
 
-    /// Lets a page from a listed origin read the answer, and tells caches that answers differ by origin.
+    /// Adds the CORS headers that let a page from an allowed origin read the answer. Also tells caches that
+    /// answers differ by origin.
     pub fn share(&self, page: Option<&str>, answer: &mut HeaderMap) {
         if self.0.origins.is_empty() {
             return;
@@ -71,7 +72,8 @@ impl Guard {
         let Some(names) = &self.0.hosts else { return Ok(()) };
         let Some(host) = value(headers, header::HOST.as_str()) else { return Ok(()) };
         let name = without_port(&host).to_ascii_lowercase();
-        // Subdomains of `localhost` are safe, because browsers do not ask a DNS server for them.
+        // Subdomains of `localhost` are safe from DNS rebinding, because browsers resolve them without a DNS
+        // server.
         let is_local = name == "localhost" || name.ends_with(".localhost") || name == DOCKER_HOST;
         if is_local || is_address(&name) || names.contains(&name) {
             return Ok(());
@@ -85,8 +87,8 @@ impl Guard {
     }
 }
 
-/// Builds the response to a preflight request from a listed origin. Returns `None` for any other kind of
-/// request.
+/// Builds the response to a CORS preflight request from an allowed origin. Returns `None` if the request is
+/// not a preflight request.
 fn preflight(method: &Method, headers: &HeaderMap) -> Option<Reply> {
     let wanted = value(headers, header::ACCESS_CONTROL_REQUEST_METHOD.as_str())?;
     if *method != Method::OPTIONS {
@@ -103,8 +105,8 @@ fn is_of_another_site(headers: &HeaderMap) -> bool {
     if let Some(site) = value(headers, FETCH_SITE) {
         return !["same-origin", "none"].contains(&&*site);
     }
-    // `Sec-Fetch-Site` is missing for WebSockets, in old browsers, and for nodes reached by plain HTTP over a
-    // network.
+    // Fall back to comparing `Origin` with `Host`. Browsers omit `Sec-Fetch-Site` for WebSockets and for
+    // plain HTTP requests to other machines, and old browsers never send it.
     let Some(origin) = value(headers, header::ORIGIN.as_str()) else { return false };
     let own = || {
         let (scheme, host) = (origin.split_once("://")?.0, value(headers, header::HOST.as_str())?);
@@ -131,8 +133,8 @@ fn foreign_page(headers: &HeaderMap) -> Refusal {
     ))
 }
 
-/// The value of a header. An empty header counts as missing. Repeated headers are joined with commas, so the
-/// result never matches a valid value.
+/// Returns the value of a header. An empty header counts as missing. The values of a repeated header are
+/// joined with commas, which yields a value that the guard never accepts.
 fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<Cow<'h, str>> {
     let mut values = headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
     let first = values.next()?;
@@ -202,7 +204,7 @@ mod tests {
             ("OPTIONS", "host: 127.0.0.1:7420", "passes"),
             // A request from Node.js
             ("POST", "host: 127.0.0.1:7420 | sec-fetch-mode: cors", "passes"),
-            // A request from a WebSocket library that derives the origin from the address
+            // A request from a WebSocket library that sets `Origin` to the address it connects to
             ("GET", "host: 127.0.0.1:7420 | upgrade: websocket | origin: http://127.0.0.1:7420", "passes"),
             ("POST", "host: 127.0.0.1:7420 | origin:", "passes"),
         ];

@@ -55,8 +55,8 @@ pub fn with_suggestion(message: &str) -> String {
     }
 }
 
-/// Explains a parse error. The body is parsed a second time to find the JSON pointer of the error. This
-/// slower parser is not used for valid bodies.
+/// Explains a parse error. To find the JSON pointer of the error, the body is parsed again with a slower
+/// parser that tracks its path. Valid bodies never incur this cost.
 fn explain<T: DeserializeOwned>(body: &[u8], error: &serde_json::Error) -> Refusal {
     let message = error.to_string();
     let detail = with_suggestion(&message);
@@ -100,8 +100,8 @@ fn pointer_of<T: DeserializeOwned>(body: &[u8]) -> String {
     pointer
 }
 
-/// Returns the position at which a body exceeds the nesting limit, if any. The whole text is searched,
-/// because the parser does not look into embedded raw JSON.
+/// Returns the position at which a body exceeds the nesting limit, if any. This needs a separate scan,
+/// because the parser does not check the depth of fields that it keeps as raw JSON.
 fn too_deep(body: &[u8]) -> Option<(usize, usize)> {
     let (mut depth, mut in_text, mut escaped) = (0usize, false, false);
     for (place, byte) in body.iter().enumerate() {

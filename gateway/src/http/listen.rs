@@ -37,8 +37,8 @@ pub struct ConnectionLimits {
     pub total_max: usize,
     /// The maximum number of open connections from one address. If it is `None`, only `total_max` applies.
     pub per_peer_max: Option<usize>,
-    /// The time limit for receiving a request's headers. It includes the pause after the previous request on
-    /// the connection.
+    /// The time limit for receiving a request's headers. On a reused connection, the idle time since the
+    /// previous request counts towards this limit.
     pub header_timeout: Duration,
     /// How long a client may stall while an answer is being written.
     pub write_timeout: Duration,
@@ -84,7 +84,7 @@ impl Slots {
     /// Waits until all connections have ended.
     async fn all_released(&self) {
         let all = u32::try_from(self.limits.total_max).unwrap_or(u32::MAX);
-        // The semaphore is never closed.
+        // Acquiring cannot fail, because the semaphore is never closed.
         let _ = self.total.acquire_many(all).await;
     }
 
@@ -100,8 +100,8 @@ impl Slots {
     }
 }
 
-/// Accepts connections until the gateway closes, then waits until the open connections have ended. The caller
-/// must limit how long this takes.
+/// Accepts connections until the gateway closes, then waits until the open connections have ended. That wait
+/// is unbounded, so the caller must apply a timeout.
 pub async fn serve(socket: TcpListener, gateway: Arc<Gateway>, limits: ConnectionLimits) {
     let slots = Slots::new(limits);
     let service = warp::service(everything(gateway.clone()));
@@ -114,7 +114,8 @@ pub async fn serve(socket: TcpListener, gateway: Arc<Gateway>, limits: Connectio
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Most likely the process is out of file descriptors, so other connections must close first.
+                // The process has most likely run out of file descriptors. Pause to give other connections
+                // time to close.
                 warn!(%error, "a connection cannot be accepted");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;

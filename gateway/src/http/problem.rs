@@ -72,7 +72,7 @@ impl Refusal {
         self
     }
 
-    /// Adds the list of invalid places in the request.
+    /// Adds a list of errors, each with its location in the request.
     pub fn errors(mut self, errors: Vec<ProblemError>) -> Self {
         self.0.problem.errors = errors;
         self

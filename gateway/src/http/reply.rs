@@ -1,4 +1,5 @@
-//! The answer of a handler, and its conversion to an HTTP response or a message of a call channel.
+//! The answer of a handler. It is sent either as an HTTP response or as a WebSocket message on a call
+//! channel.
 
 use std::sync::Arc;
 
@@ -89,7 +90,8 @@ impl Reply {
         self
     }
 
-    /// Sets the log index that the answer reflects. The default is the last index applied on this node.
+    /// Sets the log index that is reported to the client with the answer. The default is the last index
+    /// applied on this node.
     pub fn rev(mut self, rev: u64) -> Reply {
         self.rev = Some(rev);
         self

@@ -208,9 +208,9 @@ impl Found {
 /// Finds routes by path.
 pub struct Router {
     all: matchit::Router<&'static Route>,
-    /// The routes that have placeholders. They are tried if the first match does not support the method. This
-    /// is needed because a name can equal a fixed segment of another route. For example, a workflow may be
-    /// named `validate`.
+    /// A fallback router with only the routes that have placeholders. It is used if the best-matching route
+    /// does not support the request's method. For example, `GET /workflows/validate` must find a workflow
+    /// named `validate`, although `POST /workflows/validate` is a route of its own.
     named: matchit::Router<&'static Route>,
 }
 

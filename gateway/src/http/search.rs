@@ -1,5 +1,5 @@
-//! Builds a search from the query parameters of a run list or task list, and renders the result as a page. A
-//! cursor contains the order, a hash of the filters, and the last row.
+//! Turns the query parameters of a request for runs or tasks into a search, and renders one page of results.
+//! The cursor for the next page encodes the sort order, a hash of the filters, and the last row returned.
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -19,7 +19,8 @@ use crate::http::reply::Reply;
 /// Tells clients to reconnect 2 s after a disconnect.
 pub const RETRY: &str = "retry: 2000\n\n";
 
-/// Writes an event. Its id is its number in the event log, so a client can resume on any node.
+/// Appends a server-sent event to `text`. The event's id is its sequence number, which is the same on all
+/// nodes, so a client can resume on any node.
 pub fn event(text: &mut String, event: &orc_api::Event) {
     let data = serde_json::to_string(event).expect("an event has string keys, so it serializes");
     // Writing to a String does not fail.
@@ -33,7 +34,7 @@ pub fn log_page(page: &orc_api::LogPage) -> String {
     format!("id: {}\ndata: {data}\n\n", page.next)
 }
 
-/// A heartbeat with the number of the last event that was sent or filtered out.
+/// Renders a heartbeat. It carries the sequence number of the last event that was sent or filtered out.
 pub fn heartbeat(upto: u64) -> String {
     format!(": heartbeat\nid: {upto}\n\n")
 }

@@ -1,6 +1,6 @@
-//! The buffer between a stream and its reader. Each buffer has an event limit and a byte limit, and all
-//! streams share a memory budget. Writers reserve room before they render; a reader that stalls is
-//! disconnected.
+//! The buffer between a streaming response and the client that reads it. Each buffer has an event limit and a
+//! byte limit, and all buffers share a memory budget. A writer reserves space before it renders events as
+//! text. A client that stops reading is disconnected.
 
 use std::{
     sync::Arc,
@@ -23,8 +23,8 @@ pub const EVENTS_MAX: usize = orc_runtime::bound(1_000, 32);
 pub const BYTES_MAX: usize = 4 << 20;
 /// A reader that accepts no data for this long is disconnected.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The maximum number of bytes passed to the connection at a time. Because the slices are small, a slow
-/// reader shows progress and is not mistaken for a stalled one.
+/// The maximum number of bytes passed to the connection at a time. Even a slow reader consumes this amount
+/// often enough to avoid being mistaken for a stalled reader.
 const SLICE: usize = 64 << 10;
 /// How often to check whether other streams have released shared memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -56,8 +56,8 @@ impl Shared {
     }
 }
 
-/// Room in the buffer that is reserved for a piece. It is released when this value is dropped or when the
-/// piece has been sent.
+/// Buffer space that is reserved for one piece of the stream. The space is released when this value is
+/// dropped or when the piece has been sent.
 pub struct Reservation {
     share: Share,
     events: usize,
@@ -126,8 +126,8 @@ fn patient_stream(budget: Arc<Budget>, patience: Duration) -> (StreamWriter, Str
 }
 
 impl StreamWriter {
-    /// Reserves room for a piece, or returns `None` if there is not enough room now. An empty buffer accepts
-    /// even a piece that is larger than the buffer.
+    /// Reserves space for a piece of the stream, or returns `None` if too little is free. A piece that
+    /// exceeds the buffer's limits is still accepted if the buffer is empty.
     pub fn try_reserve(&self, bytes: usize, events: usize) -> Option<Reservation> {
         let mut waiting = self.shared.waiting.lock();
         let fits = waiting.bytes + bytes <= BYTES_MAX && waiting.events + events <= EVENTS_MAX;
@@ -189,7 +189,8 @@ impl StreamWriter {
     /// Sends a piece in the room reserved for it.
     pub fn send(&self, room: Reservation, text: String) -> Result<(), StreamEnd> {
         let piece = Bytes::from_owner(Piece { text, _room: room });
-        // The channel's capacity covers the buffer's event limit, so the channel is never full.
+        // The channel is large enough for all events that the buffer admits, so an error can only mean that
+        // the reader has disconnected.
         self.pieces.try_send(piece).map_err(|_| StreamEnd::Gone)
     }
 
@@ -287,7 +288,7 @@ mod tests {
         assert_eq!(sent(&writer, 5 << 20, 1), Some(Ok(())));
         let began = Instant::now();
         let slow = async {
-            // Keep going for twice the stall timeout.
+            // Keep reading slowly for twice the stall timeout.
             while began.elapsed() < 2 * patience {
                 sleep(patience / 10).await;
                 assert_eq!(taken(&mut inlet).await, SLICE);

@@ -1,5 +1,5 @@
-//! A write timeout for connections: if the peer accepts no data for too long, writing fails and the
-//! connection's slot becomes free.
+//! A write timeout for connections. If the peer accepts no data for too long, the write fails, so the
+//! connection closes and no longer counts against the connection limits.
 
 use std::{
     io::{Error, ErrorKind, IoSlice, Result},

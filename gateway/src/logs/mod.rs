@@ -43,7 +43,7 @@ pub async fn of_task(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub struct Log {
     /// The runs or tasks under which the lines are stored.
     pub owners: Vec<Owner>,
-    /// The log ends when this run or task ends.
+    /// The run or task whose end marks the end of the log.
     pub subject: Subject,
     /// The definition of each run, used to look up step names.
     definitions: BTreeMap<RunId, Arc<Definition>>,
@@ -221,7 +221,8 @@ impl Gateway {
     }
 
     async fn log_page(&self, mut log: Log, wanted: &LineFilter, mut cursor: LogCursor) -> Answered {
-        // Check for the end before reading. If the log has already ended, the read includes its last lines.
+        // Check whether the run or task has ended before reading its lines. In this order, a page that
+        // reports the end cannot miss lines stored between the two operations.
         let ended = self.log_has_ended(&log).await?;
         let gathered = gather(&self.cluster, &self.logs, &log.owners, wanted, &mut cursor).await;
         self.load_part_names(&mut log, &gathered).await?;
@@ -270,7 +271,8 @@ impl Log {
         let part = self.parts.get(&child)?;
         let definition = self.definitions.values().next()?;
         let inner = definition.block(part.block).get(usize::from(step))?;
-        // An item that consists of one step has the same name as that step.
+        // Omit the inner step's id if it equals the id of the `foreach` step. That is the case for items that
+        // consist of a single step.
         Some(match part.step.as_ref() == Some(&inner.id) {
             true => part.name.clone(),
             false => format!("{}.{}", part.name, inner.id),

@@ -1,6 +1,7 @@
 //! Stores log lines in this node's files. Components send the lines through a session or with `POST
-//! /tasks/{id}/logs`. If the disk falls behind, the session waits, which slows down the programs that produce
-//! the lines. The wait is short, because results arrive through the same session.
+//! /tasks/{id}/logs`. If the disk cannot keep up, the session pauses reading, which slows down the programs
+//! that produce the lines. The pause is kept short, because it also delays the task results that arrive
+//! through the session.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -75,7 +76,8 @@ impl Gateway {
         self.cluster.task(&task).filter(|task| task.is_current(Token(token))).map(|task| task.attempts)
     }
 
-    /// Returns the owner of the log that a live task writes to, and the step that its lines are filed under.
+    /// Returns the run or task whose log receives the lines of a live task, and the step that those lines are
+    /// attributed to.
     fn log_owner(&self, task: TaskId) -> (Owner, Option<StepIx>) {
         let Some((mut run, step)) = task.step() else { return (Owner::from(task), None) };
         let mut place = Some(step);
@@ -121,7 +123,7 @@ pub struct LogIntake {
     overloaded: bool,
 }
 
-/// An attempt that has logged before.
+/// An attempt that has already sent log lines through this session.
 struct LoggingAttempt {
     token: u64,
     attempt: u32,
@@ -134,8 +136,8 @@ impl LogIntake {
         LogIntake { gateway, known: BTreeMap::new(), overloaded: false }
     }
 
-    /// Stores lines. An attempt may keep logging after it has lost its task, for example while it is being
-    /// stopped. Lines of unknown attempts are dropped.
+    /// Stores log lines. An attempt may keep logging after it has ceased to be the task's current attempt,
+    /// for example while its worker is stopping it. Lines of unknown attempts are dropped.
     pub async fn take(&mut self, log: Log) {
         let Ok(task) = log.task_id.parse::<TaskId>() else { return };
         if self.known.get(&task).is_none_or(|known| known.token != log.token) {
@@ -151,7 +153,8 @@ impl LogIntake {
         let count = log.lines.len() as u64;
         let mut lines = log.lines;
         if known.lost > 0 {
-            // `u64::MAX` stands for now, because future timestamps are set to the current time.
+            // The notice about dropped lines gets the timestamp of the first new line. If there is none, it
+            // gets `u64::MAX`, which `batch` clamps to the current time.
             let at = lines.first().map_or(u64::MAX, |line| line.at);
             let text = dropped_log_lines(known.lost, "the node could not write as fast as they came");
             lines.insert(0, Logged { stream: LogStream::System, at, text });

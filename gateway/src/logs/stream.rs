@@ -25,7 +25,8 @@ use crate::{
 const HEARTBEAT: Duration = Duration::from_secs(15);
 /// How long a node waits for new lines before it sends an empty answer.
 const WAIT: Duration = Duration::from_secs(5);
-/// Answers that arrive within this time are merged, so that lines of several nodes are sorted by time.
+/// After one node answers, the stream waits this long for other nodes, so that their lines can be merged in
+/// time order.
 const MERGE_WINDOW: Duration = Duration::from_millis(30);
 /// The delay before retrying a node that did not answer.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -57,8 +58,8 @@ fn refuse_pages(call: &Call) -> Result<(), Refusal> {
 
 fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
     let LogRequest { log, mut wanted, mut cursor } = request;
-    // `Last-Event-ID` takes precedence over the query, because the header is more recent when a client
-    // reconnects.
+    // The `Last-Event-ID` header overrides the cursor in the query, because a reconnecting client sends its
+    // latest position in that header.
     if let Some(last) = call.text_header(headers::LAST_EVENT_ID)?.filter(|last| !last.is_empty()) {
         let wrong = |()| Refusal::bad_request("Last-Event-ID must be the id of an event of this stream");
         cursor = last.parse().map_err(wrong)?;
@@ -93,7 +94,7 @@ struct Follower {
     gateway: Arc<Gateway>,
     log: Log,
     wanted: LineFilter,
-    /// All lines before these positions were sent.
+    /// The position up to which each node's lines have been sent.
     cursor: LogCursor,
     pieces: StreamWriter,
     /// Nodes that did not answer the last request.
@@ -118,7 +119,8 @@ impl Follower {
             return over;
         }
         loop {
-            // Subscribe first, in case the run or task ends right after the check.
+            // Subscribe to the end of the run or task before checking its status. Otherwise, an end right
+            // after the check would be missed.
             let end = self.gateway.waiters.listen(self.log.subject).ended();
             let Ok(ended) = self.gateway.log_has_ended(&self.log).await else { return StreamEnd };
             if let Err(over) = self.catch_up(ended).await {
@@ -142,7 +144,7 @@ impl Follower {
 
     /// Sends all lines stored so far. If the log has ended, the last page says so.
     async fn catch_up(&mut self, ended: bool) -> Result<(), StreamEnd> {
-        // Pending requests are dropped, because this function reads the same lines itself.
+        // Drop the pending requests to the nodes, because the loop below fetches the same lines.
         (self.answers, self.asked) = (FuturesUnordered::new(), BTreeSet::new());
         loop {
             let (gateway, owners) = (&self.gateway, &self.log.owners);
@@ -175,7 +177,8 @@ impl Follower {
         }
     }
 
-    /// Sends the lines of an answer, merged with the answers that arrive shortly after it.
+    /// Sends the lines from one node's answer, merged with the lines from nodes that answer shortly
+    /// afterwards.
     async fn send_merged(&mut self, first: (NodeId, Option<Answer>)) -> Result<(), StreamEnd> {
         let (mut answers, until) = (vec![first], Instant::now() + MERGE_WINDOW);
         while let Ok(Some(answer)) = timeout_at(until, self.answers.next()).await {

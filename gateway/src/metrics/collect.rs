@@ -140,8 +140,8 @@ fn number<N: TryInto<i64>>(value: N) -> i64 {
     value.try_into().unwrap_or(i64::MAX)
 }
 
-/// Replaces all series of a gauge with these values. Values with equal labels are added up, because several
-/// names can map to the label `other`.
+/// Replaces all series of a gauge with the given values. Values with equal labels are summed. Labels can be
+/// equal because all names beyond a label's limit are replaced by `other`.
 fn show<S: Ord + AsRef<str> + std::fmt::Debug, const LABELS: usize>(
     gauges: &IntGaugeVec,
     values: impl IntoIterator<Item = ([S; LABELS], i64)>,

@@ -24,7 +24,8 @@ pub(super) struct MetricInfo {
     pub(super) labels: Vec<String>,
 }
 
-/// Panics on invalid or duplicate names, which are programming errors.
+/// Creates and registers metrics. Panics if a metric's name is invalid or already taken, since that is a
+/// programming error.
 #[derive(Default)]
 pub(super) struct MetricFactory {
     registry: Registry,

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
 
-/// The label value that replaces all values beyond the limit.
+/// The label value that replaces new values once a label has `VALUES_MAX` distinct values.
 const OTHER: &str = "other";
 /// The maximum number of distinct values per label. A histogram has about 15 time series for each value.
 const VALUES_MAX: usize = 100;

@@ -1,5 +1,5 @@
-//! Tracks active runs and tasks to measure their durations and recoveries. Only a limited number are tracked.
-//! An untracked run is still counted, but not measured.
+//! Tracks active runs and tasks to measure how long they take and whether they recover from failed attempts.
+//! Only a limited number are tracked. Further runs are still counted, but their duration is not measured.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -143,7 +143,8 @@ impl TrackedTask {
         }
     }
 
-    /// Counts a recovery or a final failure. A cancelled task is neither.
+    /// Counts an ended task that either recovered from a failed attempt or failed for good. Cancelled tasks
+    /// count as neither.
     fn ended(mut self, how: End, at: Timestamp, event_counters: &EventCounters) {
         self.attempt_ended(at, event_counters);
         match how {
@@ -207,8 +208,8 @@ impl Tracker {
         self.runs.remove(&id).or_else(|| Some(TrackedRun::of(&*rows.run(&id)?, rows)))
     }
 
-    /// Records that a step is no longer pending. `work` is true once the step has started. Starting a step
-    /// queues its task, if it has one.
+    /// Records that a step is no longer pending. If `work` is true, the step has started to execute, so its
+    /// task (if it has one) is tracked as queued.
     pub(super) fn step_began(
         &mut self,
         run: RunId,

@@ -32,7 +32,7 @@ impl Data {
         }
     }
 
-    /// Adds an optional JSON value. Only its line breaks are changed.
+    /// Adds JSON text, if there is any. The text is put on one line but is otherwise unchanged.
     pub fn carry(mut self, name: &'static str, json: Option<&Json>) -> Data {
         self.carried.extend(json.map(|json| (name, one_line(json))));
         self

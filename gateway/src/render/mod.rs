@@ -17,8 +17,8 @@ pub fn raw(json: &Json) -> Raw {
 /// line breaks inside strings.
 pub fn one_line(json: &Json) -> Raw {
     let text = json.as_str();
-    // Most texts have no line break. Two searches for a single character are fast, because each examines many
-    // bytes at a time.
+    // Most texts have no line break and need no replacement. Search for `\n` and `\r` separately, because a
+    // single-character search examines many bytes at a time.
     if !text.contains('\n') && !text.contains('\r') {
         return raw(json);
     }

@@ -1,5 +1,5 @@
-//! Takes a census of runs, tasks and slots. The node cannot apply log entries during a census, so the result
-//! is cached.
+//! Counts the cluster's runs, tasks and worker slots. Such a census blocks the node from applying log
+//! entries, so its result is cached.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,8 @@ use crate::replica::Cluster;
 
 /// How long the counts are cached.
 const CENSUS_AGE_MAX: Duration = Duration::from_millis(100);
-/// The maximum number of runs or tasks that are named when a limit is reached.
+/// When a concurrency limit is reached, explanations list at most this many of the runs or tasks that count
+/// against it.
 const HOLDERS_MAX: usize = 5;
 
 /// A census that several callers can await. It yields `None` if the node is stopping.
@@ -60,7 +61,7 @@ pub type Queued = BTreeMap<(ActionName, Priority), u64>;
 #[derive(Debug, Default)]
 pub struct Census {
     pub counts: Counts,
-    /// Some of the running tasks.
+    /// A sample of the running tasks, used to explain why other tasks must wait.
     pub tasks_running: Vec<TaskId>,
     /// Some of the runs that count against `maxConcurrentWorkflows`.
     pub executing_runs: Vec<RunId>,
@@ -157,7 +158,7 @@ mod tests {
                 Ok(Census::default())
             }
         };
-        // The first caller triggers the census, and its future is never polled again.
+        // Simulate a stalled caller, which starts the census and then never polls its future again.
         let mut idle = Box::pin(census_cache.get(count()));
         assert!((&mut idle).now_or_never().is_none());
         let results =
@@ -165,7 +166,7 @@ mod tests {
         let results = results.expect("the other callers receive the count");
         let first = results[0].as_ref().expect("a count");
         let same = results.iter().flatten().filter(|census| Arc::ptr_eq(census, first)).count();
-        // Callers that arrive more than 100 ms later get a new census.
+        // The cache expires after 100 ms, so on a slow machine some callers may get a newer census.
         assert!(
             same > 1 && counts.load(Ordering::Relaxed) < 100,
             "{same} callers received the first of {counts:?}"

@@ -58,8 +58,8 @@ impl Cluster {
         self.applied.borrow().map_or(0, |id| id.index)
     }
 
-    /// An upper bound on the log index of every row read so far. [`Cluster::applied`] can be lower, because
-    /// it is updated after the rows.
+    /// A log index that is at least as recent as every row read so far. [`Cluster::applied`] does not
+    /// guarantee this, because it advances only after the changed rows have become visible.
     pub fn newest(&self) -> u64 {
         self.reader().newest()
     }
@@ -97,7 +97,7 @@ impl Cluster {
         self.replica.members()
     }
 
-    /// Sends a request to another node, without consensus.
+    /// Sends a request directly to another node, bypassing the Raft log.
     pub async fn ask(
         &self,
         node: NodeId,
@@ -410,7 +410,8 @@ impl Cluster {
     }
 }
 
-/// How many earlier runs are searched for the items of a reused step.
+/// A retry can reuse a `foreach` step whose items are stored with an earlier run. The search for these items
+/// goes back at most this many runs.
 const ORIGINS_MAX: usize = 100;
 
 enum RowToDelete {
@@ -419,8 +420,8 @@ enum RowToDelete {
 }
 
 impl Cluster {
-    /// Returns the child runs of a run with their roles, oldest first. The result includes the children of
-    /// reused steps, although these children belong to an earlier run.
+    /// Returns the child runs of a run with their roles, oldest first. If the run reuses steps from an
+    /// earlier run, the children of those steps are included.
     pub async fn children_of(&self, run: &Run) -> Result<BTreeMap<RunId, Role>, ReadError> {
         let handlers = run.handling.iter().flat_map(|handling| &handling.started);
         let mut children: BTreeMap<RunId, Role> =
@@ -440,8 +441,8 @@ impl Cluster {
         Ok(children)
     }
 
-    /// Finds the run that stores the items of a step, and returns it with the number of items. The items of a
-    /// reused step are stored with an earlier run.
+    /// Finds the run that stores the items of a `foreach` step, and returns it with the number of items. If a
+    /// retry or rerun reused the step, the items are stored with an earlier run.
     pub async fn run_with_items(
         &self,
         run: &Run,
@@ -479,7 +480,8 @@ impl Cluster {
         let (mut to_delete, mut open) = (Vec::new(), runs.to_vec());
         while let Some(id) = open.pop() {
             to_delete.push(RowToDelete::Run(id));
-            // Deleting a live run will be rejected, so its children and items must be left alone.
+            // The cluster will refuse to delete a live run, so do not delete that run's children and items
+            // either.
             let Some(run) = self.find_run(id).await?.filter(|run| run.status.is_terminal()) else { continue };
             to_delete.extend(item_row_keys(&run).map(RowToDelete::ForEach));
             for child in self.children_of(&run).await?.into_keys() {

@@ -1,6 +1,6 @@
-//! Upgrades the rules version of a cluster. Every member must first confirm that it supports the newer rules.
-//! A command then raises the version. If a member is too old to understand the request, it counts as not
-//! supporting the newer rules.
+//! Upgrades the version of the rules by which a cluster applies commands. Each member is first asked which
+//! version it supports, and a command then raises the version. A member that is too old to understand the
+//! question blocks the upgrade.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -111,7 +111,7 @@ mod tests {
         let question = serde_json::to_vec(&Question::KnownRules {}).unwrap();
         assert_eq!(answer(&question, Rules::V0).unwrap(), br#"{"knownRules":0}"#);
         assert_eq!(answer(br#"{"readLogs":{}}"#, Rules::V0), None);
-        // This is how the first release answers an unknown request.
+        // A node that runs the first release sends this answer to any request that it does not know.
         assert!(serde_json::from_slice::<Answer>(br#""NotUnderstood""#).is_err());
     }
 }

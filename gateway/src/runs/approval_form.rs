@@ -10,12 +10,13 @@ use crate::http::problem::Refusal;
 /// The maximum number of validation errors in one answer.
 const ERRORS_MAX: usize = 20;
 
-/// Checks data against the `form` of a request, if it has one. An invalid schema accepts any data, since the
-/// approver cannot correct it.
+/// Validates an approver's data against the JSON schema in the approval's `form`, if there is one. If the
+/// schema itself is invalid, any data is accepted, since the approver cannot fix the schema.
 pub fn check(request: &Json, data: Option<&Raw>) -> Result<(), Refusal> {
     let request: Value = serde_json::from_str(request.as_str()).unwrap_or_default();
     let Some(form) = request.get("form") else { return Ok(()) };
-    // Forms come from users, so patterns are matched by a linear-time regex engine.
+    // Users write these schemas, so use a linear-time regex engine. A backtracking engine could hang on a
+    // badly written pattern.
     let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
     let Ok(validator) = options.build(form) else { return Ok(()) };
     let data = data.map_or(Ok(Value::Null), |data| serde_json::from_str(data.get()));

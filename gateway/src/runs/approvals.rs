@@ -73,8 +73,8 @@ impl Gateway {
         Ok(definition.and_then(|definition| approval(&run, &definition, step)))
     }
 
-    /// Checks the approver's data against the form. If the step is not waiting for an approval, this check
-    /// passes and the domain rejects the command later.
+    /// Checks the approver's data against the approval's form. If the step is not waiting for an approval,
+    /// the check passes, because the state machine will reject the decision anyway.
     async fn check_form(&self, call: &Call, id: ApprovalId, data: Option<&Raw>) -> Result<(), Refusal> {
         self.await_consistency(call).await?;
         let run = self.cluster.run(&id.0);

@@ -148,8 +148,8 @@ impl Batch {
         }
     }
 
-    /// Builds the command for one run. Returns `None` for retries and deletions, which must read the run
-    /// first.
+    /// Builds the command that applies the batch's action to one run. Returns `None` for retries and
+    /// deletions, because their commands can be built only after reading the run.
     fn command(&self, run: RunId) -> Option<Command> {
         let reason = |what: &str| {
             let own = || Text::from(format!("{what} by batch {}", self.id));
@@ -201,8 +201,8 @@ impl Gateway {
             if batch.stopped.load(Ordering::Relaxed) {
                 break;
             }
-            // If any of the runs is live again, the whole deletion is rejected. In that case, the runs are
-            // deleted one by one below.
+            // Try to delete the whole chunk together. The cluster rejects this if any of its runs is live,
+            // and the code below then deletes the runs one by one.
             if deletes && self.delete(chunk).await.is_ok() {
                 batch.count(u64::try_from(chunk.len()).unwrap_or(u64::MAX), Ok(()));
                 continue;
@@ -237,8 +237,9 @@ impl Gateway {
         let refused = |refusal: Refusal| CommandError::Refused(refusal.detail().to_owned());
         self.has_room().map_err(refused)?;
         let (create, definition) = self.plan_retry(run, true).await.map_err(refused)?;
-        // All attempts use the same idempotency key, so the run is retried only once. The key is derived from
-        // the caller's key, if there is one. This makes it safe to repeat the call on another node, too.
+        // The proposal may be repeated, so an idempotency key ensures that only one new run starts. If the
+        // caller sent a key, this key is derived from it, so the caller can also safely repeat the batch on
+        // another node.
         let key = match &batch.wanted.idempotency {
             Some(call) => combined_key(&call.key, run),
             None => IdempotencyKey(create.id.0.into_bytes()),

@@ -20,8 +20,8 @@ use crate::{
 /// The maximum number of dependencies that are explained for each task.
 const DEPENDENCIES_MAX: usize = 10;
 const DEPTH_MAX: usize = 3;
-/// The maximum number of items listed for a `foreach` step. Completed items explain nothing, so only items
-/// with the statuses in `ITEMS` are listed.
+/// The maximum number of items in the explanation of a `foreach` step. Only items with a status in `ITEMS`
+/// are listed, since completed items cannot be the reason for a wait or a failure.
 const ITEMS_MAX: usize = 20;
 const ITEMS: [&str; 4] = ["running", "failed", "timed_out", "cancelled"];
 
@@ -59,7 +59,7 @@ impl Gateway {
             let concerns = !matches!(task.status, TaskStatus::Completed | TaskStatus::Running);
             let asked = task.dependencies.iter().filter(|_| concerns && depth > 0);
             for dependency in asked.take(DEPENDENCIES_MAX) {
-                // A step's task is deleted as soon as it ends.
+                // The dependency may be missing, because the task of a step is deleted as soon as it ends.
                 let Some(other) = self.cluster.find_task(*dependency).await? else { continue };
                 if other.status != TaskStatus::Completed {
                     because.push(self.explain_task(other, depth - 1).await?);

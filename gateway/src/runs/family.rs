@@ -35,8 +35,8 @@ pub async fn children(gateway: Arc<Gateway>, call: Call) -> Answered {
             next_cursor = items.last().map(|last: &ChildView| last.run.id.clone());
             break;
         }
-        // A retry reuses the completed steps of an earlier run. The children of these steps still belong to
-        // the earlier run.
+        // List only this run's own children. If the run is a retry, the children of its reused steps belong
+        // to the earlier run and are left out.
         let of_this = |child: &Arc<Run>| {
             let parent = child.parent.as_ref().map(|parent| parent.run);
             parent.or(child.earlier.map(|earlier| earlier.run)) == Some(id)

@@ -76,7 +76,7 @@ pub fn add_work(view: &mut StepView, run: &Run, step_index: StepIx) {
         Some(Work::ForEach(progress)) => {
             let (total, running, ended, failed) =
                 (progress.total, progress.running, progress.ended, progress.failed);
-            // `Gateway::show_run` counts the cancelled items from their rows.
+            // `cancelled` is filled in later by `Gateway::show_run`, which reads the individual items.
             view.items = Some(ItemCounts { total, running, ended, failed, cancelled: 0 });
         }
         Some(Work::Child(child)) => view.child_run_id = Some(child.to_string()),
@@ -94,7 +94,7 @@ pub fn add_work(view: &mut StepView, run: &Run, step_index: StepIx) {
 pub fn was_cancelled(outcome: &StepOutcome) -> bool {
     match outcome {
         StepOutcome::Cancelled(_) => true,
-        // The step records a cancelled child run as a failure.
+        // If an item's child run is cancelled, the item is recorded as failed with this code.
         StepOutcome::Failed(failure) => &*failure.code == "CHILD_CANCELLED",
         StepOutcome::Completed(_) | StepOutcome::Skipped { .. } | StepOutcome::TimedOut(_) => false,
     }

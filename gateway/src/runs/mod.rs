@@ -107,7 +107,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = call.run_id()?;
     gateway.await_consistency(&call).await?;
-    // An earlier call with the same idempotency key may have deleted the run.
+    // A missing run is not an error if an earlier call with the same idempotency key deleted it.
     if let Err(refusal) = gateway.run(run).await
         && !gateway.was_answered(&call).await?
     {
@@ -213,7 +213,7 @@ impl Gateway {
                 }
             };
             if timeout_at(deadline, waits).await != Ok(true) {
-                // This node may not have applied the run's end yet.
+                // The run may have ended without this node knowing yet, so catch up before the final read.
                 self.await_consistency(call).await?;
                 return self.show_run(&*self.run(id).await?).await;
             }
@@ -247,7 +247,8 @@ impl Gateway {
                         .task(&TaskId::Step(run.id, step_index))
                         .is_some_and(|task| context.lacks_worker(&task)),
                     Some(Work::Child(child)) => self.child_awaits_worker(*child, context).await?,
-                    // All running items need the same workers, so it is enough to check one item.
+                    // All running items of a `foreach` step need the same workers, so it is enough to check
+                    // one item.
                     Some(Work::ForEach(_)) => match self.running_item(run, step_index).await? {
                         Some(item) => self.child_awaits_worker(item, context).await?,
                         None => false,

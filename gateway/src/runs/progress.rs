@@ -62,7 +62,8 @@ impl Progress {
             + items.map(|(_, item, output)| size_of_item(item, output)).sum::<usize>()
     }
 
-    /// Shortens captured program output if the total is too large for a log entry.
+    /// If the reused results are too large for a log entry, shortens the captured program output in them.
+    /// Fails if they are still too large.
     fn fit(&mut self) -> Result<(), Refusal> {
         let bytes = self.bytes();
         if bytes <= REUSED_BYTES_MAX {
@@ -111,8 +112,8 @@ async fn completed_items(
     Ok(items)
 }
 
-/// Marks items as unfinished if a false condition stopped them. If they counted as completed, the new run
-/// would bypass the condition.
+/// Marks `foreach` items as unfinished if a false condition ended them early, so that the new run executes
+/// them again. Reusing them as completed would bypass the condition.
 async fn reopen_gated_items(cluster: &Cluster, items: &mut [ForEachItem]) -> Result<(), Refusal> {
     for item in items {
         let Some(run) = item.run.filter(|_| item.outcome.is_some()) else { continue };

@@ -47,7 +47,8 @@ impl Start {
         Ok(Start { anew: with_followers(step_index, steps), step: Some(step_index), item })
     }
 
-    /// A retry repeats compensated steps, the steps after them, and the steps after a failure.
+    /// Selects the steps that a retry must repeat even if they completed. These are the steps that a
+    /// compensation undid, and all steps that follow an undone or failed step.
     pub fn retry(run: &Run, steps: &[StepDef]) -> Start {
         let mut open = Vec::new();
         for ((step_index, step), done) in (0..).zip(steps).zip(&run.steps) {
@@ -94,8 +95,8 @@ fn reached(
     found
 }
 
-/// Returns the steps that a new run reuses. These steps completed or were skipped by a decision, and `start`
-/// does not repeat them.
+/// Returns the steps that a new run reuses. A step is reused if it completed or was deliberately skipped,
+/// unless `start` requires it to run again.
 pub fn carried(run: &Run, start: &Start) -> Vec<(StepIx, Step)> {
     let good = |step: &Step| match step.status {
         StepStatus::Completed => true,
@@ -132,7 +133,8 @@ pub fn uncached_steps(run: &Run, steps: &[StepDef], carried: &[(StepIx, Step)]) 
     open.filter(is_anew).map(|(step_index, _)| (step_index, anew())).collect()
 }
 
-/// Whether a repeated step reuses its completed items. False if `start` repeats the whole step.
+/// Whether a `foreach` step that runs again can reuse its completed items. False if `start` requires all of
+/// its items to run again.
 pub fn keeps_items(start: &Start, step_index: StepIx) -> bool {
     !start.anew.contains(&step_index) || (start.step == Some(step_index) && start.item.is_some())
 }

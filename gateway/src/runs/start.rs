@@ -67,7 +67,8 @@ pub struct RunRequest {
     pub by: StartedBy,
     /// The event, webhook or other cause of the run. Expressions read it as `trigger`.
     pub trigger: Option<Json>,
-    /// If a live run of this definition has the same value, that run is returned and no new run starts.
+    /// The deduplication key. If a live run of the same definition has this key, that run is returned and no
+    /// new run starts.
     pub dedupe: Option<Text>,
     /// Overrides the name of the concurrency group that the workflow defines.
     pub group: Option<Text>,
@@ -131,8 +132,8 @@ fn manual_trigger(given: &Raw) -> Result<Json, Refusal> {
     let Ok(Value::Object(mut trigger)) = serde_json::from_str(given.get()) else {
         return Err(Refusal::invalid("/trigger", "`trigger` must be an object, such as {\"body\": {}}"));
     };
-    // Callers may not set `chain`. That field lists the workflows that led to this run, so that endless loops
-    // can be stopped.
+    // Callers may not set `chain`. The cluster uses that field to record which workflows led to a run, and
+    // relies on it to stop endless trigger loops.
     trigger.remove("chain");
     trigger.insert("type".to_owned(), Value::from("manual"));
     Ok(Json::from(Value::Object(trigger).to_string()))
@@ -253,7 +254,8 @@ impl Gateway {
         Ok(Some(self.accepted(call, outcome).await?))
     }
 
-    /// Creates a run. The definition is sent along only if the state does not have it yet.
+    /// Creates a run. The command includes the workflow definition only if the replicated state does not
+    /// contain it yet.
     pub async fn create_run(
         &self,
         call: &Call,
@@ -279,8 +281,9 @@ impl Gateway {
         let mut deduplicated = create.is_some_and(|create| create.id != id);
         let mut earlier = create.and_then(|create| create.earlier);
         if accepted.replayed {
-            // Each call generates a new run id, so comparing ids does not work for a replayed answer.
-            // Instead, the run counts as deduplicated if a different log entry created it.
+            // A repeated call generates a fresh run id, so the id comparison above would always report
+            // deduplication. Instead, check whether the run was created by a log entry other than the
+            // original call's.
             self.cluster.wait_applied(accepted.rev).await?;
             let run = self.cluster.find_run(id).await?;
             deduplicated = run.as_ref().is_some_and(|run| run.created_rev != accepted.rev);

@@ -31,15 +31,16 @@ pub struct EndWaiter {
 }
 
 impl Waiters {
-    /// Subscribes to the end of a run or task. Read the state after this call and before waiting, so that no
-    /// end is missed.
+    /// Subscribes to the end of a run or task. The caller must check the status after subscribing and before
+    /// waiting, because the run or task may have ended already.
     pub fn listen(&self, subject: Subject) -> EndWaiter {
         let receiver = self.0.lock().entry(subject).or_default().subscribe();
         EndWaiter { subject, receiver: Some(receiver), waiting: self.0.clone() }
     }
 
     fn wake(&self, subject: Subject) {
-        // Thousands of calls may be waiting, so they are woken after the lock is released.
+        // Dropping the sender wakes the waiting calls. There may be thousands of them, so release the lock
+        // first.
         let waiting = self.0.lock().remove(&subject);
         drop(waiting);
     }
@@ -61,7 +62,7 @@ impl Waiters {
 }
 
 impl EndWaiter {
-    /// Waits until the state should be read again.
+    /// Waits until the run or task may have ended. The caller must read the state to confirm this.
     pub async fn ended(mut self) {
         if let Some(receiver) = &mut self.receiver {
             // Nothing is sent; the wait ends when the sender is dropped.

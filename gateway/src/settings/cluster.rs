@@ -55,7 +55,7 @@ pub fn cluster_config_to_json(config: &ClusterConfig) -> Value {
     Value::Object(root)
 }
 
-/// Dotted names of the switches that are off.
+/// The dotted names of the boolean settings that are turned off.
 pub fn switched_off(config: &ClusterConfig) -> Vec<String> {
     let mut config = config.clone();
     let is_off = |setting: &&Setting| match &setting.kind {
@@ -70,8 +70,8 @@ pub fn switched_off(config: &ClusterConfig) -> Vec<String> {
 
 /// Applies the settings from the JSON object `changes` to `base`. Reports all errors, not only the first.
 ///
-/// A disabled switch overrides a conflicting number. For example, `enableVersioning: false` keeps one version
-/// regardless of `maxVersions`.
+/// Turning a feature off overrides the numeric settings of that feature. For example, `enableVersioning:
+/// false` keeps one version regardless of `maxVersions`.
 pub fn merge_cluster_config(
     base: &ClusterConfig,
     changes: &Value,
@@ -173,14 +173,15 @@ fn apply(setting: &Setting, value: &Value, merged: &mut MergedConfig) -> Result<
     Ok(())
 }
 
-/// Files and flags may give a boolean as text.
+/// Parses a boolean. Strings are accepted too, because configuration files and flags may give a boolean as
+/// text.
 fn boolean(value: &Value) -> Result<bool, String> {
     let word = || value.as_str()?.parse().ok();
     value.as_bool().or_else(word).ok_or_else(|| format!("must be true or false, not {value}"))
 }
 
 pub struct Setting {
-    /// Empty for a top-level setting.
+    /// The group that contains the setting, such as `workflow`. Empty for a top-level setting.
     pub group: &'static str,
     pub name: &'static str,
     pub kind: Kind,

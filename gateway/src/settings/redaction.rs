@@ -16,8 +16,8 @@ const SECRET_BYTES_MIN: usize = 4;
 const BASE64_MIN: usize = 6;
 /// The columns at which programs wrap lines of base64.
 const BASE64_COLUMNS: [usize; 2] = [64, 76];
-/// A numeric secret has at least this many digits. Shorter numbers, such as ports and years, are not
-/// redacted.
+/// The minimum number of digits for a number to be redacted. Shorter numbers are likely to be harmless values
+/// such as ports and years.
 const DIGITS_MIN: usize = 6;
 /// Nested escapes are decoded up to this depth.
 const NESTED_ESCAPES_MAX: usize = 4;
@@ -27,7 +27,8 @@ const NESTED_ESCAPES_MAX: usize = 4;
 pub(super) struct Finder {
     /// Matches the secret values, both literally and in base64.
     plain: AhoCorasick,
-    /// Matches the same values in a [`DecodedText`]. Escapes in the values are decoded, too.
+    /// Matches the secret values in a [`DecodedText`]. Any escapes within the secrets themselves are decoded
+    /// as well.
     unquoted: AhoCorasick,
     /// Whether any secret value contains a space, which URLs may encode as `+`.
     has_space: bool,
@@ -108,7 +109,7 @@ impl Finder {
         self.numbers.iter().any(|value| value == number || value == token)
     }
 
-    /// The ranges of all values in the text, sorted and without overlaps.
+    /// Returns the byte ranges of all secrets in the text, sorted and without overlaps.
     fn find(&self, text: &str) -> Vec<Range<usize>> {
         let mut found: Vec<Range<usize>> = Vec::new();
         // Most texts contain no secret, and `is_match` is faster than a search for overlapping matches.
@@ -120,8 +121,8 @@ impl Finder {
             let unquoted = DecodedText::of(text);
             if self.unquoted.is_match(&unquoted.bytes) {
                 let places = self.unquoted.find_overlapping_iter(&unquoted.bytes);
-                // Parts without escapes were already searched above. Matching them again in decoded form
-                // could redact text that only resembles a secret.
+                // Keep only the matches that contain an escape, since the literal search above covers the
+                // rest. Text without escapes could match a decoded secret without being the secret itself.
                 found.extend(places.filter_map(|place| unquoted.place(text, place.range())));
             }
         }
@@ -144,7 +145,8 @@ fn in_base64(value: &str) -> Vec<String> {
     let mut forms = vec![whole.clone()];
     for before in 0..3 {
         let text = STANDARD_NO_PAD.encode([&[0; 3][..before], value.as_bytes()].concat());
-        // The first and the last character may share bits with the neighbouring bytes, so they are left out.
+        // Leave out the base64 characters at either end that also encode bits of the surrounding bytes,
+        // because they vary with the surrounding text.
         let (start, end) = ((before * 8).div_ceil(6), (before + value.len()) * 8 / 6);
         forms.push(text[start..end].to_owned());
     }
@@ -210,7 +212,8 @@ impl DecodedText {
     /// Maps a range of decoded bytes to the original text. `None` if the range contains no escape.
     fn place(&self, text: &str, place: Range<usize>) -> Option<Range<usize>> {
         let mut end = place.end;
-        // Bytes of one decoded character share the same offset.
+        // Extend the range to the end of a decoded character. All bytes of such a character map to the same
+        // offset in the original text.
         while end < self.bytes.len() && self.starts[end] == self.starts[end - 1] {
             end += 1;
         }
@@ -366,7 +369,8 @@ mod tests {
                     [standard.replace('+', "-").replace('/', "_"), standard.replace('/', r"\/"), standard]
                 {
                     let redacted = finder.redact(&text).expect(&text);
-                    // Only characters that share bits with the neighbouring bytes may remain.
+                    // Of the encoded secret, only the base64 characters that also encode bits of the
+                    // surrounding text may remain.
                     let left = redacted.replacen("***", "", 1).len();
                     assert!(left <= (before.len() + after.len()) * 8 / 6 + 2, "{text}: {redacted}");
                 }
@@ -391,7 +395,8 @@ mod tests {
         ] {
             assert_eq!(finder.redact(text), None, "{text}");
         }
-        // With URL escapes decoded, this value ends in the middle of a character.
+        // The secret ends in `%E4`, which decodes to the first byte of a multi-byte character in the text.
+        // The whole character must be redacted.
         assert_eq!(super::tests::finder(&["bcd%E4"]).redact("a%62cd䀀e").as_deref(), Some("a***e"));
         assert!(Finder::new(["abc"].into_iter()).is_none(), "it is too short");
     }

@@ -16,10 +16,10 @@ const REDACTED_LINE_MIN: usize = 8;
 #[derive(Clone, Default)]
 pub struct Secrets {
     values: BTreeMap<String, String>,
-    /// Finds only whole values. Used for task results, which later steps depend on. Individual lines of a
-    /// secret, such as a certificate, are often not confidential.
+    /// Finds only complete secrets. It is used for task results, where needless redaction could break later
+    /// steps. A single line of a multi-line secret, such as a certificate, is often not confidential.
     whole: Option<Finder>,
-    /// Finds whole values and each of their lines. Used for logs.
+    /// Finds complete secrets as well as the individual lines of multi-line secrets. It is used for logs.
     lines: Option<Finder>,
 }
 
@@ -55,7 +55,8 @@ impl Secrets {
         secrets.extend(
             variables.filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?.to_owned(), value))),
         );
-        // Files often end in a line break that programs strip before they use the value.
+        // Match secrets without their surrounding line breaks. A secret that came from a file often ends in a
+        // line break, which programs strip before use.
         let whole = || secrets.values().map(|value| value.trim_matches(['\r', '\n']));
         let lines = whole().filter(|value| value.contains('\n')).flat_map(str::lines).map(str::trim);
         let lines = lines.filter(|line| line.len() >= REDACTED_LINE_MIN);

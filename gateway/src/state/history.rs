@@ -107,8 +107,8 @@ pub async fn restore(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (key, number) = (call.state_key()?, number(&call)?);
     let expect = call.condition()?;
     gateway.await_consistency(&call).await?;
-    // When an accepted call is repeated, the old version may have been deleted in the meantime. Any value
-    // will do then, because the original answer is replayed.
+    // If this call repeats an accepted call, the version to restore may have been deleted since. A
+    // placeholder value is enough in that case, because the cluster only replays its original answer.
     let value = match gateway.stored_version(&key, number).await {
         Err(_) if gateway.was_answered(&call).await? => Some(Json::null()),
         kept => kept?.value.clone(),
@@ -123,7 +123,8 @@ pub async fn restore(gateway: Arc<Gateway>, call: Call) -> Answered {
     let Answer::Keys(versions) = &accepted.answer else { return Err(unexpected(&accepted.answer)) };
     let made = versions.first().copied().unwrap_or_default();
     gateway.cluster.wait_applied(accepted.rev).await?;
-    // Later updates may already have pushed the new version out of the history.
+    // The version that was just written may be gone already, because a key keeps only a limited number of
+    // versions.
     let written = gateway.stored_version(&key, made).await.ok();
     let value = render::raw(written.as_ref().and_then(|written| written.value.as_ref()).unwrap_or(&value));
     let shown =
@@ -146,7 +147,8 @@ pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&StateDiff { key: key.to_string(), from, to, same: before == after, diff }))
 }
 
-/// Formats a value as indented JSON. A deletion yields an empty string.
+/// Formats the value of a version as indented JSON. Returns an empty string if the version records a
+/// deletion.
 fn lines(version: &VersionRecord) -> String {
     let Some(json) = &version.value else { return String::new() };
     let value: Value = serde_json::from_str(json.as_str()).unwrap_or(Value::Null);
@@ -194,7 +196,7 @@ pub async fn export(gateway: Arc<Gateway>, call: Call) -> Answered {
         };
         if let Some(why) = broken {
             tracing::warn!(why, "an export is cut off");
-            // The broken connection tells the reader that the export is incomplete.
+            // Sending an error aborts the connection, which shows the client that the export is incomplete.
             let _ = pieces.send(Err(std::io::Error::other(why))).await;
         }
     });

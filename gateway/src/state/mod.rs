@@ -70,7 +70,8 @@ pub async fn versions(gateway: Arc<Gateway>, call: Call) -> Answered {
         return Err(no_value(&key));
     }
     let existing = gateway.cluster.versions(key).await?;
-    // Versions that do not fit into the page can be read by their number.
+    // The list is cut off at the size limit of a page. Clients can still request each omitted version by its
+    // number.
     let shown = existing.iter().map(|record| show_version(record));
     let items =
         paging::within_bytes(shown, |version| version.value.as_ref().map_or(0, |value| value.get().len()));

@@ -44,8 +44,8 @@ pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(shown.created(&location).rev(accepted.rev).replayed(accepted.replayed))
 }
 
-/// Warns when the number of snapshots reaches 90 % of the limit. At the limit, even workflow steps can no
-/// longer create snapshots.
+/// Warns when the number of snapshots reaches 90 % of the limit. Once the limit is reached, workflow steps
+/// that create snapshots fail, too.
 fn limit_warnings(all: &[Arc<Snapshot>], limit: u32) -> Vec<String> {
     let (kept, limit) = (all.iter().filter(|snapshot| snapshot.is_kept()).count(), limit as usize);
     let warning = || {
@@ -175,8 +175,9 @@ impl Gateway {
         self.find_snapshot(&name)
     }
 
-    /// Returns the id of the snapshot in the request path. When an accepted call is repeated, the snapshot
-    /// may have been deleted in the meantime. Any id will do then, because the original answer is replayed.
+    /// Returns the id of the snapshot in the request path. If the call repeats an accepted call, the snapshot
+    /// may have been deleted since. A placeholder id is enough in that case, because the cluster only replays
+    /// its original answer.
     async fn snapshot_id_of_call(&self, call: &Call) -> Result<SnapshotId, Refusal> {
         if let Ok(id) = call.param("id")?.parse() {
             return Ok(id);
@@ -195,7 +196,8 @@ impl Gateway {
         let keep_new = body.keep_new;
         let count = move |found: KeyDifference| {
             let lives = |row: &KeyRecord| row.expires_at.is_none_or(|at| at > now);
-            // A restore applies the difference in reverse.
+            // `found` describes the change from the snapshot to the current state. A restore undoes that
+            // change, so swap the two sides.
             let (before, after) = (found.after, found.before.filter(lives));
             if (before.is_none() && after.is_none()) || (after.is_none() && keep_new) {
                 return None;

@@ -13,8 +13,8 @@ use crate::{
     http::{call::Call, problem::Refusal, reply::Answered},
 };
 
-/// The maximum number of attempts to find the first event. An attempt can fail if old events are deleted
-/// concurrently.
+/// The maximum number of attempts to find the event at which a watch starts. An attempt can fail if old
+/// events are deleted concurrently.
 const READ_ATTEMPTS_MAX: usize = 8;
 
 /// Watches keys by exact name or glob.
@@ -53,8 +53,8 @@ async fn last_seq_of(gateway: &Gateway, rev: u64) -> Result<u64, Refusal> {
     Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into())
 }
 
-/// Does a binary search over the events, which are sorted by revision. Returns `None` if the oldest stored
-/// event is newer than `rev`, because other events after `rev` may then have been deleted.
+/// Finds the last event at or before `rev` by binary search. Returns `None` if even the oldest stored event
+/// is newer than `rev`, because some events after `rev` may have been deleted.
 async fn search(gateway: &Gateway, rev: u64) -> Result<Option<u64>, EventsError> {
     let rev_of = async |seq: u64| {
         let page = gateway.cluster.events_since(seq - 1, 1, |_| true).await?;

@@ -38,7 +38,8 @@ pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
         Answer::Keys(versions) if versions.len() == 1 => versions[0],
         answer => return Err(unexpected(answer)),
     };
-    // A replayed answer does not say when the value was written, so its expiry is unknown.
+    // If this call repeats an earlier call, the time of the original write is unknown, so the expiry time is
+    // left out.
     let ttl = body.ttl.filter(|_| !accepted.replayed);
     let expires_at = ttl.map(|ttl| orc_api::Timestamp(gateway.cluster.now().0 + ttl.0));
     let entry =

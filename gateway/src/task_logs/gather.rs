@@ -34,7 +34,7 @@ impl LogCursor {
     }
 
     fn set(&mut self, node: NodeId, owner: Owner, offset: u64) {
-        // Offsets of 0 are omitted, so that the text form lists only the nodes that have lines.
+        // Omit offsets of 0, so that the serialized cursor lists only the nodes that have log lines.
         if offset > 0 {
             self.0.insert((node, owner), offset);
         } else {

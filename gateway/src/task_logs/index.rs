@@ -1,5 +1,5 @@
-//! An in-memory index of the log files. Each log has at most two files. A file name contains the owner, the
-//! file's byte offset within the log, and the number of preceding lines.
+//! An in-memory index of the log files. Each log has at most two files. A file's name encodes the run or task
+//! that owns the log, the file's byte offset within the log, and the number of lines before that offset.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,7 @@ use std::{
 
 use crate::task_logs::Owner;
 
-/// Even a short file uses a whole block of the disk.
+/// The assumed size of a disk block. Even a short file occupies a whole block.
 const BLOCK_BYTES: u64 = 4096;
 
 #[derive(Debug, Default)]

@@ -23,7 +23,7 @@ pub enum Answer {
         lines: Vec<FoundLine>,
         /// The offset up to which each log was searched.
         upto: Vec<(Owner, u64)>,
-        /// Whether there are more lines after these offsets.
+        /// Whether there are more lines after the offsets in `upto`.
         more: bool,
     },
     /// The node could not read its disk.

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::task_logs::{Owner, Record, index::LogFile};
 
-/// The maximum number of bytes read from one log at a time. The lines of several nodes must fit into one
-/// stream event.
+/// The maximum number of bytes read from one log at a time. The limit is low because a log stream combines
+/// the lines from several nodes into one server-sent event.
 const BYTES_MAX: usize = 512 * 1024;
 
 /// A filter for log lines.
@@ -78,8 +78,8 @@ pub(super) fn read(
     after: u64,
     wanted: &LineFilter,
 ) -> io::Result<Lines> {
-    // An offset past the end refers to an earlier log that was deleted, so the current log is read from the
-    // start.
+    // An offset past the end means that the log was deleted and recreated since the caller last read it. In
+    // that case, read from the start.
     let after = if files.last().is_none_or(|last| last.end() < after) { 0 } else { after };
     let mut lines = Lines { upto: after, ..Lines::default() };
     if let Some(oldest) = files.first()
@@ -88,7 +88,8 @@ pub(super) fn read(
         lines.upto = oldest.start;
         lines.found.extend(gap(folder, owner, oldest)?);
     }
-    // When reading the tail, the oldest lines are dropped along the way, so the size of each line is needed.
+    // A tail read discards its oldest lines to stay within the limits. Remember each line's size, so that it
+    // can be subtracted from the total.
     let mut sizes: VecDeque<usize> = lines.found.iter().map(|found| found.record.text.len()).collect();
     let mut bytes: usize = sizes.iter().sum();
     for file in files.iter().filter(|file| file.end() > after) {

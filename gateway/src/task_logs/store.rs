@@ -117,7 +117,7 @@ impl LogStore {
     pub async fn flush(&self) {
         let (reply, flushed) = oneshot::channel();
         if self.commands.try_send(WriteCommand::Flush(reply)).is_ok() {
-            // A disk that hangs must not block readers.
+            // Wait only for a limited time, so that a hung disk cannot block readers.
             let _ = timeout(FLUSH_TIMEOUT, flushed).await;
         }
     }

@@ -126,7 +126,8 @@ async fn logs_are_limited_in_total_size_and_age() {
     let files = || std::fs::read_dir(folder.path().join("logs")).expect("the folder").count();
     append(&opened, OTHER, &["the last"]);
     opened.flush().await;
-    // The writer thread deletes files after a burst of lines.
+    // The writer thread deletes old files only after it has finished a burst of writes, so wait for the
+    // deletion.
     let removed = async {
         while files() > 8 {
             opened.flush().await;

@@ -29,7 +29,7 @@ const BURST_MAX: usize = 256;
 const FILES_PER_LOG: usize = 2;
 
 pub(super) enum WriteCommand {
-    /// Write these lines. The number is their size in the queue, in bytes.
+    /// Write these lines. The second field is the number of bytes that they count against the queue's limit.
     Append(Batch, usize),
     /// Reply when all earlier commands are done.
     Flush(oneshot::Sender<()>),
@@ -122,7 +122,8 @@ impl LogWriter {
         let mut text = Vec::new();
         File::open(&path)?.read_to_end(&mut text)?;
         if text.last().is_some_and(|last| *last != b'\n') {
-            // The node was stopped in the middle of a line.
+            // The node stopped while writing the last line. Terminate that line, so that the next line is not
+            // appended to it.
             OpenOptions::new().append(true).open(&path)?.write_all(b"\n")?;
             text.push(b'\n');
         }
@@ -146,7 +147,8 @@ impl LogWriter {
         let path = file.path(&self.folder, owner);
         let mut open = OpenOptions::new().append(true).create(true).open(&path)?;
         if let Err(error) = open.write_all(text) {
-            // Remove the partial line, which would otherwise be joined with the next one.
+            // The failed write may have left a partial line. Remove it, so that the next line is not appended
+            // to it.
             open.set_len(file.length)?;
             return Err(error);
         }

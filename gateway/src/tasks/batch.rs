@@ -92,8 +92,8 @@ fn sort(inside: &[Vec<usize>]) -> Result<Vec<usize>, Vec<usize>> {
     let mut marks = vec![Mark::New; inside.len()];
     let mut order = Vec::new();
     for start in 0..inside.len() {
-        // A stack of tasks, each with the number of dependencies visited. Recursion could overflow on a long
-        // chain.
+        // Each stack entry holds a task and the number of its dependencies visited so far. Recursion is
+        // avoided, because a long dependency chain could overflow the call stack.
         let mut stack = vec![(start, 0)];
         while let Some((place, visited)) = stack.pop() {
             if marks[place] == Mark::Done {

@@ -131,7 +131,7 @@ fn retry_of(requested: &WireRetry, default: &Retry, pointer: &str) -> Result<Ret
     let wrong = |field: &str, detail: &str| Err(Refusal::invalid(format!("{pointer}/{field}"), detail));
     let backoff_percent = match requested.backoff {
         None => default.backoff_percent,
-        // Within these limits, the conversion is lossless.
+        // The percentage is at most 10,000, so the cast to `u32` cannot overflow.
         Some(factor) if (1.0..=100.0).contains(&factor) => (factor * 100.0).round() as u32,
         Some(_) => return wrong("backoff", "`backoff` must be 1 to 100"),
     };
@@ -155,8 +155,8 @@ fn retry_of(requested: &WireRetry, default: &Retry, pointer: &str) -> Result<Ret
 }
 
 impl Gateway {
-    /// Proposes the tasks. If a dependency is unknown, the archive is checked again, because the dependency
-    /// may have just ended.
+    /// Proposes the tasks. If the cluster rejects a dependency as unknown, that dependency may have just
+    /// ended and moved to the archive, so it is looked up there again.
     async fn create_tasks(
         &self,
         call: &Call,

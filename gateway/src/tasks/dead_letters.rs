@@ -24,8 +24,8 @@ use crate::{
 /// The maximum number of tasks that one call requeues.
 const REQUEUE_MAX: usize = 500;
 const REQUEUE_BYTES_MAX: usize = 1024 * 1024;
-/// The maximum number of attempts to select tasks. Selection is repeated if a concurrent call removes the
-/// selected tasks from the list.
+/// How many times a call tries to select dead tasks for requeuing. It selects again if a concurrent call has
+/// removed a selected task from the dead-letter list.
 const SELECTIONS_MAX: usize = 5;
 
 /// `GET /tasks/dead`: newest first.
@@ -109,7 +109,8 @@ fn selection(body: SelectDead) -> Result<DeadSelection, Refusal> {
 
 /// Copies the parameters of a dead task into a new task, except for the start time.
 fn again(dead: &Task) -> NewTask {
-    // If the task was ever attempted, its dependencies must have completed. They may have been deleted since.
+    // If the task was ever attempted, its dependencies must have completed. Record that status here, because
+    // the dependencies may have been deleted since.
     let ended = (dead.attempts > 0).then_some(TaskStatus::Completed);
     let depends = |task: &TaskId| Dependency { task: *task, ended };
     NewTask {
@@ -131,8 +132,8 @@ fn again(dead: &Task) -> NewTask {
 }
 
 impl Gateway {
-    /// Proposes new tasks to replace dead tasks. A repeated call also makes a proposal, but receives the
-    /// original answer.
+    /// Proposes new tasks to replace dead tasks. If the call repeats an earlier idempotency key, the command
+    /// is still proposed, but the cluster only replays its original answer.
     async fn requeue(&self, call: &Call, which: &DeadSelection) -> Result<Accepted, Refusal> {
         let idempotency = call.idempotency()?;
         self.await_consistency(call).await?;

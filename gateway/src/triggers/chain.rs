@@ -51,8 +51,8 @@ impl Gateway {
         Ok(before)
     }
 
-    /// Finds the run whose step changed a state key. Within a log entry, a step's start event comes directly
-    /// before its changes.
+    /// Finds the run whose step changed a state key. The search goes backwards within the log entry, because
+    /// a step's start event directly precedes the events for the keys that it changed.
     async fn writer(&self, changed: &Recorded) -> Result<Option<RunId>, Stop> {
         let first = changed.seq.saturating_sub(WRITES_MAX + 1);
         let first = first.max(self.cluster.first_seq().saturating_sub(1));

@@ -42,7 +42,8 @@ struct Listeners {
     pattern: Pattern,
     /// Workflows with the indexes of their triggers.
     triggers: BTreeSet<(WorkflowName, usize)>,
-    /// The waiting steps, each with a sequence number. A step receives only events after that number.
+    /// Maps each waiting step to the sequence number at which it began to wait. The step receives only later
+    /// events.
     waits: BTreeMap<(RunId, StepIx), u64>,
 }
 
@@ -106,8 +107,8 @@ impl TriggerIndex {
         !self.workflows.is_empty()
     }
 
-    /// Applies an event that changes triggers or waiting steps. Returns whether the first trigger appeared or
-    /// the last one disappeared.
+    /// Updates the index for an event that changes triggers or waiting steps. Returns true if the index
+    /// gained its first trigger or lost its last trigger.
     pub(super) async fn update(&mut self, gateway: &Gateway, recorded: &Recorded) -> Result<bool, Stop> {
         let had_triggers = self.has_triggers();
         let event = &recorded.event;
@@ -250,14 +251,14 @@ impl Listeners {
     }
 }
 
-/// Whether an event only reports that a run took or released a slot. Such events match only their exact name,
-/// not a pattern like `workflow.*`.
+/// Whether an event only reports that a run took or released a concurrency slot. A trigger must name such an
+/// event exactly, because patterns like `workflow.*` do not match it.
 fn is_slot_event(event: &Event) -> bool {
     matches!(event, Event::RunWaits { .. } | Event::RunContinued { .. })
 }
 
-/// Whether this event may have been caused by a run that the event does not identify. Such events must not
-/// start runs, because an endless loop could not be detected.
+/// Whether events of this type can be caused by a run without saying which run. Such events must not start
+/// runs, because loop detection needs to trace each event back to its cause.
 fn has_unknown_chain(event: &Event) -> bool {
     matches!(
         event,
@@ -287,8 +288,8 @@ async fn version_at(
     }
 }
 
-/// Loads a version of a workflow if it has event triggers. Most workflows have none, and a text search rules
-/// them out without compiling them.
+/// Loads a version of a workflow if it has event triggers. Most workflows have no such triggers, so the
+/// source text is searched first to avoid needless compilation.
 async fn load_triggers(
     gateway: &Gateway,
     name: &WorkflowName,

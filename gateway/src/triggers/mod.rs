@@ -39,7 +39,8 @@ use crate::{
 /// The maximum number of events and bytes to read at a time when catching up.
 const PAGE_EVENTS: usize = 1_024;
 const PAGE_BYTES: usize = 4 << 20;
-/// The maximum number of reactions evaluated concurrently. The same limit applies to pending proposals.
+/// The maximum number of reactions to events (starting a run or waking a step) that are evaluated
+/// concurrently. The same limit applies to pending proposals.
 const IN_FLIGHT_MAX: usize = 64;
 /// The initial delay before an unanswered proposal is retried.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -86,7 +87,8 @@ pub async fn follow(gateway: Arc<Gateway>) {
     }
 }
 
-/// Follows the events during one term of leadership.
+/// Reads the event log and reacts to its events while this node is the leader. Despite its name, it is not a
+/// Raft follower.
 struct Follower<'g> {
     gateway: &'g Gateway,
     index: TriggerIndex,
@@ -94,9 +96,9 @@ struct Follower<'g> {
 }
 
 impl<'g> Follower<'g> {
-    /// Resumes after the last event that the state records as handled. That position advances only while a
-    /// trigger or a waiting step exists. If neither existed, the follower skips ahead to the first event that
-    /// can matter.
+    /// Resumes reading at the cursor in the replicated state, which marks the last handled event. The cursor
+    /// advances only while a trigger or a waiting step exists, so it can be far behind. If there are no
+    /// triggers, the events that no waiting step can receive are skipped.
     async fn begin(gateway: &'g Gateway) -> Result<Self, Stop> {
         let following = gateway.cluster.following().await?;
         let (followed, last) = (following.followed, following.last);
@@ -153,7 +155,7 @@ impl<'g> Follower<'g> {
         Ok(())
     }
 
-    /// Reads the events that were missed.
+    /// Reads and handles the stored events after the current position.
     async fn catch_up(&mut self) -> Result<(), Stop> {
         while self.gateway.cluster.leadership().is_leader {
             match self
@@ -185,7 +187,8 @@ impl<'g> Follower<'g> {
         let seq = first_seq.saturating_sub(1);
         let rev = match self.gateway.cluster.events_since(seq, 1, |_| true).await {
             Ok(page) => page.events.first().map_or(following.last.rev, |first| first.rev.saturating_sub(1)),
-            // That event has been deleted as well. The next read reports where to continue.
+            // The event `first_seq` has been deleted in the meantime, too. The caller's next read will report
+            // the new oldest event.
             Err(EventsError::Compacted { .. }) => return Ok(()),
             Err(EventsError::Read(error)) => return Err(error.into()),
         };
@@ -253,7 +256,8 @@ impl<'g> Follower<'g> {
         Ok(())
     }
 
-    /// Stores the position of the last handled event in the state, along with reports of skipped runs.
+    /// Stores the position of the last handled event in the replicated state, along with reports about runs
+    /// that triggers could not start.
     async fn record_progress(&mut self) -> Result<(), Stop> {
         let Some((upto, skipped)) = self.progress.take_unrecorded() else { return Ok(()) };
         for report in &skipped {

@@ -13,7 +13,7 @@ use crate::{
 };
 
 pub(super) enum Next {
-    /// There is nothing to propose. If a run was skipped, the report says why.
+    /// There is nothing to propose. If a trigger could not start its run, the report says why.
     Nothing(Option<SkippedStarts>),
     Propose(Box<Planned>),
 }
@@ -23,7 +23,8 @@ pub(super) struct Planned {
     /// Ensures that a repeated proposal takes effect only once.
     pub(super) key: Option<Idempotency>,
     pub(super) command: Command,
-    /// The definition of the run, sent only if the state does not have it.
+    /// The workflow definition of the new run. It is added to the command only if the replicated state does
+    /// not contain it.
     pub(super) body: Option<Arc<Definition>>,
     pub(super) on_outcome: OutcomeHandler,
 }
@@ -43,7 +44,8 @@ impl Gateway {
         };
         while self.cluster.leadership().is_leader {
             let mut proposed = self.propose(key, command.clone()).boxed();
-            // The first poll queues the command, or fails because the queue is full.
+            // Poll the future once now, so that commands enter the proposal queue in event order. This poll
+            // returns an error if the queue is full.
             let first = futures::poll!(&mut proposed);
             match first {
                 Poll::Ready(Err(refusal)) if refusal.code() == codes::SHUTTING_DOWN => {

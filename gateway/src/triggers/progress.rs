@@ -6,12 +6,12 @@ use std::{collections::BTreeMap, time::Duration};
 use orc_domain::{EventCursor, Recorded, SkippedStartCause, SkippedStarts, Text, WorkflowName};
 use tokio::time::Instant;
 
-/// How soon progress is recorded after an event has started a run or woken a step. A new leader handles the
-/// unrecorded events again.
+/// How soon the position in the event log is recorded after an event has started a run or woken a step. After
+/// a leader change, all events past the recorded position are handled again.
 const RECORD_AFTER: Duration = Duration::from_millis(200);
-/// How soon progress is recorded if no event caused a reaction.
+/// How soon the position is recorded if no event has started a run or woken a step.
 const RECORD_IDLE_AFTER: Duration = Duration::from_secs(5);
-/// Progress is recorded immediately once this many events are unrecorded.
+/// The position is recorded immediately once it is this many events ahead of the last recorded position.
 const AHEAD_MAX: u64 = 10_000;
 
 pub(super) struct Progress {
@@ -19,11 +19,12 @@ pub(super) struct Progress {
     recorded: EventCursor,
     /// The last event that was read.
     at: EventCursor,
-    /// The last event of the last log entry that was read completely. Only such positions are recorded.
+    /// The end of the most recent log entry whose events have all been read. Progress is recorded only at the
+    /// end of a log entry.
     entry_end: EventCursor,
-    /// The time of the oldest unrecorded progress.
+    /// When reading first moved past the recorded position.
     ahead_since: Option<Instant>,
-    /// The time of the oldest unrecorded reaction.
+    /// When `record_soon` was first called since progress was last recorded.
     urgent_since: Option<Instant>,
     skipped: BTreeMap<(WorkflowName, Text, SkippedStartCause), SkippedStarts>,
 }

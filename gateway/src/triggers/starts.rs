@@ -36,8 +36,8 @@ struct Start<'a> {
 }
 
 impl Gateway {
-    /// Starts a run for an event trigger. Events caused by runs of the same workflow are ignored, except
-    /// those that a step emitted explicitly.
+    /// Starts a run for an event trigger. A workflow ignores events that its own runs caused, unless a step
+    /// emitted the event explicitly.
     pub(super) async fn start_by_event(
         &self,
         event: &Recorded,
@@ -105,7 +105,8 @@ impl Gateway {
             Ok(create) => create,
             Err(refusal) => return Ok(start.skipped(SkippedStartCause::Refused, refusal.detail())),
         };
-        // Idempotency keys expire, but an existing run still proves that this event was handled.
+        // The run's id is derived from the event, so an existing run proves that the event was already
+        // handled. This check works even after the idempotency key has expired.
         if self.cluster.find_run(create.id).await?.is_some() {
             return Ok(Next::Nothing(None));
         }
@@ -136,7 +137,7 @@ impl Gateway {
 }
 
 impl Start<'_> {
-    /// Whether a run of the same workflow led to the event.
+    /// Whether the workflow to be started is among the workflows that led to the event.
     fn is_loop(&self) -> bool {
         self.chain.iter().any(|name| name == self.target.name.as_str())
     }

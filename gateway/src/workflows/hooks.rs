@@ -24,7 +24,7 @@ use crate::{
 use orc_workflow::definition::triggers::WebhookTrigger;
 
 const SIGNATURE: &str = "x-hub-signature-256";
-/// GitLab sends the secret itself instead of a signature.
+/// The header in which GitLab sends the webhook's secret. The secret takes the place of a signature.
 const TOKEN: &str = "x-gitlab-token";
 /// GitHub's older body format is a form with the JSON in its `payload` field.
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -35,7 +35,8 @@ const EVENT: [&str; 3] = ["x-github-event", "x-gitlab-event", "x-event"];
 /// Headers whose names contain one of these parts are hidden from runs.
 const HIDDEN: [&str; 5] = ["signature", "token", "secret", "auth", "key"];
 
-/// Starts a run with the call as its `trigger`, unless the hook's filter excludes the call.
+/// Starts a run that receives the webhook request as its `trigger`, unless the hook's filter excludes the
+/// request.
 pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (workflow, hook) = (call.param("workflow")?, call.param("hook")?);
     let unknown = || Refusal::not_found(format!("there is no hook {workflow}/{hook}"));

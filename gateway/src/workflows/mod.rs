@@ -126,7 +126,8 @@ impl Gateway {
             if !is_named {
                 self.refuse_id_collision(&name, &compiled).await?;
             }
-            // A concurrent call may apply a different workflow whose name yields the same id.
+            // A concurrent call may create a different workflow whose name yields the same id. Require the id
+            // to be still unused, so that such a workflow is not overwritten.
             let expect = if !is_named && is_new && given == Expect::Any { Expect::Absent } else { given };
             warnings.clone_from(&compiled.warnings);
             warnings.extend(self.lacking(&compiled.secrets).await.iter().map(ToString::to_string));
@@ -152,8 +153,8 @@ impl Gateway {
         Ok(reply.rev(accepted.rev).replayed(accepted.replayed))
     }
 
-    /// Different names can yield the same id. Refuses a definition that would replace another workflow by
-    /// accident.
+    /// Refuses a definition that would replace another workflow by accident. This can happen because a
+    /// workflow's id is derived from its name, and different names can yield the same id.
     async fn refuse_id_collision(&self, name: &WorkflowName, compiled: &Compiled) -> Result<(), Refusal> {
         let Some(existing) = self.cluster.workflow(name) else { return Ok(()) };
         let existing = self.cluster.find_definition(existing.definition).await?;

@@ -25,7 +25,7 @@ pub async fn set_up(
     proposer: &ProposerHandle,
     config: &ServerConfig,
 ) -> Result<(), ServerError> {
-    // The cluster is new only if it has no events yet.
+    // Apply the initial configuration only to a new cluster, which is one that has no events yet.
     if cluster.last_seq() == 0 && *cluster.config() != config.cluster {
         let command = Command::Configure(Box::new(config.cluster.clone()));
         propose(proposer, Proposal { command, idempotency: Some(KEY) }).await?;

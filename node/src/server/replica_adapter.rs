@@ -45,8 +45,8 @@ impl ReplicaAdapter {
         Arc::new(ReplicaAdapter { replica, cluster, catalog, leadership })
     }
 
-    /// Answers requests from other nodes. They can reach this node's components, read its task logs, and ask
-    /// which rules and secrets it has.
+    /// Installs the handler for requests from other nodes. Those nodes can contact the components connected
+    /// here, read this node's task logs, and ask which rules and secrets this node has.
     pub fn answer_with(
         &self,
         coordinator: WeakCoordinator,
@@ -63,7 +63,7 @@ impl ReplicaAdapter {
                 }
                 match task_logs::Request::of_bytes(&request) {
                     Some(request) => logs.read(request).await.to_bytes(),
-                    // This node is stopping and has no answer.
+                    // If the coordinator is gone, this node is stopping and sends an empty answer.
                     None => match coordinator.upgrade() {
                         Some(coordinator) => coordinator.handle_ask(&request).await,
                         None => Vec::new(),
@@ -101,7 +101,7 @@ impl ReplicatedState for ReplicaAdapter {
 
     fn outstanding(&self) -> BoxFuture<'static, Vec<Effect>> {
         let replica = self.replica.clone();
-        // A stopping node has no work left for its actors.
+        // The read fails if the node is stopping. In that case, report no outstanding work to the actors.
         Box::pin(async move {
             replica.reader().inspect(|state| outstanding(state).collect()).await.unwrap_or_default()
         })
@@ -109,7 +109,7 @@ impl ReplicatedState for ReplicaAdapter {
 
     fn new_stuck_report(&self) -> BoxFuture<'static, Option<BTreeSet<Text>>> {
         let replica = self.replica.clone();
-        // A stopping node reports no deadlocks.
+        // The read fails if the node is stopping. In that case, report no deadlocks.
         Box::pin(async move { replica.reader().inspect(State::new_stuck_report).await.unwrap_or_default() })
     }
 

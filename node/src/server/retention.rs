@@ -19,11 +19,11 @@ use orc_gateway::replica::Cluster;
 
 /// How long to pause after a search that found nothing to delete.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How often the search restarts from the beginning. Restarts are needed because a row can be written to disk
-/// after the search has passed its position.
+/// How often the search for expired rows restarts from the beginning. Without restarts, the search would miss
+/// rows that reach the disk after it has moved past their position.
 const RESTART_AFTER: Duration = Duration::from_secs(60);
 
-/// The positions that the search has reached.
+/// How far the search for expired runs and tasks has advanced.
 struct SearchProgress {
     runs: RetentionCursor<RunId>,
     tasks: RetentionCursor<TaskId>,
@@ -86,8 +86,8 @@ async fn overdue(cluster: &Cluster, progress: &mut SearchProgress) -> Result<Vec
         Timestamp(now.0.saturating_sub(u64::try_from(kept_for.as_millis()).unwrap_or(u64::MAX)))
     };
     let kept = |time, max| RetentionLimits { ended_since: since(time), max, now };
-    // Tasks on the dead-letter list may still be requeued. They are not deleted and do not count towards the
-    // maximum.
+    // Tasks on the dead-letter list may still be requeued, so they are kept and do not count towards
+    // `tasks_kept_max`.
     let dead = reader.inspect(|state| state.counts().tasks_dead).await? as u64;
     let (kept_runs, kept_tasks) = (
         kept(config.runs_kept_for, u64::from(config.runs_kept_max)),
@@ -96,7 +96,7 @@ async fn overdue(cluster: &Cluster, progress: &mut SearchProgress) -> Result<Vec
     let (mut runs, mut tasks);
     let limit = DeleteEnded::MAX / 2;
     (runs, progress.runs) = reader.overdue_runs(kept_runs, take(&mut progress.runs), limit).await?;
-    // Leave out live runs, because the whole command is rejected if it includes even one.
+    // Leave out live runs, because a single live run would make the cluster reject the whole deletion.
     runs.retain(|run| reader.run(run).is_none());
     loop {
         (tasks, progress.tasks) = reader.overdue_tasks(kept_tasks, take(&mut progress.tasks), limit).await?;

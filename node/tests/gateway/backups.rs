@@ -107,7 +107,8 @@ async fn a_backup_can_be_restored_as_a_new_cluster() {
     assert_eq!((&kept["value"], &kept["version"]), (&json!("kept"), &json!(1)));
     let events = new.client().read("/events?since=0&limit=1").await.ok(200);
     assert_eq!(events["firstSeq"], 1, "the backup contains the history");
-    // The backup has the old addresses; the new node must replace them.
+    // The backup contains the addresses of the original node. The restored node must replace them with its
+    // own.
     until(|| async {
         let cluster = new.client().read("/cluster").await.ok(200);
         cluster["nodes"][0]["httpAddr"].as_str().filter(|at| at.ends_with(&new.address)).map(drop)
@@ -120,7 +121,8 @@ async fn a_backup_can_be_restored_as_a_new_cluster() {
 async fn a_backup_is_streamed_with_its_length_and_revision() {
     let folder = tempfile::tempdir().expect("a folder");
     let node = node_with_keys(&folder.path().join("data")).await;
-    // Write more data than the buffers between the node and a reader can hold.
+    // Make the backup too large for the network buffers, so that a download stays in progress until the
+    // client reads it.
     for number in 0..80 {
         let body = json!({ "value": noise(number, 240_000) }).to_string();
         node.client().put(&format!("/state/keys/noise.{number}"), &body).await.ok(200);

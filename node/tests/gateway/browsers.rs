@@ -20,7 +20,8 @@ async fn serve_page() -> u16 {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {
                 let mut request = [0; 4096];
-                // Browsers also open connections that they do not use.
+                // Answer only if a request arrives, because browsers also open connections that they never
+                // use.
                 if stream.read(&mut request).await.is_ok_and(|length| length > 0) {
                     let page = "HTTP/1.1 200 OK\r\nContent-Type: text/html\r\nContent-Length: 15\r\n\
                                 Connection: close\r\n\r\n<!doctype html>";

@@ -121,7 +121,7 @@ async fn a_retry_reuses_completed_items_and_a_rerun_repeats_one_item() {
     assert_eq!(worker.complete(json!(2)).await["payload"]["all"], json!(["a", "B", "C"]));
     ended(&node, &third).await;
 
-    // An item can still be read after its result has been reused twice.
+    // The output of a `foreach` item can still be read after later runs have reused it twice.
     let fourth = id_of(&node.post(&format!("/runs/{third}/rerun"), r#"{"fromStep":"sum"}"#).await.ok(201));
     worker.complete(json!(3)).await;
     ended(&node, &fourth).await;

@@ -194,7 +194,7 @@ async fn a_pull_request_is_checked_reviewed_approved_and_deployed() {
     assert!(statuses(&view).iter().all(|(_, status)| *status == "completed"), "{view}");
     assert_eq!((&view["group"], &view["startedBy"]), (&json!("pr-7"), &json!("webhook")));
 
-    // Only the script received the secret.
+    // The deployment script received the secret, but the secret appears in no API response about the run.
     let deployed = fixture.path(&format!("work/{run}/deployed"));
     assert_eq!(fs::read_to_string(deployed).expect("the model was deployed"), "t0p-s3cret");
     let logs = fixture.client.read(&format!("/runs/{run}/logs")).await.text;

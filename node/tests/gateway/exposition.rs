@@ -105,7 +105,8 @@ fn read_labels(text: &str) -> BTreeMap<String, String> {
     labels
 }
 
-/// Buckets must not decrease, must end with infinity, and must agree with the count.
+/// Checks that a histogram's bucket counts never decrease, and that its last bucket is `+Inf` and equals the
+/// total count.
 fn check_histogram(name: &str, family: &Family) {
     let mut buckets: BTreeMap<BTreeMap<String, String>, Vec<(f64, f64)>> = BTreeMap::new();
     for sample in family.samples.iter().filter(|sample| sample.suffix == "_bucket") {

@@ -111,7 +111,8 @@ async fn a_node_low_on_memory_refuses_new_work_only() {
     api.read("/state/keys/first").await.ok(200);
     let deleted = api.call(Method::DELETE, "/state/keys/first", "").await;
     assert!((200..300).contains(&deleted.status), "{}", deleted.text);
-    // Keep writing, because the node may have freed memory in the meantime.
+    // Keep writing until the memory check fails, because the node may have dropped below its memory limit
+    // again.
     until(|| async {
         api.put("/state/keys/again", &value).await;
         let status = api.read("/status").await.ok(200);

@@ -40,7 +40,7 @@ async fn a_node_answers_requests_while_it_waits_to_join() {
         .and_then(|socket| socket.local_addr())
         .expect("a free port");
     let mut command = server_at(&free.to_string(), 2, Some(folder.path()));
-    // Port 1 has no listener.
+    // Nothing listens on port 1, so the node never finishes joining.
     command.args(["--join", "127.0.0.1:1"]);
     let mut child = command.spawn().expect("the node starts");
     let node = Node { address: free.to_string(), _stdin: child.stdin.take(), child };
@@ -108,7 +108,8 @@ async fn a_stopping_node_ends_pending_requests() {
     api.read(&format!("/runs/{run}")).await.ok(200);
     until(|| async { api.get("/metrics").await.text().await.ok()?.contains(route).then_some(()) }).await;
     assert_eq!(terminate(node).await, Some(0));
-    // The waiting request must not hang. It either gets an answer or its connection is refused.
+    // The request that waits for the run must not hang when the node stops. Either it gets an answer, or its
+    // connection is refused.
     let answered = waiting.await;
     if let Ok(answer) = answered {
         assert!(answer.status == 200 || answer.status == 503, "{answer:?}");

@@ -126,7 +126,7 @@ pub fn worker(node: &NodeClient, action: &str, gate: Option<oneshot::Receiver<()
                     ctx.log(format!("line {number}"));
                 }
                 if let Some(gate) = gate.lock().await.take() {
-                    // Dropping the sender opens the gate.
+                    // The action also continues if the test drops the sender of `gate`.
                     let _ = gate.await;
                 }
                 ctx.log_to(&LogStream::Stderr, "the last");

@@ -95,7 +95,7 @@ async fn a_worker_handles_durable_messages_one_after_another() {
     });
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let running = tokio::spawn(worker.run(async move {
-        // Dropping the sender stops the worker, too.
+        // The worker stops when the stop signal is sent or its sender is dropped.
         let _ = stopped.await;
     }));
     until(|| async {

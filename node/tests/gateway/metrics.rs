@@ -72,7 +72,7 @@ async fn metrics_match_a_known_workload() {
     assert_eq!((before.sum("orc_workflow_runs_total"), before.sum("orc_state_writes_total")), (0.0, 0.0));
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let running = tokio::spawn(worker(node).run(async move {
-        // Dropping the sender stops the worker, too.
+        // The worker stops when the stop signal is sent or its sender is dropped.
         let _ = stopped.await;
     }));
     work(node).await;

@@ -46,7 +46,7 @@ pub fn server_at(address: &str, id: u64, data: Option<&Path>) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
     command.args(["server", "--node-id", &id.to_string(), "--exit-with-stdin"]);
     command.args(["--listen", address, "--peer-listen", "127.0.0.1:0"]);
-    // The tests must also pass on a machine whose disk is nearly full.
+    // Disable the disk space limits, so that the tests also pass on a machine whose disk is nearly full.
     command.args(
         ["disk.low-percent=0", "disk.low-bytes=0", "disk.full-percent=0"].map(|text| format!("--set={text}")),
     );

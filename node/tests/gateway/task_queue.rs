@@ -113,7 +113,7 @@ async fn heartbeats_keep_an_attempt_on_a_session_alive() {
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let worker = Worker::new(client).id("long-worker").slots(4).task_fn("long", work);
     let running = tokio::spawn(worker.run(async move {
-        // Dropping the sender stops the worker, too.
+        // The worker stops when the stop signal is sent or its sender is dropped.
         let _ = stopped.await;
     }));
     let long = |lives: bool| json!({"name": "a", "action": "long", "payload": lives, "heartbeatTimeout": "1500ms", "retry": {"limit": 1}});

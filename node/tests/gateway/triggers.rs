@@ -75,7 +75,8 @@ async fn an_event_that_matches_the_filter_starts_one_run() {
         unfit["data"]["detail"].as_str().is_some_and(|detail| detail.contains("trigger.event.data.data.n"))
     );
 
-    // The new version has a different trigger. The old version's trigger must no longer fire.
+    // Store a new version of the workflow with a different trigger. The old version's trigger must no longer
+    // fire.
     let document = listener(
         "Piped",
         &json!({"event": {"id": "keys", "type": "state.changed",
@@ -110,8 +111,8 @@ async fn the_end_of_a_run_starts_a_run_of_another_workflow() {
     let [alarm] = runs_of(&node, "alarm", 1).await.try_into().expect("one run");
     let seen = &alarm["trigger"];
     assert_eq!((&seen["run"], &seen["error"]["code"]), (&json!(bad), &json!("CONDITION_FALSE")));
-    // When a `foreach` item calls the workflow, only the run of the called workflow fires the trigger, not
-    // the item's own run.
+    // Each `foreach` item has its own child run, which in turn starts a run of `upstream`. Only the
+    // `upstream` run fires the trigger, so the trigger fires once per item.
     let each = json!([{"id": "each", "foreach": {"items": "[1, 2]"}, "workflow": "upstream"}]);
     start_run(&node, &json!({"name": "Caller", "steps": each})).await;
     runs_of(&node, "downstream", 3).await;

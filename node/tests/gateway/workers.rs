@@ -77,10 +77,10 @@ async fn a_session_carries_tasks_messages_and_drains() {
         |_, numbers: Vec<i64>| async move { Ok::<_, TaskError>(numbers.iter().sum::<i64>()) },
     );
     let running = tokio::spawn(worker.run(async move {
-        // Dropping the sender stops the worker, too.
+        // The worker stops when the stop signal is sent or its sender is dropped.
         let _ = stopped.await;
     }));
-    // A line break in the payload must not split the session message.
+    // Sessions send one message per line, so line breaks in the payload must not split the message.
     let task = node
         .post("/tasks", "{\"name\":\"sum\",\"action\":\"sum\",\"payload\":[1,\n 2,\r\n 3]}")
         .await

@@ -152,7 +152,7 @@ async fn sessions_emit_events() {
     let worker = || Worker::new(client.clone()).id("caller").slots(1);
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let running = tokio::spawn(worker().run(async move {
-        // Dropping the sender stops the worker, too.
+        // The worker stops when the stop signal is sent or its sender is dropped.
         let _ = stopped.await;
     }));
     happened(&node, "component.connected").await;

@@ -71,7 +71,7 @@ async fn a_list_of_events_begins_with_the_newest() {
     assert_eq!(newest(&["--type", "rare.one", "--limit", "2"]).await, [20, 10], "old events are found, too");
     assert_eq!(newest(&["--type", "rare.one"]).await, [20, 10, 0]);
     assert_eq!(newest(&["--type", "rare.one", "--oldest"]).await, [0, 10, 20]);
-    // With `--since`, the oldest events come first, so that programs can page through them.
+    // With `--since`, the oldest events come first, so that a script can read the event log page by page.
     assert_eq!(newest(&["--type", "*.one", "--limit", "2", "--since", "0"]).await, [0, 1]);
 }
 

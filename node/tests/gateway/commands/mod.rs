@@ -41,7 +41,8 @@ fn spawned(node: &NodeClient, arguments: &[&str]) -> Child {
 }
 
 fn piped(mut command: Command) -> Child {
-    // Keep the state file for `@last` out of the developer's home folder.
+    // The CLI remembers the most recent run (`@last`) in a file. Keep that file out of the developer's home
+    // folder.
     command.env("XDG_STATE_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/state"));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command.env("LC_ALL", "C.UTF-8").spawn().expect("the binary starts")
@@ -55,7 +56,7 @@ async fn ended(node: &NodeClient, arguments: &[&str]) -> Output {
 async fn run_with_stdin(node: &NodeClient, input: &str, arguments: &[&str]) -> Output {
     let mut child = spawned(node, arguments);
     let mut stdin = child.stdin.take().expect("stdin is piped");
-    // A command that reads no input may have closed stdin.
+    // Ignore write errors, because a command that reads no input may have closed stdin.
     stdin.write_all(input.as_bytes()).await.ok();
     drop(stdin);
     let output = timeout(WAIT_TIMEOUT, child.wait_with_output()).await;
@@ -180,7 +181,7 @@ impl RunningCommand {
     async fn wait_for_screen(&mut self, part: &str) -> String {
         let mut bytes = Vec::new();
         loop {
-            // The data may end in the middle of a UTF-8 character.
+            // Decode lossily, because the bytes read so far may end in the middle of a UTF-8 character.
             let output = String::from_utf8_lossy(&bytes).into_owned();
             if output.contains(part) {
                 return output;

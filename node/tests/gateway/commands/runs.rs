@@ -80,8 +80,8 @@ async fn last_is_the_newest_run_that_was_started_from_here() {
     assert_eq!(orc(&node, &["runs", "cancel", "@last", "-q"]).await, mine);
     crate::driver::ended(&node, &mine).await;
     orc(&node, &["runs", "delete", "@last", "--yes"]).await;
-    // If the remembered run was deleted, `@last` falls back to another run and prints a note. Changing that
-    // other run requires confirmation.
+    // The run that `@last` referred to has been deleted, so the CLI falls back to another run and prints a
+    // note. Commands that would change the fallback run require confirmation.
     let shown = ended(&node, &["runs", "get", "@last", "-q"]).await;
     assert_eq!(text(&shown.stdout), other);
     assert_contains(&text(&shown.stderr), &[&mine, "is gone", "@last is", &other, "cmd-cron"]);
