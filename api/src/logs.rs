@@ -75,8 +75,8 @@ pub struct LogLine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_id: Option<String>,
     /// Identifies the task within a step that has several tasks. For example, `evaluate[7]` is an item of the
-    /// `foreach` step `evaluate`, and `evaluate[7].score` is a step inside that item. Absent if the step has
-    /// only one task.
+    /// `foreach` step `evaluate`, and `evaluate[7].score` is a step inside that item. Absent unless the task
+    /// belongs to a child run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
     /// The number of the attempt, starting at 1. It is 0 for a line about the log itself.
