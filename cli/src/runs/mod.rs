@@ -93,7 +93,7 @@ pub enum RunsCommand {
     /// Ends a run and its child runs immediately, without a grace period or handlers
     #[command(after_help = "Example:\n  orc runs terminate @last --reason 'stuck'")]
     Terminate(RunActionArgs),
-    /// Sends a signal to a run, which keeps it until a step waits for it
+    /// Sends a signal to a run. The signal is stored until a step receives it
     #[command(after_help = "Example:\n  orc runs signal @last deploy '{\"version\": \"1.2\"}'")]
     Signal {
         /// Run id, a unique prefix of one, or @last

@@ -199,7 +199,7 @@ fn stored_run(id: u128, name: &str, group: Option<Group>, dedupe_key: Option<&st
 }
 
 impl Cluster {
-    /// Stores two workflows under different names. Both definitions have the same `name` field.
+    /// Stores two workflows that have different ids but the same title.
     fn staging_and_production(&mut self) {
         for (number, name) in [(1, "app-staging"), (2, "app-prod")] {
             self.ok(crate::tests::workflows::applied(name, number));

@@ -15,7 +15,7 @@ const ANCESTORS_MAX: usize = 64;
 const WRITES_MAX: u64 = 256;
 
 impl Gateway {
-    /// Returns the names of the stored workflows that led to an event, starting with the original cause.
+    /// Returns the chain of triggers that caused an event, as workflow names from first to last.
     pub(super) async fn chain(&self, recorded: &Recorded) -> Result<Vec<String>, Stop> {
         let run = match recorded.event.run() {
             None if matches!(recorded.event, Event::StateChanged(_) | Event::Snapshot(_)) => {

@@ -88,7 +88,7 @@ async fn answers_find_their_requests_in_any_order() {
     let slow = peers.send(THEM, &ask("slow")).unwrap();
     assert_eq!(echo(&peers, "quick").await, Ok("quick".into()));
     assert!(peers.silent_for(THEM).is_some_and(|silent| silent < TIMEOUT));
-    // Wait longer than the timeout for a silent peer. Pings must keep the connection open.
+    // Stay idle until the silence timeout has passed. Pings must keep the connection open.
     sleep(Duration::from_secs(4)).await;
     gate.add_permits(1);
     assert!(matches!(slow.within(TIMEOUT).await, Ok(Response::Ask(text)) if text == "slow"));
