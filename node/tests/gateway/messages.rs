@@ -26,11 +26,16 @@ async fn durable_messages_arrive_in_order_or_become_dead_letters() {
     send(2).await.ok(202);
     assert_eq!(node.read(&format!("/messages/{id}")).await.ok(200)["status"], "queued");
 
-    let polled = node.post("/components/inbox/poll", r#"{"wait": 20000}"#).await.ok(200);
-    let came = polled["durable"].as_array().expect("a list").clone();
-    let payloads: Vec<&Value> = came.iter().map(|message| &message["payload"]).collect();
+    // A poll returns as soon as one message is ready, so the second message may need another poll.
+    let mut received: Vec<Value> = Vec::new();
+    while received.len() < 2 {
+        let polled = node.post("/components/inbox/poll", r#"{"wait": 20000}"#).await.ok(200);
+        let messages = polled["durable"].as_array().filter(|list| !list.is_empty());
+        received.extend_from_slice(messages.expect("a message arrives"));
+    }
+    let payloads: Vec<&Value> = received.iter().map(|message| &message["payload"]).collect();
     assert_eq!(json!(payloads), json!([1, 2]));
-    let token = came[0]["token"].as_u64().expect("a token");
+    let token = received[0]["token"].as_u64().expect("a token");
     let answer = |what: &str, token: u64| {
         let body = match what {
             "ack" => json!({"token": token}),
