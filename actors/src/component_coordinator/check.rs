@@ -122,7 +122,9 @@ impl SessionRegistry {
         let known = row.as_ref().and_then(|row| row.session.as_ref());
         let is_here = known.is_some_and(|known| known.id == session.id && known.lost_until.is_none());
         if is_here {
-            session.confirmed.store(true, Ordering::Release);
+            self.confirm(session);
+        } else if session.is_confirmed() {
+            session.claim_delivered();
         }
         let delivered = session.retain_delivered(|task, token| self.is_current(task, token));
         match (&row, known) {

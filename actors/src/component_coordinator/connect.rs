@@ -134,6 +134,7 @@ impl SessionRegistry {
             for attempt in &held {
                 handle.link.session.record_delivery(attempt.task, attempt.token);
             }
+            handle.link.session.claimed.lock().clone_from(&held);
             self.decided(Command::RegisterComponent(Box::new(info))).await?;
             self.connect_session(handle, held).await
         };

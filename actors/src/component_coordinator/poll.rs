@@ -347,6 +347,9 @@ async fn collect(slot: &mut Option<SessionHandle>, max: usize, deadline: Instant
         }
     }
     link.heartbeat();
+    for Delivery { task, token } in &polled.tasks {
+        link.attempt_heartbeat(&HeldAttempt { task: task.id, token: *token });
+    }
     polled
 }
 

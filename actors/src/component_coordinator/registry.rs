@@ -11,8 +11,8 @@ use std::{
 };
 
 use orc_domain::{
-    Command, ComponentId, Effect, NodeId, QueuedMessage, SessionEnd, SessionId, TaskId, Text, Token,
-    Unavailable,
+    Command, ComponentId, Effect, HeldAttempt, NodeId, QueuedMessage, SessionEnd, SessionId, TaskId, Text,
+    Token, Unavailable,
 };
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -120,8 +120,21 @@ impl SessionRegistry {
         let row = self.state.component(component)?;
         let live = row.live_session().filter(|live| live.node == self.state.node())?;
         let session = self.sessions.lock().get(live.id)?;
-        session.confirmed.store(true, Ordering::Release);
+        self.confirm(&session);
         Some(session)
+    }
+
+    /// Records that a session has appeared in the local state, and cancels the attempts that its component
+    /// lost while it was disconnected. At an earlier time, a lagging node could mistake a valid attempt for a
+    /// lost one.
+    pub(super) fn confirm(&self, session: &Session) {
+        session.confirmed.store(true, Ordering::Release);
+        session.claimed.lock().retain(|&HeldAttempt { task, token }| {
+            let reason = "the attempt is no longer assigned to this component".into();
+            // If the queue is full, the attempt stays in the list until the next check.
+            !self.is_current(&task, token)
+                && session.offer(Order::Cancel(Cancel { task, token, reason })).is_err()
+        });
     }
 
     /// Carries out an effect, if its component is connected to this node.

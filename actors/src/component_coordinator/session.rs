@@ -29,6 +29,8 @@ pub(super) enum Kind {
 struct Delivered {
     token: Token,
     cancelled: bool,
+    /// Whether the attempt still waits for a poll. Its heartbeat timeout does not run during that time.
+    awaits_poll: bool,
     /// The time of the attempt's delivery or of its latest heartbeat.
     last_heartbeat: Instant,
 }
@@ -40,6 +42,8 @@ pub(super) struct Session {
     pub(super) kind: Kind,
     orders: Mutex<Option<mpsc::Sender<Order>>>,
     delivered: Mutex<BTreeMap<TaskId, Delivered>>,
+    /// The attempts that the component held when it connected, until they are compared with the state.
+    pub(super) claimed: Mutex<Vec<HeldAttempt>>,
     /// The token of the last durable message that was sent.
     durable: Mutex<Token>,
     last_heartbeat: Mutex<Instant>,
@@ -71,6 +75,7 @@ impl Session {
             kind,
             orders: Mutex::new(Some(sender)),
             delivered: Mutex::default(),
+            claimed: Mutex::default(),
             durable: Mutex::default(),
             last_heartbeat: Mutex::new(Instant::now()),
             messages_waiting: AtomicUsize::new(0),
@@ -142,6 +147,7 @@ impl Session {
         if let Some(known) = self.delivered.lock().get_mut(&attempt.task)
             && known.token == attempt.token
         {
+            known.awaits_poll = false;
             known.last_heartbeat = Instant::now();
         }
     }
@@ -154,7 +160,7 @@ impl Session {
         limit: impl Fn(&TaskId) -> Option<Duration>,
     ) -> Vec<HeldAttempt> {
         let mut silent = Vec::new();
-        for (task, known) in &mut *self.delivered.lock() {
+        for (task, known) in self.delivered.lock().iter_mut().filter(|(_, known)| !known.awaits_poll) {
             if limit(task).is_some_and(|limit| known.last_heartbeat.elapsed().min(awake_for) > limit) {
                 known.last_heartbeat = Instant::now();
                 silent.push(HeldAttempt { task: *task, token: known.token });
@@ -165,7 +171,12 @@ impl Session {
 
     /// Records a delivery. Returns false if the attempt was already delivered.
     pub(super) fn record_delivery(&self, task: TaskId, token: Token) -> bool {
-        let fresh = Delivered { token, cancelled: false, last_heartbeat: Instant::now() };
+        let fresh = Delivered {
+            token,
+            cancelled: false,
+            awaits_poll: self.kind == Kind::Poll,
+            last_heartbeat: Instant::now(),
+        };
         let known = self.delivered.lock().insert(task, fresh);
         match known {
             Some(known) if known.token == token => {
@@ -178,7 +189,7 @@ impl Session {
 
     /// Records a cancellation. Returns false if the attempt was already cancelled.
     pub(super) fn record_cancel(&self, task: TaskId, token: Token) -> bool {
-        let fresh = Delivered { token, cancelled: true, last_heartbeat: Instant::now() };
+        let fresh = Delivered { token, cancelled: true, awaits_poll: false, last_heartbeat: Instant::now() };
         let known = self.delivered.lock().insert(task, fresh);
         !known.is_some_and(|known| known.token == token && known.cancelled)
     }
@@ -191,6 +202,17 @@ impl Session {
         let mut delivered = self.delivered.lock();
         delivered.retain(|task, known| is_current(task, known.token));
         delivered.iter().map(|(task, known)| (*task, known.token)).collect()
+    }
+
+    /// Adds all delivered attempts to the claimed attempts.
+    pub(super) fn claim_delivered(&self) {
+        let mut claimed = self.claimed.lock();
+        for (task, known) in &*self.delivered.lock() {
+            let attempt = HeldAttempt { task: *task, token: known.token };
+            if !claimed.contains(&attempt) {
+                claimed.push(attempt);
+            }
+        }
     }
 
     pub(super) fn is_confirmed(&self) -> bool {
@@ -236,5 +258,30 @@ impl SessionTable {
 
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn the_heartbeat_timeout_starts_when_a_poll_returns_the_attempt() {
+        let (session, _orders) = Session::new(SessionId(Uuid::nil()), "ann".parse().unwrap(), Kind::Poll, 2);
+        let attempt = HeldAttempt { task: TaskId::Single(Uuid::nil()), token: Token(1) };
+        let overdue = || {
+            session
+                .delivered
+                .lock()
+                .values_mut()
+                .for_each(|known| known.last_heartbeat -= Duration::from_secs(2));
+            session.silent_attempts(Duration::MAX, |_| Some(Duration::from_secs(1)))
+        };
+        session.record_delivery(attempt.task, attempt.token);
+        assert_eq!(overdue(), []);
+        session.record_attempt_heartbeat(&attempt);
+        assert_eq!(overdue(), [attempt]);
     }
 }

@@ -67,6 +67,24 @@ async fn a_component_that_does_not_reconnect_loses_its_attempt() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_component_that_reconnects_too_late_gets_a_cancel() {
+    let cluster = Cluster::of(2);
+    let config = ClusterConfig { disconnect_grace: Duration::from_millis(50), ..Default::default() };
+    cluster.accept(Command::Configure(Box::new(config))).await;
+    let mut session = cluster.connect(1, "ann", Vec::new()).await;
+    cluster.accept(single_task("1").1).await;
+    let (task, token) = next_task(&mut session).await;
+    let mut other = cluster.connect(1, "bob", Vec::new()).await;
+    drop(session);
+    let (_, current) = next_task(&mut other).await;
+    let mut session = cluster.connect(2, "ann", vec![HeldAttempt { task, token }]).await;
+    let Some(Order::Cancel(cancel)) = next(&mut session).await else { panic!("a cancel is expected") };
+    assert_eq!((cancel.task, cancel.token), (task, token));
+    cluster.complete(task, current, "1").await.expect("the new attempt is not affected");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newer_session_takes_over_on_any_node() {
     let cluster = Cluster::of(2);
     let mut first = cluster.connect(1, "ann", Vec::new()).await;
