@@ -10,22 +10,22 @@ use std::{
 
 use actix::prelude::*;
 use orc_domain::{
-    Command, ComponentId, DefinitionId, Effect, EvalPoint, Evaluation, Failure, Json, Rules, RunId, StateKey,
-    StepIx, StepKind, StepStatus, Text, Work,
+    Command, DefinitionId, Effect, EvalPoint, Evaluation, Failure, Rules, RunId, StateKey, StepIx, StepKind,
+    StepStatus,
 };
 use orc_workflow::expression::{Evaluated, ReadKey, RunAncestry, evaluate};
 use parking_lot::Mutex;
-use serde::Deserialize;
 use tokio::sync::Semaphore;
 
 use crate::{
-    MessageError, Outgoing,
     component_coordinator::CoordinatorHandle,
     following::{Followed, following},
     gauges::{Gauges, count},
     interfaces::{Effects, ReplicatedState},
     proposer::ProposerHandle,
-    supervision::{LeadershipChanged, Ping, Stop},
+    send_queue::{Recipient, SendQueue},
+    step_messages::{await_reply, recipient, request},
+    supervision::{LeadershipChanged, Ping, Stop, every},
 };
 
 /// The maximum number of concurrent evaluations. An evaluation spends most of its time waiting for its result
@@ -34,16 +34,11 @@ const EVALUATIONS_MAX: usize = 256;
 /// An evaluation is repeated if a state key that it read changes before the result is recorded. Repeated
 /// evaluations run one at a time, so that they do not conflict with each other.
 const CONFLICTED_EVALUATIONS_MAX: usize = 1;
-/// The maximum number of concurrent messages. A message spends most of its time waiting for the component's
-/// reply.
-const MESSAGES_MAX: usize = 1_000;
-/// The maximum number of queued requests of one kind. Further requests stay in the state and are read from
+/// How often queued messages of ended steps are removed. The number of live steps therefore bounds the queue.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(30);
+/// The maximum number of queued evaluations. Further evaluations stay in the state and are read from
 /// there later.
 const WAITING_MAX: usize = 10_000;
-/// The reply timeout for steps that do not set their own.
-const REPLY_WITHIN: Duration = Duration::from_secs(30);
-
-const REPLY_BYTES_MAX: usize = 1 << 20;
 /// If a request is abandoned because leadership was lost, the actor waits this long and then reloads the
 /// outstanding requests from the state.
 const RELOAD_AFTER: Duration = Duration::from_secs(1);
@@ -55,10 +50,10 @@ enum Awaited {
     Message(RunId, StepIx),
 }
 
-/// The queued requests of one kind, and the number in progress.
+/// The queued evaluations of one lane, and the number in progress.
 #[derive(Default)]
 struct Backlog {
-    waiting: VecDeque<Awaited>,
+    waiting: VecDeque<(RunId, EvalPoint)>,
     in_flight: usize,
 }
 
@@ -66,7 +61,6 @@ struct Backlog {
 enum Lane {
     Evaluations,
     Conflicted,
-    Messages,
 }
 
 /// The state keys that an evaluation has read, with their versions.
@@ -81,10 +75,10 @@ pub struct WorkflowManager {
     is_leader: bool,
     evaluations: Backlog,
     conflicted: Backlog,
-    messages: Backlog,
+    messages: SendQueue<(RunId, StepIx)>,
     known: BTreeSet<Awaited>,
     /// Whether effects were missed or a queue has overflowed. If so, the requests are reloaded from the state
-    /// when the queues are empty.
+    /// when no evaluation is queued.
     missed: bool,
     reading: bool,
 }
@@ -106,7 +100,7 @@ impl WorkflowManager {
             is_leader: false,
             evaluations: Backlog::default(),
             conflicted: Backlog::default(),
-            messages: Backlog::default(),
+            messages: SendQueue::new(),
             known: BTreeSet::new(),
             missed: false,
             reading: false,
@@ -117,49 +111,55 @@ impl WorkflowManager {
         match lane {
             Lane::Evaluations => &mut self.evaluations,
             Lane::Conflicted => &mut self.conflicted,
-            Lane::Messages => &mut self.messages,
         }
     }
 
-    /// Takes the next queued request of the given kind, unless too many requests of that kind are in
-    /// progress.
-    fn next(&mut self, lane: Lane) -> Option<Awaited> {
+    /// Takes the next queued evaluation, unless too many evaluations of that lane are in progress.
+    fn next(&mut self, lane: Lane) -> Option<(RunId, EvalPoint)> {
         let backlog = self.backlog(lane);
         let max = match lane {
             Lane::Evaluations => EVALUATIONS_MAX,
             Lane::Conflicted => CONFLICTED_EVALUATIONS_MAX,
-            Lane::Messages => MESSAGES_MAX,
         };
         if backlog.in_flight < max { backlog.waiting.pop_front() } else { None }
     }
 
     fn take(&mut self, effects: &[Effect]) {
         for effect in effects {
-            let (awaited, lane) = match effect {
-                Effect::Evaluate { run, point } => (Awaited::Evaluation(*run, *point), Lane::Evaluations),
-                Effect::SendMessage { run, step } => (Awaited::Message(*run, *step), Lane::Messages),
+            match *effect {
+                Effect::Evaluate { run, point } => {
+                    if self.evaluations.waiting.len() >= WAITING_MAX {
+                        self.missed = true;
+                    } else if self.known.insert(Awaited::Evaluation(run, point)) {
+                        self.evaluations.waiting.push_back((run, point));
+                    }
+                }
+                Effect::SendMessage { run, step } => {
+                    if let Some((message, _)) = request(&*self.state, run, step)
+                        && self.known.insert(Awaited::Message(run, step))
+                    {
+                        self.messages.push(recipient(&message), (run, step));
+                    }
+                }
                 Effect::DeliverTask { .. }
                 | Effect::DeliverMessages { .. }
                 | Effect::CancelAttempt { .. }
                 | Effect::CloseSession { .. }
-                | Effect::PlanSchedule { .. } => continue,
-            };
-            if self.backlog(lane).waiting.len() >= WAITING_MAX {
-                self.missed = true;
-            } else if self.known.insert(awaited) {
-                self.backlog(lane).waiting.push_back(awaited);
+                | Effect::PlanSchedule { .. } => {}
             }
         }
     }
 
     fn work(&mut self, ctx: &mut Context<Self>) {
-        for lane in [Lane::Evaluations, Lane::Conflicted, Lane::Messages] {
-            while let Some(awaited) = self.next(lane) {
-                self.start(awaited, lane, ctx);
+        for lane in [Lane::Evaluations, Lane::Conflicted] {
+            while let Some((run, point)) = self.next(lane) {
+                self.start_evaluation(run, point, lane, ctx);
             }
         }
-        let idle = self.evaluations.waiting.is_empty() && self.messages.waiting.is_empty();
-        if self.missed && idle && !self.reading && self.is_leader {
+        while let Some((recipient, (run, step))) = self.messages.pop() {
+            self.start_message(run, step, recipient, ctx);
+        }
+        if self.missed && self.evaluations.waiting.is_empty() && !self.reading && self.is_leader {
             self.read_state(ctx);
         }
     }
@@ -176,58 +176,76 @@ impl WorkflowManager {
         }));
     }
 
-    fn start(&mut self, awaited: Awaited, lane: Lane, ctx: &mut Context<Self>) {
-        let command = match awaited {
-            Awaited::Evaluation(run, point) => self.family(run).map(|(family, read)| {
-                let evaluated = self.evaluate(family, read, point);
-                futures::future::Either::Left(async move {
-                    let evaluation = evaluated.await;
-                    Command::RecordEvaluation { run, point, evaluation }
-                })
-            }),
-            Awaited::Message(run, step) => self.request(run, step).map(|(request, within)| {
-                let coordinator = self.coordinator.clone();
-                futures::future::Either::Right(async move {
-                    let reply = send(&coordinator, &request, within).await.and_then(within_limit);
-                    Command::FinishMessage { run, step, reply }
-                })
-            }),
-        };
-        let Some(command) = command else {
+    fn start_evaluation(&mut self, run: RunId, point: EvalPoint, lane: Lane, ctx: &mut Context<Self>) {
+        let awaited = Awaited::Evaluation(run, point);
+        let Some((family, read)) = self.family(run) else {
             // The run has ended since the request was queued.
             self.known.remove(&awaited);
             return;
         };
         self.backlog(lane).in_flight += 1;
-        let (state, proposer) = (self.state.clone(), self.proposer.clone());
+        let evaluated = self.evaluate(family, read, point);
+        let (leadership, proposer) = (self.state.leadership(), self.proposer.clone());
         let decided = async move {
-            let command = command.await;
-            let leadership = state.leadership();
+            let command = Command::RecordEvaluation { run, point, evaluation: evaluated.await };
             proposer.decide(command, || leadership.borrow().is_leader).await
         };
         ctx.spawn(decided.into_actor(self).map(move |outcome, manager, ctx| {
             manager.backlog(lane).in_flight -= 1;
             let is_decided = outcome.as_ref().is_some_and(|outcome| outcome.result.is_ok());
-            if is_decided && manager.is_still_awaited(awaited) {
-                manager.conflicted.waiting.push_back(awaited);
+            if is_decided && manager.is_still_awaited(run, point) {
+                manager.conflicted.waiting.push_back((run, point));
             } else {
                 manager.known.remove(&awaited);
             }
             manager.work(ctx);
             if outcome.is_none() {
-                // The request was abandoned because this node was not the leader. The actor may not be
-                // notified of a brief loss of leadership, so it reloads the outstanding requests.
-                ctx.run_later(RELOAD_AFTER, |manager, ctx| {
-                    manager.missed = true;
-                    manager.work(ctx);
-                });
+                Self::reload_later(ctx);
             }
         }));
     }
 
+    fn start_message(&mut self, run: RunId, step: StepIx, recipient: Recipient, ctx: &mut Context<Self>) {
+        let (state, proposer, coordinator) =
+            (self.state.clone(), self.proposer.clone(), self.coordinator.clone());
+        let is_abandoned = async move {
+            let Some(reply) = await_reply(&*state, &coordinator, run, step).await else { return false };
+            let leadership = state.leadership();
+            let command = Command::FinishMessage { run, step, reply };
+            proposer.decide(command, || leadership.borrow().is_leader).await.is_none()
+        };
+        ctx.spawn(is_abandoned.into_actor(self).map(move |is_abandoned, manager, ctx| {
+            manager.messages.finish(&recipient);
+            manager.known.remove(&Awaited::Message(run, step));
+            manager.work(ctx);
+            if is_abandoned {
+                Self::reload_later(ctx);
+            }
+        }));
+    }
+
+    /// Reloads the outstanding requests after a request was abandoned because this node was not the leader.
+    /// The actor may not be notified of a brief loss of leadership.
+    fn reload_later(ctx: &mut Context<Self>) {
+        ctx.run_later(RELOAD_AFTER, |manager, ctx| {
+            manager.missed = true;
+            manager.work(ctx);
+        });
+    }
+
+    fn prune_messages(&mut self, _: &mut Context<Self>) {
+        self.messages.retain(|&(run, step)| {
+            let is_awaited = request(&*self.state, run, step).is_some();
+            if !is_awaited {
+                self.known.remove(&Awaited::Message(run, step));
+            }
+            is_awaited
+        });
+    }
+
     /// Whether a step must be evaluated again after its result was recorded.
-    fn is_still_awaited(&self, awaited: Awaited) -> bool {
-        let Awaited::Evaluation(run, EvalPoint::Step(step)) = awaited else { return false };
+    fn is_still_awaited(&self, run: RunId, point: EvalPoint) -> bool {
+        let EvalPoint::Step(step) = point else { return false };
         let run = self.state.run(&run);
         let step = run.as_ref().and_then(|run| run.steps.get(usize::from(step)));
         step.is_some_and(|step| step.status == StepStatus::Evaluating && step.output.is_none())
@@ -280,16 +298,6 @@ impl WorkflowManager {
             Evaluation::OfState { found: Box::new(evaluation), versions }
         }
     }
-
-    /// Returns the message of a step and the time left for its reply. Returns `None` if the step does not
-    /// await a reply.
-    fn request(&self, run: RunId, index: StepIx) -> Option<(Json, Duration)> {
-        let run = self.state.run(&run)?;
-        let step = run.steps.get(usize::from(index))?;
-        let Some(Work::Message(request)) = step.work.as_deref() else { return None };
-        let left = step.wakes_at.map_or(REPLY_WITHIN, |until| until.since(self.state.now()));
-        Some((request.clone(), left.max(Duration::from_millis(1))))
-    }
 }
 
 /// Whether the evaluation belongs to a `state` step. Such a step can write values that depend on the keys it
@@ -300,79 +308,12 @@ fn writes_state(family: &RunAncestry, point: EvalPoint) -> bool {
     steps.get(usize::from(step)).is_some_and(|step| matches!(step.kind, StepKind::State { .. }))
 }
 
-/// The message described by the step's config.
-#[derive(Deserialize)]
-struct Request {
-    component: Option<String>,
-    #[serde(default, rename = "type")]
-    kind: String,
-    payload: Option<Box<serde_json::value::RawValue>>,
-}
-
-/// Sends a message to the named component and returns its reply. If no component is named, broadcasts the
-/// message and returns all replies.
-async fn send(coordinator: &CoordinatorHandle, request: &Json, within: Duration) -> Result<Json, Failure> {
-    let unsendable = |why: String| Failure::new("MESSAGE_UNSENDABLE", why);
-    let request: Request =
-        serde_json::from_str(request.as_str()).map_err(|error| unsendable(error.to_string()))?;
-    let payload = request.payload.map_or_else(Json::null, |payload| Json::from(payload.get()));
-    let message = Outgoing { kind: Text::from(request.kind), payload, timeout: within };
-    match request.component {
-        Some(component) => {
-            let component: ComponentId = component.parse().map_err(|bad| unsendable(format!("{bad}")))?;
-            coordinator.send(&component, message).await.map_err(|error| failure(&error))
-        }
-        None => {
-            let replies = coordinator.broadcast(message).await;
-            let entry = |(component, reply): (ComponentId, Result<Json, MessageError>)| {
-                let name = serde_json::Value::from(component.as_str());
-                match reply {
-                    Ok(payload) => format!("{{\"componentId\":{name},\"payload\":{}}}", payload.as_str()),
-                    Err(error) => {
-                        let failure = failure(&error);
-                        let error =
-                            serde_json::json!({ "code": &*failure.code, "message": &*failure.message });
-                        format!("{{\"componentId\":{name},\"error\":{error}}}")
-                    }
-                }
-            };
-            let responses: Vec<String> = replies.into_iter().map(entry).collect();
-            Ok(Json::from(format!("{{\"responses\":[{}]}}", responses.join(","))))
-        }
-    }
-}
-
-/// Rejects an oversized reply. The combined replies to a broadcast might not fit into a log entry.
-fn within_limit(reply: Json) -> Result<Json, Failure> {
-    match reply.as_str().len() {
-        0..=REPLY_BYTES_MAX => Ok(reply),
-        bytes => {
-            let message = format!("the reply has {bytes} bytes, a step takes at most {REPLY_BYTES_MAX}");
-            Err(Failure::new("RESULT_TOO_LARGE", message))
-        }
-    }
-}
-
-fn failure(error: &MessageError) -> Failure {
-    let code = match error {
-        MessageError::ComponentUnknown { .. } => "COMPONENT_UNKNOWN",
-        MessageError::ComponentDisconnected { .. } | MessageError::ConnectionBroke { .. } => {
-            "COMPONENT_DISCONNECTED"
-        }
-        MessageError::ComponentTimeout { .. } => "COMPONENT_TIMEOUT",
-        MessageError::QueueFull { .. } => "QUEUE_FULL",
-        MessageError::Remote(remote) => &remote.code,
-        MessageError::MessageUnknown { .. } => "MESSAGE_UNKNOWN",
-        MessageError::Unavailable(_) => "UNAVAILABLE",
-    };
-    Failure::new(code, error.to_string())
-}
-
 impl Actor for WorkflowManager {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.add_stream(following(self.state.effects()));
+        every(ctx, PRUNE_INTERVAL, Self::prune_messages);
     }
 }
 
@@ -408,7 +349,7 @@ impl Handler<LeadershipChanged> for WorkflowManager {
         } else if !self.is_leader {
             self.evaluations.waiting.clear();
             self.conflicted.waiting.clear();
-            self.messages.waiting.clear();
+            self.messages.retain(|_| false);
             self.known.clear();
         }
     }
