@@ -1,14 +1,15 @@
 //! Plain HTTP endpoints that complete an attempt, fail it, or send its heartbeat. The fencing token
 //! identifies the attempt, so no session is needed.
 
-use std::{sync::Arc, time::Duration};
+use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use orc_api::{
     AttemptHeartbeat, AttemptPulse, CompleteAttempt, ErrorBody, FailAttemptLeaving, TaskChanged, TaskStatus,
     codes,
 };
-use orc_domain::{Command, Failure, HeldAttempt, Rejection, Rules, Task, TaskId, Text, Token};
-use serde_json::value::RawValue;
+use orc_domain::{Command, Failure, HeldAttempt, Json, Rejection, Rules, Task, TaskId, Text, Token};
+use orc_workflow::surrogates;
+use serde_json::{Value, value::RawValue};
 
 use crate::{
     Gateway,
@@ -31,10 +32,12 @@ pub async fn complete(gateway: Arc<Gateway>, call: Call) -> Answered {
     if output.len() > PAYLOAD_MAX {
         return Err(too_large());
     }
-    let output = gateway.secrets.redact_json(output);
-    let command = Command::CompleteTask { task, token: Token(body.token), output };
+    let command = gateway.completed(task, Token(body.token), output);
+    let is_complete = matches!(command, Command::CompleteTask { .. });
     let accepted = gateway.command(&call, command).await?;
-    gateway.changed(task, accepted, TaskStatus::Completed).await
+    gateway
+        .changed(task, accepted, if is_complete { TaskStatus::Completed } else { TaskStatus::Failed })
+        .await
 }
 
 /// `POST /tasks/{id}/fail`
@@ -86,7 +89,38 @@ fn pulse(task: &Task) -> AttemptPulse {
     AttemptPulse { cancel_requested: task.cancel.is_some(), deadline }
 }
 
+/// Checks that expressions will be able to parse a result or a reply. Raw JSON may contain values that the
+/// parser rejects, such as `1e400`. The error is a message for the user.
+pub fn readable(json: &str) -> Result<Cow<'_, str>, String> {
+    if nests_too_deep(json.as_bytes()) {
+        return Err("the result nests too deep".to_owned());
+    }
+    let json = surrogates::replace_lone(json);
+    serde_json::from_str::<Value>(&json).map_err(|error| format!("the result cannot be read: {error}"))?;
+    Ok(json)
+}
+
 impl Gateway {
+    /// Builds the command that completes an attempt. If the output cannot be stored, the command fails the
+    /// attempt instead.
+    pub fn completed(&self, task: TaskId, token: Token, output: &str) -> Command {
+        match self.storable(output) {
+            Ok(output) => Command::CompleteTask { task, token, output },
+            Err(message) => {
+                let failure = failure(codes::INVALID_OUTPUT, &message);
+                Command::FailTask { task, token, failure, retryable: false, retry_after: None }
+            }
+        }
+    }
+
+    /// Checks the output of an attempt and removes secrets from it.
+    fn storable(&self, output: &str) -> Result<Json, String> {
+        if output.len() > PAYLOAD_MAX {
+            return Err(format!("the result is longer than {PAYLOAD_MAX} bytes"));
+        }
+        Ok(self.secrets.redact_json(&readable(output)?))
+    }
+
     /// Builds the command that records a failed attempt. The attempt's output is included if it is within the
     /// limits and the cluster's rules allow it.
     pub fn failed(
@@ -99,10 +133,9 @@ impl Gateway {
     ) -> Command {
         let failure = failure(&error.code, &self.secrets.redact(&error.message));
         let retryable = error.retryable.unwrap_or(true);
-        let fits = |output: &&str| output.len() <= PAYLOAD_MAX && !nests_too_deep(output.as_bytes());
-        match output.filter(fits).filter(|_| self.cluster.rules() >= Rules::V1) {
+        let output = output.and_then(|output| self.storable(output).ok());
+        match output.filter(|_| self.cluster.rules() >= Rules::V1) {
             Some(output) => {
-                let output = self.secrets.redact_json(output);
                 Command::FailTaskWithOutput { task, token, failure, retryable, retry_after, output }
             }
             None => Command::FailTask { task, token, failure, retryable, retry_after },

@@ -9,7 +9,7 @@ use orc_domain::{BadId, Json, Text};
 
 use crate::{
     Gateway,
-    components::durable,
+    components::{attempts::readable, durable},
     http::{
         call::Call,
         problem::Refusal,
@@ -75,7 +75,10 @@ pub async fn reply(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub fn component_reply(payload: Option<&str>, error: Option<ErrorBody>) -> ComponentReply {
     match error {
         Some(error) => Err(RemoteError { code: error.code.into(), message: error.message.into() }),
-        None => Ok(Json::from(payload.unwrap_or("null"))),
+        None => match readable(payload.unwrap_or("null")) {
+            Ok(payload) => Ok(Json::from(&*payload)),
+            Err(message) => Err(RemoteError { code: codes::INVALID_OUTPUT.into(), message: message.into() }),
+        },
     }
 }
 

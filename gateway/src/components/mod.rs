@@ -2,6 +2,7 @@
 
 pub mod attempts;
 pub mod durable;
+mod frames;
 pub mod message_view;
 pub mod messages;
 pub mod orders;

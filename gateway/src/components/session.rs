@@ -12,11 +12,10 @@ use futures::{
 use orc_actors::{ConnectError, Goodbye, Order, SessionHandle, SessionLink};
 use orc_api::{
     self,
-    session::{
-        AttemptRef, Bye, ByeReason, ComponentMessage, Hello, NodeMessage, Welcome, encode_frame, frame_lines,
-    },
+    session::{AttemptRef, Bye, ByeReason, ComponentMessage, Hello, NodeMessage, Welcome, encode_frame},
 };
 use orc_domain::{BadId, ComponentId, HeldAttempt, RegisterComponent, Token, Unavailable};
+use orc_workflow::surrogates;
 use tokio::{sync::mpsc, time::timeout};
 use warp::{
     Reply as _,
@@ -27,6 +26,7 @@ use warp::{
 use crate::{
     Gateway,
     components::{
+        frames::messages,
         messages::component_reply,
         orders::{cancel_order, durable_order, message_order},
         registration,
@@ -91,8 +91,8 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
         Ok(None) => return,
         Err(_) => return writer.bye(ByeReason::Protocol).await,
     };
-    let mut lines = frame_lines(&first);
-    let hello = match lines.next().map(ComponentMessage::from_line) {
+    let mut first = messages(&first);
+    let hello = match first.next() {
         Some(Ok(ComponentMessage::Hello(hello))) => hello,
         _ => return writer.bye(ByeReason::Protocol).await,
     };
@@ -111,12 +111,12 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
     let results = Results::new(gateway.clone(), answers.clone());
     let mut reader = Reader { link, results, answers, logs: LogIntake::new(gateway.clone()) };
     let read = async {
-        for line in lines {
-            reader.take(line).await?;
+        for message in first {
+            reader.take(message).await?;
         }
         while let Some(text) = next_text(&mut frames).await {
-            for line in frame_lines(&text) {
-                reader.take(line).await?;
+            for message in messages(&text) {
+                reader.take(message).await?;
             }
         }
         Ok::<(), Broken>(())
@@ -141,7 +141,7 @@ async fn next_text(
         }
         // warp answers pings itself. The protocol has no binary frames, so they are ignored.
         if message.is_text() {
-            return Some(message.to_str().ok()?.to_owned());
+            return Some(surrogates::replace_lone(message.to_str().ok()?).into_owned());
         }
     }
 }
@@ -235,9 +235,15 @@ struct Reader {
 impl Reader {
     /// Handles one message from the component. Waits if too many of the session's task results are still
     /// being proposed.
-    async fn take(&mut self, line: &str) -> Result<(), Broken> {
+    async fn take(&mut self, message: serde_json::Result<ComponentMessage>) -> Result<(), Broken> {
         self.link.heartbeat();
-        match ComponentMessage::from_line(line).map_err(|_| Broken)? {
+        let message = message.map_err(|error| {
+            // The text of the error is not logged, because it can quote the payload.
+            let (component, cause, column) = (self.link.component(), error.classify(), error.column());
+            tracing::warn!(%component, ?cause, column, "a message is malformed: ending the session");
+            Broken
+        })?;
+        match message {
             ComponentMessage::Hello(_) => return Err(Broken),
             ComponentMessage::Complete(complete) => self.results.complete(complete).await,
             ComponentMessage::Fail(fail) => self.results.fail(fail).await,

@@ -12,12 +12,7 @@ use orc_domain::{Command, MessageCommand, MessageId, Outcome, Rejection, TaskId,
 use serde_json::value::RawValue;
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::{
-    Gateway,
-    components::attempts::failure,
-    http::{json::nests_too_deep, problem::Refusal},
-    tasks::create::PAYLOAD_MAX,
-};
+use crate::{Gateway, components::attempts::failure, http::problem::Refusal};
 
 /// The maximum number of pending results of one session.
 const IN_FLIGHT_MAX: usize = 256;
@@ -43,26 +38,8 @@ impl Results {
     /// Completes an attempt. If the state cannot store the output, the attempt fails instead.
     pub async fn complete(&self, complete: Complete) {
         let Complete { task_id, token, output } = complete;
-        let output = output.get();
-        let misfit = match output {
-            text if text.len() > PAYLOAD_MAX => {
-                Some(format!("the result is longer than {PAYLOAD_MAX} bytes"))
-            }
-            text if nests_too_deep(text.as_bytes()) => Some("the result nests too deep".to_owned()),
-            _ => None,
-        };
-        let output = self.gateway.secrets.redact_json(output);
-        self.propose(AttemptRef { task_id, token }, |task| match misfit {
-            None => Command::CompleteTask { task, token: Token(token), output },
-            Some(message) => Command::FailTask {
-                task,
-                token: Token(token),
-                failure: failure(codes::INVALID_OUTPUT, &message),
-                retryable: false,
-                retry_after: None,
-            },
-        })
-        .await;
+        let command = |task| self.gateway.completed(task, Token(token), output.get());
+        self.propose(AttemptRef { task_id, token }, command).await;
     }
 
     pub async fn fail(&self, fail: Fail) {

@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use orc_client::{Client, TaskError, Worker};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::node::{NodeClient, shared, until};
-
-async fn start_run(node: &NodeClient, definition: &Value) -> String {
-    let body = json!({ "definition": definition }).to_string();
-    node.post("/runs", &body).await.ok(201)["runId"].as_str().expect("an id").to_owned()
-}
+use crate::{
+    driver::{PollingWorker, ended, start_run},
+    node::{shared, until},
+};
 
 #[tokio::test]
 async fn a_polling_worker_completes_a_run() {
@@ -108,4 +106,42 @@ async fn a_session_carries_tasks_messages_and_drains() {
         (component["status"] == "disconnected").then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_result_is_readable_by_later_steps_or_fails_its_attempt() {
+    let node = shared().await;
+    let worker = PollingWorker::new(&node, "cutter", &["cut"]).await;
+    let definition = json!({"name": "cut", "steps": [
+        {"id": "a", "type": "task", "config": {"action": "cut"}},
+        {"id": "b", "type": "condition", "condition": "steps.a.outputs.ok"}
+    ]});
+    let finish = async |value: &str| {
+        let run = start_run(&node, &definition).await;
+        let task = worker.take().await;
+        let body = format!(r#"{{"token":{},"output":{{"ok":true,"value":{value}}}}}"#, task["token"]);
+        node.post(&format!("/tasks/{}/complete", task["taskId"].as_str().expect("an id")), &body)
+            .await
+            .ok(200);
+        ended(&node, &run).await["steps"].take()
+    };
+    assert_eq!(finish(r#""half \ud83d""#).await[1]["decision"], true);
+    assert_eq!(finish("1e400").await[0]["error"]["code"], "INVALID_OUTPUT");
+}
+
+#[tokio::test]
+async fn the_message_of_a_cancelled_step_stops_waiting_for_its_reply() {
+    let node = shared().await;
+    node.put("/components/silent", "{}").await.ok(200);
+    node.post("/components/silent/poll", r#"{"wait":0}"#).await.ok(200);
+    let depth_is = async |depth: u32| {
+        let line = format!("orc_message_queue_depth{{component=\"silent\"}} {depth}");
+        until(|| async { node.get("/metrics").await.text().await.ok()?.contains(&line).then_some(()) }).await;
+    };
+    let step = json!({"id": "ask", "message": {"component": "silent", "type": "ask", "timeout": "1h"}});
+    let run = start_run(&node, &json!({"name": "ask", "steps": [step]})).await;
+    depth_is(1).await;
+    node.post(&format!("/runs/{run}/cancel"), "").await.ok(200);
+    depth_is(0).await;
+    node.call(reqwest::Method::DELETE, "/components/silent", "").await;
 }

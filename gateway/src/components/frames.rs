@@ -1,0 +1,110 @@
+//! Splits a frame from a component into messages. A component resends a result until it gets an answer, so
+//! ending the session for a malformed result would disable the component. Such a result fails its attempt
+//! instead.
+
+use std::fmt;
+
+use orc_api::{
+    ErrorBody, codes,
+    session::{ComponentMessage, Fail},
+};
+use serde::{
+    Deserializer as _,
+    de::{IgnoredAny, MapAccess, Visitor},
+};
+use serde_json::{Deserializer, Error};
+
+/// Returns the messages of a frame. A message may span several lines.
+pub fn messages(mut frame: &str) -> impl Iterator<Item = Result<ComponentMessage, Error>> {
+    std::iter::from_fn(move || {
+        let text = frame.trim_start();
+        let line = text.lines().next()?;
+        frame = &text[line.len()..];
+        let mut message = ComponentMessage::from_line(line);
+        if message.as_ref().is_err_and(Error::is_eof) {
+            let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
+            // If the message is malformed, its end is unknown, so the rest of the frame is skipped.
+            let end = if values.next()?.is_ok() { values.byte_offset() } else { text.len() };
+            (message, frame) = (ComponentMessage::from_line(&text[..end]), &text[end..]);
+        }
+        Some(message.or_else(|error| failed_attempt(text, &error).ok_or(error)))
+    })
+}
+
+/// Converts a malformed result to a failure, if the fields before the error identify the attempt.
+fn failed_attempt(text: &str, error: &Error) -> Option<ComponentMessage> {
+    let mut header = Header::default();
+    // The caller already knows the error. Only the fields before it are needed here.
+    let _ = Deserializer::from_str(text).deserialize_map(&mut header);
+    if !matches!(header.kind.as_deref(), Some("complete" | "fail")) {
+        return None;
+    }
+    let error = ErrorBody::new(codes::INVALID_OUTPUT, format!("the result cannot be read: {error}"));
+    Some(ComponentMessage::Fail(Fail {
+        task_id: header.task_id?,
+        token: header.token?,
+        error: ErrorBody { retryable: Some(false), ..error },
+        retry_after: None,
+        output: None,
+    }))
+}
+
+#[derive(Default)]
+struct Header {
+    kind: Option<String>,
+    task_id: Option<String>,
+    token: Option<u64>,
+}
+
+impl<'de> Visitor<'de> for &mut Header {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str("a message")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
+        while let Some(name) = fields.next_key::<String>()? {
+            match name.as_str() {
+                "type" => self.kind = fields.next_value()?,
+                "taskId" => self.task_id = fields.next_value()?,
+                "token" => self.token = fields.next_value()?,
+                _ => IgnoredAny = fields.next_value()?,
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(outputs: &[&str]) -> Vec<String> {
+        let line = |output| {
+            format!("{{\"type\":\"complete\",\"taskId\":\"t\",\"token\":7,\"output\":{output}}}\r\n")
+        };
+        let frame: String = outputs.iter().map(line).collect();
+        let summary = |message| match message {
+            Ok(ComponentMessage::Complete(complete)) => complete.output.get().to_owned(),
+            Ok(ComponentMessage::Fail(fail)) => {
+                format!("{} {} {}", fail.task_id, fail.token, fail.error.code)
+            }
+            other => panic!("{other:?}"),
+        };
+        messages(&frame).map(summary).collect()
+    }
+
+    #[test]
+    fn a_result_may_span_several_lines() {
+        let outputs = ["1", "{\n \"rows\": [\r\n1\n]\n}", "2"];
+        assert_eq!(read(&outputs), outputs);
+    }
+
+    #[test]
+    fn a_malformed_result_fails_its_attempt_and_not_the_session() {
+        assert_eq!(read(&["{\"loss\":NaN}", "2"]), ["t 7 INVALID_OUTPUT", "2"]);
+        assert_eq!(read(&["{\n\"loss\":NaN\n}"]), ["t 7 INVALID_OUTPUT"]);
+        assert!(matches!(messages("{\"type\":\"complete\"").next(), Some(Err(_))));
+    }
+}
