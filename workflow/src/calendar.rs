@@ -3,20 +3,19 @@
 //! pattern for a repeated time fires only once. These two rules do not apply if the minute or hour field
 //! contains `*` or a step value. Such a pattern fires whenever the local clock matches it.
 
-use std::str::FromStr;
-
-use chrono::{DateTime, Utc};
-use chrono_tz::Tz;
 use croner::{
     Cron,
     parser::{CronParser, Seconds, Year},
 };
+use jiff::tz::TimeZone;
 use orc_domain::Timestamp;
+
+use crate::zones;
 
 #[derive(Debug, Clone)]
 pub struct Calendar {
     cron: Cron,
-    zone: Tz,
+    zone: TimeZone,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,18 +34,28 @@ pub enum CalendarError {
 impl Calendar {
     /// Creates a calendar from a five-field cron pattern and an IANA time zone.
     pub fn new(pattern: &str, zone: &str) -> Result<Calendar, CalendarError> {
-        let named = |text: &str| text.chars().take(80).collect::<String>();
-        let wrong = |reason: String| CalendarError::Pattern { pattern: named(pattern), reason };
-        if let Some(reason) = other_form(pattern) {
-            return Err(wrong(reason));
+        match other_form(pattern) {
+            Some(reason) => Err(CalendarError::Pattern { pattern: named(pattern), reason }),
+            None => Calendar::parse(pattern, zone),
         }
+    }
+
+    /// Creates the calendar of a stored schedule. Older releases accept some malformed patterns, and their
+    /// schedules must keep running.
+    pub fn stored(pattern: &str, zone: &str) -> Result<Calendar, CalendarError> {
+        Calendar::parse(pattern, zone)
+            .or_else(|error| Calendar::parse(&repaired(pattern), zone).or(Err(error)))
+    }
+
+    fn parse(pattern: &str, zone: &str) -> Result<Calendar, CalendarError> {
+        let wrong = |reason: String| CalendarError::Pattern { pattern: named(pattern), reason };
         let parser = CronParser::builder()
             .seconds(Seconds::Disallowed)
             .year(Year::Disallowed)
             .dom_and_dow(both_days_match(pattern))
             .build();
         let cron = parser.parse(standard(pattern)).map_err(|error| wrong(error.to_string()))?;
-        let zone = Tz::from_str(zone).map_err(|_| CalendarError::Zone { zone: named(zone) })?;
+        let zone = zones::find(zone).ok_or_else(|| CalendarError::Zone { zone: named(zone) })?;
         let calendar = Calendar { cron, zone };
         // Check that the pattern ever fires by searching for an occurrence after 1 January 2023. Because 2024
         // is a leap year, even 29 February is found quickly.
@@ -58,10 +67,37 @@ impl Calendar {
 
     /// Returns the pattern's first occurrence after `time`.
     pub fn after(&self, time: Timestamp) -> Option<Timestamp> {
-        let from = DateTime::<Utc>::from_timestamp_millis(i64::try_from(time.0).ok()?)?;
-        let next = self.cron.find_next_occurrence(&from.with_timezone(&self.zone), false).ok()?;
-        u64::try_from(next.timestamp_millis()).ok().map(Timestamp).filter(|next| *next > time)
+        let from = jiff::Timestamp::from_millisecond(i64::try_from(time.0).ok()?).ok()?;
+        let next = self.cron.find_next_occurrence(&from.to_zoned_datetime(self.zone.clone()), false).ok()?;
+        u64::try_from(next.timestamp().as_millisecond()).ok().map(Timestamp).filter(|next| *next > time)
     }
+}
+
+/// Shortens a text for an error message.
+fn named(text: &str) -> String {
+    text.chars().take(80).collect()
+}
+
+/// Rewrites a malformed pattern to the meaning that it has in older releases. There, a name is a number in
+/// any field. Empty list entries, text after `W` and a weekday `L` are ignored.
+fn repaired(pattern: &str) -> String {
+    let days = "SUN MON TUE WED THU FRI SAT".split(' ').zip(0..);
+    let months = "JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC".split(' ').zip(1..);
+    let mut pattern = pattern.to_uppercase().replace("-SUN", "-7");
+    for (name, number) in days.chain(months) {
+        pattern = pattern.replace(name, &u8::to_string(&number));
+    }
+    let field = |(place, field): (usize, &str)| {
+        let entries = field.split(',').filter_map(|entry| entry.split_inclusive('W').next());
+        let entries: Vec<&str> = entries.filter(|entry| (place, *entry) != (4, "L")).collect();
+        // If one day field is empty, the other one decides alone.
+        if entries.is_empty() && matches!(place, 2 | 4) {
+            "*".to_owned()
+        } else {
+            entries.join(",").replace("+,", "+")
+        }
+    };
+    pattern.split_whitespace().enumerate().map(field).collect::<Vec<_>>().join(" ")
 }
 
 /// Whether a date must match both the day-of-month and the day-of-week field. crontab(5) requires both if
@@ -91,6 +127,16 @@ fn other_form(pattern: &str) -> Option<String> {
         [_, rest @ ..] if rest.len() == 5 => {
             Some(format!("it has six fields, and schedules have no seconds: write `{}`", rest.join(" ")))
         }
+        [_, _, "*", _, weekday] if weekday.starts_with('+') => {
+            Some("`+` combines a weekday with a day of the month: name that day, or remove `+`".to_owned())
+        }
+        // A leader of an older release could not plan this form.
+        _ if fields
+            .iter()
+            .any(|field| field.contains(',') && field.split(',').any(|entry| matches!(entry, "*" | "?"))) =>
+        {
+            Some("`*` cannot be part of a list: write `*` alone".to_owned())
+        }
         _ => None,
     }
 }
@@ -115,6 +161,7 @@ fn pattern_of(distance: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use chrono::DateTime;
 
     fn check(pattern: &str, zone: &str, from: &str, expected: &[&str]) {
         let calendar = Calendar::new(pattern, zone).expect("a legal pattern");
@@ -143,6 +190,33 @@ mod tests {
     }
 
     #[test]
+    fn the_zone_changes_of_2026_are_known() {
+        check("0 9 * * *", "America/Vancouver", "2026-12-22T00:00:00Z", &["2026-12-22T16:00:00Z"]);
+        check("0 9 * * *", "America/Edmonton", "2026-12-22T00:00:00Z", &["2026-12-22T15:00:00Z"]);
+    }
+
+    #[test]
+    fn malformed_patterns_are_rejected_but_keep_running_if_stored() {
+        let times = |calendar: Calendar| -> Vec<Timestamp> {
+            std::iter::successors(Some(Timestamp(0)), |time| calendar.after(*time)).take(20).collect()
+        };
+        for (malformed, meaning) in [
+            ("0 0 * * jan", "0 0 * * 1"),
+            ("0 0 1 mon *", "0 0 1 1 *"),
+            ("0 0 * * SUN6", "0 0 * * 6"),
+            ("5, 0 * * SAT-SUN", "5 0 * * 6,0"),
+            ("0 0 * * +1", "0 0 * * 1"),
+            ("0 0 15W5 * *", "0 0 15W * *"),
+            ("0 0 * * WED,L", "0 0 * * 3"),
+            ("0 0 L * L", "0 0 L * *"),
+        ] {
+            assert!(Calendar::new(malformed, "UTC").is_err(), "{malformed}");
+            let stored = Calendar::stored(malformed, "UTC").expect(malformed);
+            assert_eq!(times(stored), times(Calendar::new(meaning, "UTC").expect(meaning)), "{malformed}");
+        }
+    }
+
+    #[test]
     fn the_day_fields_match_as_in_crontab() {
         // 1 May 2026 is a Friday.
         let from = "2026-05-01T12:00:00Z";
@@ -153,6 +227,8 @@ mod tests {
         check("0 10 13 * */5", "UTC", from, &["2026-09-13T10:00:00Z", "2026-11-13T10:00:00Z"]);
         check("0 10 13 * 5", "UTC", from, &["2026-05-08T10:00:00Z", "2026-05-13T10:00:00Z"]);
         check("0 10 1-7 * 1", "UTC", from, &["2026-05-02T10:00:00Z", "2026-05-03T10:00:00Z"]);
+        check("0 10 * * SUN-SUN", "UTC", from, &["2026-05-03T10:00:00Z", "2026-05-10T10:00:00Z"]);
+        check("0 10 13 * +FRI", "UTC", from, &["2026-11-13T10:00:00Z"]);
         check("0 10 13 * *", "UTC", from, &["2026-05-13T10:00:00Z", "2026-06-13T10:00:00Z"]);
     }
 
@@ -207,6 +283,7 @@ mod tests {
             ("0 0 3 * * *", "UTC"),
             ("61 * * * *", "UTC"),
             ("", "UTC"),
+            ("*,5 * * * *", "UTC"),
             ("0 0 30 2 *", "UTC"),
             ("0 3 * * *", "Berlin"),
         ] {

@@ -36,7 +36,7 @@ impl InputArgs {
         let from_file = self.input_file.as_deref().map(values::read_text).transpose()?;
         for (text, origin) in [(from_file.as_deref(), "--input-file"), (self.input.as_deref(), "--input")] {
             let Some(text) = text else { continue };
-            match serde_json::from_str(text) {
+            match orc_workflow::json::parse(text) {
                 Ok(Value::Object(map)) => inputs.extend(map),
                 Ok(_) => return Err(Failure::Usage(format!("{origin}: the inputs must be a JSON object"))),
                 Err(error) => return Err(Failure::Usage(format!("{origin}: {error}"))),

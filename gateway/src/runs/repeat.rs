@@ -146,7 +146,7 @@ impl Gateway {
 
     /// Applies `edits` to the inputs of the earlier run and validates the result.
     fn edited_inputs(&self, run: &Run, definition: &Definition, edits: &Raw) -> Result<Json, Refusal> {
-        let object = |text: &str| match serde_json::from_str(text) {
+        let object = |text: &str| match orc_workflow::json::parse(text) {
             Ok(Value::Object(fields)) => Ok(fields),
             Ok(_) | Err(_) => Err(Refusal::invalid("/inputs", "inputs must be an object")),
         };

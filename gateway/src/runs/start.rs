@@ -77,9 +77,8 @@ pub struct RunRequest {
 impl RunRequest {
     fn of(body: &StartRun) -> Result<RunRequest, Refusal> {
         let inputs = match &body.inputs {
-            Some(raw) => {
-                serde_json::from_str(raw.get()).map_err(|error| Refusal::bad_request(error.to_string()))?
-            }
+            Some(raw) => orc_workflow::json::parse(raw.get())
+                .map_err(|error| Refusal::bad_request(error.to_string()))?,
             None => serde_json::Value::Null,
         };
         let by = match body.started_by.as_deref() {
@@ -129,7 +128,7 @@ impl RunRequest {
 
 /// Parses the `trigger` object that a caller sent, and sets its type to `manual`.
 fn manual_trigger(given: &Raw) -> Result<Json, Refusal> {
-    let Ok(Value::Object(mut trigger)) = serde_json::from_str(given.get()) else {
+    let Ok(Value::Object(mut trigger)) = orc_workflow::json::parse(given.get()) else {
         return Err(Refusal::invalid("/trigger", "`trigger` must be an object, such as {\"body\": {}}"));
     };
     // Callers may not set `chain`. The cluster uses that field to record which workflows led to a run, and

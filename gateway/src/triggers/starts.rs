@@ -80,7 +80,8 @@ impl Gateway {
             return Ok(start.skipped(SkippedStartCause::Circle, &detail));
         }
         let version = run.origin.workflow.as_ref().map(|workflow| workflow.version);
-        let outputs = run.outputs.as_ref().and_then(|outputs| serde_json::from_str(outputs.as_str()).ok());
+        let outputs =
+            run.outputs.as_ref().and_then(|outputs| orc_workflow::json::parse(outputs.as_str()).ok());
         let trigger_data = Map::from_iter([
             ("type".to_owned(), json!("workflow")),
             ("id".to_owned(), json!(trigger.id)),
@@ -208,5 +209,5 @@ fn text(text: &str) -> Text {
 /// An event as the API shows it.
 pub(super) fn as_json(event: &Recorded, names: &EventNames) -> Value {
     let text = serde_json::to_string(&envelope(event, names));
-    text.ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or(Value::Null)
+    text.ok().and_then(|text| orc_workflow::json::parse(&text).ok()).unwrap_or(Value::Null)
 }

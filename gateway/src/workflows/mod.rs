@@ -181,7 +181,7 @@ impl Gateway {
             if spec.of_file || spec.workflow != *name {
                 continue;
             }
-            let given = serde_json::from_str(spec.given.as_str()).unwrap_or_default();
+            let given = orc_workflow::json::parse(spec.given.as_str()).unwrap_or_default();
             let resolved = compiled.inputs.resolve(&given).map_err(|errors| errors.to_string());
             let resolved = resolved.and_then(|inputs| {
                 let group = schedule_group(&compiled.definition, &spec.id, &inputs);

@@ -76,7 +76,7 @@ pub async fn next(gateway: Arc<Gateway>, call: Call) -> Answered {
     }
     gateway.await_consistency(&call).await?;
     let spec = gateway.schedule(&id)?.spec.clone();
-    let calendar = Calendar::new(&spec.cron, &spec.timezone).map_err(|error| refuse(&error))?;
+    let calendar = Calendar::stored(&spec.cron, &spec.timezone).map_err(|error| refuse(&error))?;
     let later = |time: &Timestamp| calendar.after(*time);
     let instants = std::iter::successors(calendar.after(gateway.cluster.now()), later);
     let items = instants.take(count as usize).map(render::time).collect();
@@ -173,7 +173,8 @@ impl Gateway {
         let overlap = overlap_of(overlap).map_err(|message| Refusal::invalid("/overlap", message))?;
         let given = body.inputs.as_ref().map_or("{}", |inputs| inputs.get());
         let stored = self.stored(&workflow, None).await?;
-        let inputs = serde_json::from_str(given).map_err(|error| Refusal::bad_request(error.to_string()))?;
+        let inputs =
+            orc_workflow::json::parse(given).map_err(|error| Refusal::bad_request(error.to_string()))?;
         let inputs = resolve(&stored.compiled, &inputs)?;
         Ok(ScheduleSpec {
             group: schedule_group(&stored.definition, &id, &inputs)?,

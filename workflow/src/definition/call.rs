@@ -230,7 +230,17 @@ pub fn custom_event_type(text: &str) -> Result<Text, String> {
 }
 
 pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -> StepKind {
-    let known = ["provider", "prompt", "workdir", "allowedTools", "maxTurns", "model", "outputSchema"];
+    let known = [
+        "provider",
+        "prompt",
+        "workdir",
+        "allowedTools",
+        "maxTurns",
+        "model",
+        "outputSchema",
+        "allowDenials",
+        "projectSettings",
+    ];
     let Some(agent) = reader.required(node, "agent", "an agent step") else {
         return task_kind("agent", Map::new(), false);
     };
@@ -246,6 +256,8 @@ pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -
         }
     }
     reader.text_list(agent, "allowedTools");
+    reader.boolean(agent, "allowDenials");
+    reader.boolean(agent, "projectSettings");
     reader.integer(agent, "maxTurns", 1..=10_000);
     if let Some(schema) = agent.get("outputSchema").filter(|schema| schema.entries().is_none()) {
         reader.wrong_type(schema, "`outputSchema`", "a JSON Schema, a map");

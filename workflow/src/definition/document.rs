@@ -180,7 +180,7 @@ fn read_defaults(reader: &mut Reader<'_>, root: &Node) -> Defaults {
         env::read(reader, env);
     }
     let env = read_env(reader, root);
-    let plain = Defaults { timeout, retry, labels: Labels::new(), env };
+    let plain = Defaults { timeout, has_timeout: false, retry, labels: Labels::new(), env };
     let Some(node) = root.get("defaults") else { return plain };
     if !reader.fields(node, "`defaults`", &["timeout", "retry", "labels", "env"], &[]) {
         return plain;
@@ -188,6 +188,7 @@ fn read_defaults(reader: &mut Reader<'_>, root: &Node) -> Defaults {
     let mut env = plain.env;
     env.extend(read_env(reader, node));
     Defaults {
+        has_timeout: node.get("timeout").is_some(),
         timeout: reader.time_limit(node, "timeout").unwrap_or(plain.timeout),
         retry: reader.retry(node, &plain.retry),
         labels: reader.labels(node, "labels"),

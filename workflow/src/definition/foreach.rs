@@ -6,13 +6,13 @@ use orc_domain::{StepKind, Text};
 
 use super::{
     error::code,
-    graph::uses_status_function,
     names::ROOTS,
     read::Reader,
     step::is_name,
     template,
     tree::{Node, Value},
 };
+use crate::expression::{respell_status, uses_status_function};
 
 /// The maximum depth of nested `foreach`.
 const DEPTH_MAX: usize = 8;
@@ -82,6 +82,15 @@ pub(super) struct SplitCondition {
 /// other parts are evaluated once. `names` lists the loop variables and is empty if the step has no
 /// `foreach`.
 pub(super) fn read_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> SplitCondition {
+    let mut condition = split_if(reader, node, names);
+    if let Some(respelled) = condition.step.as_deref().and_then(respell_status) {
+        reader.revisions.insert("status functions are found by the parser");
+        condition.step = Some(Text::from(respelled));
+    }
+    condition
+}
+
+fn split_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> SplitCondition {
     let whole = reader.inside(reader.within, names, |reader| reader.expression(node, "`if`"));
     let Some(whole) = whole else { return SplitCondition::default() };
     let paths = |text: &str| (reader.check)(text);

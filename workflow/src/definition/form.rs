@@ -136,15 +136,6 @@ fn http(reader: &mut Reader<'_>, node: &Node) -> StepKind {
         reader.report.at(node, code::MISSING_FIELD, "an http step needs `http: { url: … }`");
         return task_kind("http", Map::new(), false);
     };
-    let url = request.get("url").unwrap_or(request);
-    if url.text().is_some_and(|url| url.starts_with("https://")) {
-        // The built-in `http` action does not support HTTPS. Report only a warning, because a component may
-        // offer its own `http` action that does.
-        let pointer = &url.pointer;
-        reader.report.warn(format!(
-            "{pointer}: the built-in action `http` speaks plain http:// only: let a `run` step call curl"
-        ));
-    }
     if let Some(url) = request.text() {
         let json = Map::from_iter([("url".to_owned(), JsonValue::from(url))]);
         return task_kind("http", json, reader.task_templates(request));

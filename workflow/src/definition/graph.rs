@@ -14,6 +14,7 @@ use super::{
     suggest::did_you_mean,
     tree::Node,
 };
+use crate::expression::uses_status_function;
 
 /// The maximum number of steps in a definition, including nested ones.
 pub(super) const STEPS_MAX: usize = 1_000;
@@ -263,11 +264,6 @@ fn both(group: Option<Text>, own: Option<Text>) -> Option<Text> {
         (Some(group), Some(own)) => Some(Text::from(format!("({group}) && ({own})"))),
         (one, None) | (None, one) => one,
     }
-}
-
-/// Whether an expression depends on the status of earlier steps.
-pub(super) fn uses_status_function(expression: &str) -> bool {
-    ["success(", "failure(", "always("].iter().any(|call| expression.contains(call))
 }
 
 fn resolve(

@@ -1,6 +1,6 @@
 //! Parses a workflow's input declarations and validates input values against them.
 
-use crate::expression;
+use crate::{expression, json::is_long_integer};
 use serde_json::{Map, Value as Json};
 
 use super::{
@@ -66,6 +66,16 @@ impl InputKind {
         }
     }
 
+    /// Gives a number the form that this type needs. As in JSON Schema, `5.0` is an integer.
+    fn normalize(self, value: &Json) -> Json {
+        let number = match (self, value) {
+            (InputKind::Integer, Json::Number(_)) => expression::whole_number_of(value),
+            (InputKind::Number, Json::String(text)) if is_long_integer(text) => expression::number_of(value),
+            _ => None,
+        };
+        number.map_or_else(|| value.clone(), Json::Number)
+    }
+
     /// Converts a value that another step produced into this type. If the conversion is impossible, the value
     /// is returned unchanged.
     fn read(self, value: &Json) -> Json {
@@ -76,9 +86,7 @@ impl InputKind {
             InputKind::Integer => expression::whole_number_of(value).map(Json::Number),
             InputKind::Number => expression::number_of(value).map(Json::Number),
             InputKind::Boolean => expression::boolean_of(value).map(Json::Bool),
-            InputKind::Map | InputKind::List => {
-                value.as_str().and_then(|text| serde_json::from_str(text).ok())
-            }
+            InputKind::Map | InputKind::List => value.as_str().and_then(|text| crate::json::parse(text).ok()),
         };
         read.unwrap_or_else(|| value.clone())
     }
@@ -151,10 +159,10 @@ impl InputSchema {
         }
         let mut resolved = Map::new();
         for input in inputs {
-            match (given.get(&input.name), &input.default) {
-                (Some(value), _) => match input.check(value) {
+            match (given.get(&input.name).map(|value| input.kind.normalize(value)), &input.default) {
+                (Some(value), _) => match input.check(&value) {
                     Ok(()) => {
-                        resolved.insert(input.name.clone(), value.clone());
+                        resolved.insert(input.name.clone(), value);
                     }
                     Err(message) => errors.push(input_error(&input.name, code::WRONG_TYPE, message)),
                 },
@@ -213,9 +221,15 @@ fn read_input(reader: &mut Reader<'_>, name: &str, node: &Node) -> Option<Input>
     reader.optional_text(node, "description");
     let kind = node.get("type").map_or(InputKind::Any, |node| read_kind(reader, node));
     let choices = node.get("enum").map(|node| read_choices(reader, node)).unwrap_or_default();
+    let choices = choices.iter().map(|choice| kind.normalize(choice)).collect();
     let default = node.get("default").filter(|node| node.value != Value::Null);
     let required = reader.boolean(node, "required").unwrap_or(false);
-    let input = Input { default: default.map(Node::to_json), required, choices, ..plain(kind) };
+    let input = Input {
+        default: default.map(|node| kind.normalize(&node.to_json())),
+        required,
+        choices,
+        ..plain(kind)
+    };
     if let (Some(node), Some(value)) = (default, &input.default)
         && let Err(message) = input.check(value)
     {

@@ -88,6 +88,8 @@ pub(super) struct Options {
 /// The workflow's defaults for all steps.
 pub(super) struct Defaults {
     pub(super) timeout: Duration,
+    /// Whether `timeout` comes from the file. Otherwise it is the cluster's default.
+    pub(super) has_timeout: bool,
     pub(super) retry: Retry,
     pub(super) labels: Labels,
     pub(super) env: Vec<(String, String)>,
@@ -99,6 +101,9 @@ pub(super) struct GeneratedId {
     /// Whether the step may omit both `id` and `name`.
     pub(super) allowed: bool,
 }
+
+/// Agents work longer than most steps, so their default timeout is at least this long.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// The keywords of the expression language. They cannot be used as names in expressions.
 const RESERVED: [&str; 21] = [
@@ -178,6 +183,11 @@ pub(super) fn read_step<'n>(
     let names = for_each.as_ref().map_or(&[][..], |for_each| &for_each.names);
     let only_if = node.get("if").map(|node| foreach::read_if(reader, node, names)).unwrap_or_default();
     let mut options = read_options(reader, node, form, defaults);
+    let has_timeout = defaults.has_timeout || node.get("timeout").is_some();
+    if form == Form::Agent && !has_timeout && options.timeout < AGENT_TIMEOUT {
+        reader.revisions.insert("agents have a longer default timeout");
+        options.timeout = AGENT_TIMEOUT;
+    }
     let outputs = read_outputs(reader, node);
     let compensate = read_compensate(reader, node, &id, defaults);
     let uses = std::mem::take(&mut reader.uses);

@@ -189,7 +189,8 @@ fn calendar(reader: &mut Reader<'_>, node: &Node) -> Option<(Text, Text)> {
         Some(zone) => reader.text(zone, "`timezone`")?,
         None => "UTC",
     };
-    if let Err(error) = Calendar::new(pattern, zone) {
+    let parse = if reader.report.is_stored { Calendar::stored } else { Calendar::new };
+    if let Err(error) = parse(pattern, zone) {
         let at = match error {
             CalendarError::Zone { .. } => node.get("timezone").unwrap_or(schedule),
             CalendarError::Pattern { .. } | CalendarError::Never { .. } => schedule,

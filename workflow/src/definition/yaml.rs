@@ -58,6 +58,7 @@ fn build(text: &str, depth_max: usize) -> Built {
         report: &mut report,
         stack: Vec::new(),
         root: None,
+        document_at: None,
         anchors: HashMap::new(),
         nodes: 0,
         depth_max,
@@ -152,6 +153,8 @@ struct Builder<'r> {
     report: &'r mut Report,
     stack: Vec<OpenCollection>,
     root: Option<Node>,
+    /// Where the current document begins.
+    document_at: Option<Position>,
     anchors: HashMap<usize, (Node, usize)>,
     nodes: usize,
     depth_max: usize,
@@ -162,11 +165,25 @@ impl Builder<'_> {
         let position =
             Some(Position { line: narrow(span.start.line()), column: narrow(span.start.col() + 1) });
         match event {
-            Event::DocumentStart(..) if self.root.is_some() => Err((
-                position,
-                code::SYNTAX,
-                "one file holds one workflow: a second document begins here".to_owned(),
-            )),
+            Event::DocumentStart(..) => {
+                self.document_at = position;
+                Ok(())
+            }
+            // A `---` at the end of a file begins an empty document.
+            Event::Scalar(text, ScalarStyle::Plain, ..)
+                if self.root.is_some() && matches!(&*text, "" | "~") =>
+            {
+                Ok(())
+            }
+            Event::Scalar(..) | Event::SequenceStart(..) | Event::MappingStart(..) | Event::Alias(_)
+                if self.root.is_some() =>
+            {
+                Err((
+                    self.document_at,
+                    code::SYNTAX,
+                    "one file holds one workflow: a second document begins here".to_owned(),
+                ))
+            }
             Event::Scalar(text, style, anchor, tag) => {
                 if style == ScalarStyle::Plain && text == "<<" && self.begins_merge(position) {
                     return Ok(());

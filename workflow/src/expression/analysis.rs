@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use cel::common::ast::{CallExpr, EntryExpr, Expr, IdedEntryExpr, IdedExpr, LiteralValue};
 
-use super::functions::KNOWN;
+use super::{extensions::Extension, functions::KNOWN};
 
 /// The functions that test the status of earlier steps. Each is paired with the variable that holds its
 /// result.
@@ -14,6 +14,8 @@ pub(super) const STATUS: [(&str, &str); 3] =
 
 /// The maximum nesting depth of an expression.
 const DEPTH_MAX: usize = 128;
+/// The additional depth of a call whose operands the rewriter wraps in further calls.
+const WRAPPED_DEPTH: usize = 3;
 
 /// Names of types, which an expression may compare with `type(x)`.
 const TYPES: [&str; 11] =
@@ -169,10 +171,13 @@ impl Names {
             return Ok(());
         }
         let is_word = call.func_name.starts_with(|first: char| first.is_ascii_alphabetic());
-        if is_word && !KNOWN.contains(&call.func_name.as_str()) {
+        let extension = Extension::of(call);
+        if is_word && extension.is_none() && !KNOWN.contains(&call.func_name.as_str()) {
             return Err(AnalysisError::UnknownFunction { name: call.func_name.clone(), id });
         }
-        if let Some(target) = call.target.as_deref().filter(|_| !is_of_optional(call)) {
+        let depth = if extension.is_some() || is_time_getter(call) { depth + WRAPPED_DEPTH } else { depth };
+        let has_namespace = is_of_optional(call) || extension.is_some_and(|found| !found.is_method());
+        if let Some(target) = call.target.as_deref().filter(|_| !has_namespace) {
             self.visit(target, depth)?;
         }
         call.args.iter().try_for_each(|argument| self.visit(argument, depth))
@@ -212,6 +217,11 @@ pub(super) fn is_of_optional(call: &CallExpr) -> bool {
     let target = call.target.as_deref().map(|target| &target.expr);
     matches!(target, Some(Expr::Ident(name)) if name == "optional")
         && ["of", "none", "ofNonZeroValue"].contains(&call.func_name.as_str())
+}
+
+/// Whether this is a call such as `time.getHours()` or `time.getHours(zone)`.
+pub(super) fn is_time_getter(call: &CallExpr) -> bool {
+    call.func_name.starts_with("get") && call.target.is_some() && call.args.len() <= 1
 }
 
 /// Whether a path refers to the run's data rather than to a variable bound by a macro such as `map` or

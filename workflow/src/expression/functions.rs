@@ -7,12 +7,12 @@ use cel::{
     Env, ExecutionError,
     common::{
         functions::Function,
-        types::{CelList, CelMap, CelNull, CelString, DYN_TYPE},
+        types::{CelBytes, CelList, CelMap, CelNull, CelOptional, CelString, DYN_TYPE},
         value::{CowVal, Val},
     },
 };
 
-use super::{budget, operators, pattern};
+use super::{budget, extensions, operators, pattern, time};
 
 pub(super) type Outcome<'b, 'v> = Result<CowVal<'b, 'v>, ExecutionError>;
 
@@ -28,6 +28,13 @@ pub(super) const AS_TEXT: &str = "@text";
 pub(super) const AS_NUMBER: &str = "@number";
 pub(super) const AS_BOOLEAN: &str = "@boolean";
 pub(super) const AS_INDEX: &str = "@place";
+pub(super) const AS_TIME: &str = "@time";
+pub(super) const IN_ZONE: &str = "@zone";
+pub(super) const BELOW_SECOND: &str = "@below_second";
+pub(super) const PREPARE: &str = "@prepare";
+
+/// The approximate size of a value without its content.
+pub(super) const VALUE_BYTES: u64 = 16;
 
 /// The operators `+ - * / %` and the functions that replace them.
 pub(super) const ARITHMETIC: [(&str, &str); 5] =
@@ -53,7 +60,7 @@ pub(super) const ARGUMENT_CONVERSIONS: [(&str, &str); 10] = [
     ("bool", AS_BOOLEAN),
 ];
 
-/// The functions that an expression may call. The macros `has`, `all`, `exists`, `exists_one`, `map` and
+/// The standard functions that are allowed. The macros `has`, `all`, `exists`, `exists_one`, `map` and
 /// `filter` are not listed, because they are expanded before function names are checked.
 pub(super) const KNOWN: [&str; 32] = [
     "size",
@@ -91,7 +98,7 @@ pub(super) const KNOWN: [&str; 32] = [
 ];
 
 /// All functions defined here, with the number of their arguments.
-const FUNCTIONS: [(&str, usize, Function); 21] = [
+const FUNCTIONS: [(&str, usize, Function); 25] = [
     (TICK, 1, tick),
     (WEIGH, 1, weigh),
     (ITERATE, 1, iterate),
@@ -101,6 +108,10 @@ const FUNCTIONS: [(&str, usize, Function); 21] = [
     (AS_NUMBER, 1, operators::as_number),
     (AS_BOOLEAN, 1, operators::as_boolean),
     (AS_INDEX, 1, operators::as_index),
+    (AS_TIME, 1, time::as_time),
+    (IN_ZONE, 2, time::in_zone),
+    (BELOW_SECOND, 1, time::below_second),
+    (PREPARE, 2, extensions::prepare),
     ("@add", 2, operators::add),
     ("@subtract", 2, operators::subtract),
     ("@multiply", 2, operators::multiply),
@@ -117,6 +128,7 @@ const FUNCTIONS: [(&str, usize, Function); 21] = [
 
 pub(super) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let mut env = Env::stdlib();
+    extensions::register(&mut env).expect("each function is defined once");
     for (name, arguments, function) in FUNCTIONS {
         let any = (0..arguments).map(|_| DYN_TYPE).collect();
         env.add_overload(name, name, any, function).expect("each function is defined once");
@@ -183,6 +195,13 @@ fn iterate<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     }
     let elements = range.as_sizer().map_or(0, |sizer| u64::try_from(*sizer.size().inner()).unwrap_or(0));
     budget::iterate(elements, weight(range.as_ref()))?;
+    // The order of a hash map differs between evaluations, but a retried `foreach` needs the same items.
+    if let Some(map) = range.downcast_ref::<CelMap>() {
+        let mut keys: Vec<_> = map.inner().keys().collect();
+        keys.sort();
+        let keys: Vec<_> = keys.into_iter().map(|key| key.inner().clone_as_boxed()).collect();
+        return Ok(CowVal::owned(CelList::from(keys)));
+    }
     Ok(range)
 }
 
@@ -190,6 +209,10 @@ fn iterate<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
 pub(super) fn weight(value: &dyn Val) -> u64 {
     let inside = if let Some(text) = value.downcast_ref::<CelString>() {
         text.inner().len() as u64
+    } else if let Some(bytes) = value.downcast_ref::<CelBytes>() {
+        bytes.inner().len() as u64
+    } else if let Some(optional) = value.downcast_ref::<CelOptional>() {
+        optional.inner().map_or(0, weight)
     } else if let Some(list) = value.downcast_ref::<CelList>() {
         list.inner().iter().map(|item| weight(item.as_ref())).sum()
     } else if let Some(map) = value.downcast_ref::<CelMap>() {
@@ -197,5 +220,5 @@ pub(super) fn weight(value: &dyn Val) -> u64 {
     } else {
         0
     };
-    inside + 16
+    inside + VALUE_BYTES
 }

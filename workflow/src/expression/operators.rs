@@ -158,7 +158,7 @@ fn number(value: &dyn Val) -> Option<Number> {
 }
 
 /// Returns the value of a number or of a numeric string.
-fn read_number(value: &dyn Val) -> Option<Number> {
+pub(super) fn read_number(value: &dyn Val) -> Option<Number> {
     number(value).or_else(|| convert::number(value.downcast_ref::<CelString>()?.inner()))
 }
 

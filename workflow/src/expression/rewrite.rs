@@ -2,13 +2,16 @@
 //! replaces each path with a single variable. Macros such as `map` and `all` keep their structure, so that
 //! the crate `cel` can still evaluate them in place.
 
-use cel::common::ast::{CallExpr, ComprehensionExpr, EntryExpr, Expr, IdedExpr, LiteralValue, operators};
+use cel::common::ast::{
+    CallExpr, ComprehensionExpr, EntryExpr, Expr, IdedExpr, ListExpr, LiteralValue, operators,
+};
 
 use super::{
-    analysis::{Path, is_data, is_of_optional, path_of, state_of, status_of},
+    analysis::{Path, is_data, is_of_optional, is_time_getter, path_of, state_of, status_of},
+    extensions::{Extension, bind},
     functions::{
-        ARGUMENT_CONVERSIONS, ARITHMETIC, AS_BOOLEAN, AS_INDEX, AS_NUMBER, EQUALITY, ITERATE, JOIN, MATCHES,
-        ORDER, TICK, WEIGH,
+        ARGUMENT_CONVERSIONS, ARITHMETIC, AS_BOOLEAN, AS_INDEX, AS_NUMBER, AS_TIME, BELOW_SECOND, EQUALITY,
+        IN_ZONE, ITERATE, JOIN, MATCHES, ORDER, PREPARE, TICK, WEIGH,
     },
 };
 
@@ -82,10 +85,12 @@ impl Rewriter {
     fn comprehension(&mut self, mut comprehension: ComprehensionExpr) -> ComprehensionExpr {
         let range = self.rewrite(std::mem::take(&mut comprehension.iter_range));
         comprehension.iter_range = call(ITERATE, range);
+        comprehension.accu_init = self.rewrite(std::mem::take(&mut comprehension.accu_init));
         let outer = self.bound.len();
         self.bound.extend([comprehension.iter_var.clone(), comprehension.accu_var.clone()]);
         self.bound.extend(comprehension.iter_var2.clone());
         comprehension.loop_step = self.rewrite(std::mem::take(&mut comprehension.loop_step));
+        comprehension.result = self.rewrite(std::mem::take(&mut comprehension.result));
         self.bound.truncate(outer);
         comprehension
     }
@@ -93,6 +98,12 @@ impl Rewriter {
     fn call(&mut self, id: u64, mut of: CallExpr) -> IdedExpr {
         if let Some(variable) = status_of(&of).map(str::to_owned).or_else(|| state_of(&of)) {
             return IdedExpr { id, expr: Expr::Ident(variable) };
+        }
+        if let Some(function) = Extension::of(&of) {
+            return IdedExpr { id, expr: self.extension(function, of) };
+        }
+        if is_time_getter(&of) {
+            return call(TICK, IdedExpr { id, expr: self.time_getter(of) });
         }
         let is_of_accumulator = accumulates(&of);
         if let [lhs, rhs] = of.args.as_slice()
@@ -118,6 +129,31 @@ impl Rewriter {
         let is_free = FREE.contains(&of.func_name.as_str()) || is_of_accumulator;
         let expression = IdedExpr { id, expr: Expr::Call(of) };
         if is_free { expression } else { call(TICK, expression) }
+    }
+
+    /// Turns `a.f(b)` into `cel.bind(x, @prepare('f', [a, b]), x[0].f(x[1]))`.
+    fn extension(&mut self, function: Extension, of: CallExpr) -> Expr {
+        const OPERANDS: &str = "@operands";
+        let target = of.target.filter(|_| function.is_method()).map(|target| *target);
+        let given: Vec<_> = target.into_iter().chain(of.args).map(|operand| self.weighed(operand)).collect();
+        let mut operands = (0..given.len() as i64).map(|place| {
+            let place = node(Expr::Literal(LiteralValue::Int(place.into())));
+            binary(operators::INDEX, node(Expr::Ident(OPERANDS.to_owned())), place)
+        });
+        let target = if function.is_method() { operands.next().map(Box::new) } else { None };
+        let result = CallExpr { func_name: function.name.to_owned(), target, args: operands.collect() };
+        let prepared = binary(PREPARE, text(function.name), node(Expr::List(ListExpr::new(given))));
+        bind(OPERANDS, prepared, node(Expr::Call(result)))
+    }
+
+    /// Turns `time.getHours(zone)` into `@zone(time, zone).getHours()`. An empty zone means UTC.
+    fn time_getter(&mut self, mut of: CallExpr) -> Expr {
+        let zone = of.args.pop().map_or_else(|| text(""), |zone| self.rewrite(zone));
+        let mut time = binary(IN_ZONE, self.rewrite(*of.target.take().expect("a getter has a target")), zone);
+        if of.func_name == "getMilliseconds" {
+            time = call(BELOW_SECOND, time);
+        }
+        Expr::Call(CallExpr { target: Some(Box::new(time)), ..of })
     }
 
     /// Returns the call that replaces an operator. The caller adds the operands. Returns `None` if the
@@ -168,6 +204,7 @@ impl Rewriter {
     /// Rewrites an argument or target of a call, and converts it to the type that the call needs.
     fn argument(&mut self, function: &str, place: usize, argument: IdedExpr) -> IdedExpr {
         let conversion = match (function, operand(&argument)) {
+            ("timestamp", Operand::Typed | Operand::Data) => Some(AS_TIME),
             _ if matches!(argument.expr, Expr::Literal(_)) || is_accumulator(&argument) => None,
             (operators::INDEX, Operand::Typed) if place == 1 => Some(AS_INDEX),
             (_, Operand::Typed | Operand::Quoted) => None,
@@ -238,7 +275,19 @@ fn is_accumulator(expression: &IdedExpr) -> bool {
 }
 
 fn literal(value: bool) -> IdedExpr {
-    IdedExpr { id: 0, expr: Expr::Literal(LiteralValue::Boolean(value.into())) }
+    node(Expr::Literal(LiteralValue::Boolean(value.into())))
+}
+
+fn text(value: &str) -> IdedExpr {
+    node(Expr::Literal(LiteralValue::String(value.to_owned().into())))
+}
+
+fn node(expr: Expr) -> IdedExpr {
+    IdedExpr { id: 0, expr }
+}
+
+fn binary(function: &str, lhs: IdedExpr, rhs: IdedExpr) -> IdedExpr {
+    node(Expr::Call(CallExpr { func_name: function.to_owned(), target: None, args: vec![lhs, rhs] }))
 }
 
 fn call(function: &str, argument: IdedExpr) -> IdedExpr {

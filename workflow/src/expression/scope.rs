@@ -378,5 +378,5 @@ impl<'a> Scope<'a> {
 /// Parses JSON from the replicated state. The state does not validate JSON, so invalid JSON is treated as
 /// null.
 pub(super) fn parsed(json: &Json) -> Value {
-    serde_json::from_str(json.as_str()).unwrap_or(Value::Null)
+    crate::json::parse(&crate::surrogates::replace_lone(json.as_str())).unwrap_or(Value::Null)
 }

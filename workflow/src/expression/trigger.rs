@@ -5,13 +5,14 @@ use serde_json::{Value, json};
 use super::{analysis::Path, binding::MissingSegment};
 
 /// All possible fields of `trigger`. The fields that are actually present depend on how the run was started.
-pub const TRIGGER_FIELDS: [&str; 18] = [
+pub const TRIGGER_FIELDS: [&str; 19] = [
     "type",
     "hook",
     "event",
     "deliveryId",
     "headers",
     "body",
+    "omitted",
     "schedule",
     "scheduledAt",
     "manual",

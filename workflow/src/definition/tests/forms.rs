@@ -304,11 +304,17 @@ fn errors_in_messages_and_events() {
 }
 
 #[test]
-fn an_https_url_causes_a_warning() {
-    for http in ["'https://x.test/'", "{ url: 'https://x.test/' }"] {
-        let warnings = compiled(&format!("name: W\nsteps: [{{ id: a, http: {http} }}]")).warnings;
-        assert!(matches!(&*warnings, [one] if one.starts_with("/steps/0/http")), "{warnings:?}");
-    }
+fn an_https_url_causes_no_warning() {
+    assert_eq!(compiled(&super::workflow("- { id: a, http: 'https://x.test/' }")).warnings, [""; 0]);
+}
+
+#[test]
+fn a_timeout_shorter_than_a_wait_causes_a_warning() {
+    let warnings = |timeout: &str| {
+        compiled(&format!("name: W\n{timeout}\nsteps: [{{ id: a, delay: 2h }}]")).warnings.concat()
+    };
+    assert!(warnings("timeout: 1h").contains("step `a` may wait 2h 00m, but a run ends after 1h 00m"));
+    assert_eq!(["timeout: 3h", ""].map(warnings), ["", ""]);
 }
 
 #[test]
@@ -387,4 +393,13 @@ fn errors_in_concurrency() {
         "name: W\ninputs: { pr: integer }\nconcurrency: { group: '${{ inputs.pull }}' }\nsteps: [{ id: a }]",
         &["3:23 unknown-input the expression names unknown input `pull`"],
     );
+}
+
+#[test]
+fn an_agent_has_half_an_hour_unless_the_file_sets_a_timeout() {
+    let agent = "agent: { provider: claude, prompt: p, allowDenials: true, projectSettings: true }";
+    for (top, own, minutes) in [("", "", 30), ("", "timeout: 1m,", 1), ("defaults: { timeout: 5m }", "", 5)] {
+        let text = format!("name: W\n{top}\nsteps: [{{ id: a, {own} {agent} }}]");
+        assert_eq!(compiled(&text).definition.steps[0].timeout.as_secs(), minutes * 60, "{text}");
+    }
 }

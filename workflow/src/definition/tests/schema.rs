@@ -54,3 +54,10 @@ fn the_schema_and_the_compiler_both_reject_invalid_documents() {
         assert!(super::compile(text).is_err(), "the compiler accepts an invalid document: {text}");
     }
 }
+
+#[test]
+fn a_compensation_has_the_fields_of_a_step() {
+    let text = "name: W\nsteps: [{ id: a, compensate: { action: undo, with: null } }]";
+    super::compiled(text);
+    assert_eq!(mistakes(text), [""; 0]);
+}

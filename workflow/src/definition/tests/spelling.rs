@@ -16,9 +16,22 @@ fn script(step: &StepDef) -> String {
 
 #[test]
 fn an_unquoted_number_keeps_its_spelling_in_string_fields() {
-    for written in
-        ["3.10", "007", "1e3", "0x1F", "0o17", "+1", ".5", "1_000", "yes", "2026-01-02", "True", "-0"]
-    {
+    for written in [
+        "3.10",
+        "007",
+        "1e3",
+        "0x1F",
+        "0o17",
+        "+1",
+        ".5",
+        "1_000",
+        "yes",
+        "2026-01-02",
+        "True",
+        "-0",
+        "1234e56",
+        "123456789012345678901234",
+    ] {
         let text = format!(
             "name: W\nenv: {{ A: {written} }}\nlabels: {{ release: {written} }}\n\
              defaults: {{ env: {{ B: {written} }}, labels: {{ os: {written} }} }}\nsteps:\n\
@@ -228,4 +241,41 @@ fn files_are_read_as_unicode_or_rejected_with_a_position() {
         errors.render("a.yaml"),
         "a.yaml:2:29 error: the byte 0xFC is not UTF-8: save the text as UTF-8\n1 error\n"
     );
+}
+
+#[test]
+fn an_empty_last_document_is_ignored() {
+    let text = workflow("- { id: a }\n");
+    for end in ["---", "---\n# the end\n", "...\n---\n---\n"] {
+        assert_eq!(compiled(&format!("{text}{end}")).definition.id, compiled(&text).definition.id);
+    }
+    assert!(compile(&format!("{text}--- more")).is_err());
+}
+
+#[test]
+fn an_integer_input_accepts_whole_numbers_in_any_spelling() {
+    let inputs = compiled("name: W\ninputs: { n: { type: integer, default: 5.0, enum: [5, 1e3] }, x: number }\nsteps: [{ id: a }]").inputs;
+    let resolve = |text: &str| {
+        let resolved = inputs.resolve(&crate::json::parse(text).expect("valid JSON"));
+        resolved.ok().map(|json| json.as_str().to_owned())
+    };
+    assert_eq!(resolve("{}").as_deref(), Some(r#"{"n":5}"#));
+    assert_eq!(resolve(r#"{"n":1e3}"#).as_deref(), Some(r#"{"n":1000}"#));
+    assert_eq!([r#"{"n":5.5}"#, r#"{"n":"5"}"#, r#"{"x":"5"}"#].map(resolve), [None, None, None]);
+    assert!(resolve(r#"{"x":12345678901234567890123}"#).is_some());
+}
+
+#[test]
+fn only_a_real_status_call_lets_a_step_run_after_a_failure() {
+    for (condition, expected) in [
+        ("always()", true),
+        ("always( )", true),
+        ("failure () // why", true),
+        ("inputs.text == 'failure()'", false),
+        ("true // always()", false),
+    ] {
+        let steps = steps(&format!("- {{ id: a }}\n- {{ id: b, if: \"{condition}\" }}"));
+        assert_eq!(steps[1].runs_after_failure(), expected, "{condition}");
+        crate::expression::check(steps[1].only_if.as_deref().expect("an `if`")).expect(condition);
+    }
 }

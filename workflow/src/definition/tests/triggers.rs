@@ -146,3 +146,11 @@ fn errors_in_triggers_have_positions() {
     );
     check(&with("secrets: [ok]"), &["3:11 `ok` cannot be a secret's name"]);
 }
+
+#[test]
+fn a_stored_workflow_with_a_malformed_cron_pattern_stays_readable() {
+    let text = "name: W\ntriggers: { cron: { schedule: '0 0 5, * *' } }\nsteps: [{ id: a }]";
+    assert!(super::compile(text).is_err());
+    let stored = super::Compiler::new(&Default::default()).stored(text).expect("the workflow is readable");
+    assert_eq!(stored.triggers.cron.len(), 1);
+}

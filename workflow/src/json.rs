@@ -1,0 +1,59 @@
+//! Parses JSON without rounding long integers. Such integers are usually ids, so they become strings that
+//! keep every digit. Script outputs follow the same rule.
+
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+/// Parses JSON. An integer becomes a string if parsing would change its digits.
+pub fn parse(text: &str) -> serde_json::Result<Value> {
+    let bytes = text.as_bytes();
+    let (mut quoted, mut copied) = (String::new(), 0);
+    let (mut at, mut in_string) = (0, false);
+    while let Some(byte) = bytes.get(at) {
+        let start = at;
+        at += 1;
+        match byte {
+            b'"' => in_string = !in_string,
+            b'\\' => at += 1,
+            b'-' | b'0'..=b'9' if !in_string => {
+                at += bytes[at..].iter().take_while(|byte| b"0123456789+-.eE".contains(byte)).count();
+                if is_long_integer(&text[start..at]) {
+                    quoted.extend([&text[copied..start], "\"", &text[start..at], "\""]);
+                    copied = at;
+                }
+            }
+            _ => {}
+        }
+    }
+    if copied == 0 {
+        return serde_json::from_str(text);
+    }
+    // The added quotes must not make invalid JSON valid.
+    serde_json::from_str::<IgnoredAny>(text)?;
+    serde_json::from_str(&(quoted + &text[copied..]))
+}
+
+/// Whether the text is an integer that neither 64 bits nor a double can reproduce.
+pub(crate) fn is_long_integer(text: &str) -> bool {
+    text.strip_prefix('-').unwrap_or(text).bytes().all(|byte| byte.is_ascii_digit())
+        && text.parse::<i64>().is_err()
+        && text.parse::<u64>().is_err()
+        && text.parse::<f64>().is_ok_and(|double| double.to_string() != text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn integers_beyond_64_bits_keep_their_digits() {
+        let long = "12345678901234567890123";
+        let text =
+            format!(r#"[{long}, {{"é\"{long}": -{long}}}, 18446744073709551615, 100000000000000000000]"#);
+        let expected = json!([long, {format!("é\"{long}"): format!("-{long}")}, u64::MAX, 1e20]);
+        assert_eq!(parse(&text).expect("valid JSON"), expected);
+        assert!(parse(&format!("0.{long}")).expect("valid JSON").is_f64());
+        assert!(parse(&format!("{{{long}: 1}}")).is_err());
+    }
+}
