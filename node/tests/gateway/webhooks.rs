@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde_json::json;
 use sha2::Sha256;
 
-use crate::node::{Answer, NodeClient, shared};
+use crate::node::{Answer, NodeClient, server, shared, start};
 
 pub fn signature(secret: &str, body: &str) -> String {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC accepts any key");
@@ -117,11 +117,7 @@ async fn a_webhook_applies_its_filter_and_an_unknown_webhook_is_reported() {
     let closed = call(&node, "filtered/github", r#"{"action":"closed"}"#, &[]).await;
     assert_eq!(closed.ok(200), json!({"started": false}));
     let unfit = call(&node, "filtered/github", r#"{"zen":"ping"}"#, &[]).await;
-    assert!(
-        unfit.problem(422, "VALIDATION_FAILED")["detail"]
-            .as_str()
-            .is_some_and(|text| text.contains("action"))
-    );
+    assert!(unfit.ok(200)["reason"].as_str().is_some_and(|text| text.contains("action")));
     call(&node, "filtered/github", "not json", &[]).await.problem(400, "BAD_REQUEST");
     call(&node, "filtered/gitlab", OPENED, &[]).await.problem(404, "NOT_FOUND");
     call(&node, "nobody/github", OPENED, &[]).await.problem(404, "NOT_FOUND");
@@ -195,4 +191,84 @@ async fn a_missing_body_is_treated_as_empty() {
     let run = bare(&node, "bodiless/github", "", &[("x-hub-signature-256", signed.as_str())]).await.ok(201);
     let view = node.read(&format!("/runs/{}", run["runId"].as_str().expect("an id"))).await.ok(200);
     assert_eq!(view["trigger"]["body"], json!({}));
+}
+
+async fn run_of(node: &NodeClient, answer: &Answer) -> serde_json::Value {
+    node.read(&format!("/runs/{}", answer.ok(201)["runId"].as_str().expect("an id"))).await.ok(200)
+}
+
+#[tokio::test]
+async fn a_ping_from_github_starts_no_run() {
+    let node = shared().await;
+    store_filtered_workflow(&node, "Pinged", "TEST_HOOK", "true").await;
+    let answer = call(&node, "pinged/github", "{}", &[("x-github-event", "ping")]).await;
+    assert_eq!(answer.ok(200)["started"], false);
+}
+
+#[tokio::test]
+async fn stripe_and_linear_start_one_run_for_all_attempts_of_a_delivery() {
+    let node = shared().await;
+    store_filtered_workflow(&node, "Services", "TEST_HOOK", "trigger.event in ['invoice.paid', 'Issue']")
+        .await;
+    let now = std::time::UNIX_EPOCH.elapsed().expect("a time after 1970").as_secs();
+    let hex = |text: &str| signature("s3cret", text).replace("sha256=", "");
+    let stripe = async |at: u64| {
+        let body = json!({"id": "evt_1", "type": "invoice.paid", "pending_webhooks": at % 2}).to_string();
+        let signed = format!("t={at},v1={}", hex(&format!("{at}.{body}")));
+        bare(&node, "services/github", &body, &[("stripe-signature", &signed)]).await
+    };
+    let linear = async |at: u64| {
+        let body = json!({"webhookTimestamp": at * 1000}).to_string();
+        let signed = hex(&body);
+        let headers = [("linear-signature", &*signed), ("linear-delivery", "1"), ("linear-event", "Issue")];
+        bare(&node, "services/github", &body, &headers).await
+    };
+    assert_eq!(stripe(now).await.ok(201), stripe(now + 1).await.ok(201));
+    assert_eq!(linear(now).await.ok(201), linear(now + 1).await.ok(201));
+    stripe(now - 600).await.problem(401, "UNAUTHENTICATED");
+}
+
+#[tokio::test]
+async fn a_delivery_is_recognized_after_its_idempotency_key_has_expired() {
+    let delivery = [("x-github-delivery", "three-days-old")];
+    let node = shared().await;
+    store_workflow(&node, "Late", "TEST_HOOK").await;
+    let first = run_of(&node, &call(&node, "late/github", OPENED, &delivery).await).await;
+    // A second cluster stands for a later day: it has the ended run, but not the idempotency key.
+    let mut command = server(1, None);
+    command.args(["--bootstrap", "--preset", "testing"]).env("ORC_SECRET_TEST_HOOK", "s3cret");
+    let later = start(command).await;
+    let node = later.client();
+    store_workflow(&node, "Late", "TEST_HOOK").await;
+    let copy = json!({"workflow": "late", "labels": first["labels"]});
+    let copy = node.post("/runs?wait=20000", &copy.to_string()).await;
+    let again = call(&node, "late/github", OPENED, &delivery).await;
+    assert_eq!((&again.ok(201)["runId"], again.header("idempotent-replayed")), (&copy.ok(201)["id"], "true"));
+}
+
+#[tokio::test]
+async fn a_large_delivery_starts_a_run_without_its_largest_fields() {
+    let node = shared().await;
+    store_workflow(&node, "Large Hook", "TEST_HOOK").await;
+    store_filtered_workflow(&node, "Counting Hook", "TEST_HOOK", "size(trigger.body.commits) > 0").await;
+    let files = vec!["x".repeat(1000); 1100];
+    let body =
+        json!({"action": "opened", "commits": files, "head": {"id": "abc", "added": files}}).to_string();
+    let run = run_of(&node, &call(&node, "large-hook/github", &body, &[]).await).await;
+    assert_eq!(run["trigger"]["body"], json!({"action": "opened", "head": {"id": "abc"}}));
+    assert_eq!(run["trigger"]["omitted"], json!(["commits", "head.added"]));
+    call(&node, "counting-hook/github", &body, &[]).await.problem(422, "VALIDATION_FAILED");
+    call(&node, "large-hook/github", &json!(files).to_string(), &[]).await.problem(413, "PAYLOAD_TOO_LARGE");
+}
+
+#[tokio::test]
+async fn long_integers_in_triggers_and_inputs_keep_their_digits() {
+    let node = shared().await;
+    store_filtered_workflow(&node, "Long Id", "TEST_HOOK", "true").await;
+    let (body, expected) = (r#"{"id":12345678901234567890123}"#, json!({"id": "12345678901234567890123"}));
+    let run = run_of(&node, &call(&node, "long-id/github", body, &[]).await).await;
+    assert_eq!(run["trigger"]["body"], expected);
+    let manual = format!(r#"{{"workflow":"long-id","inputs":{body},"trigger":{{"body":{body}}}}}"#);
+    let run = run_of(&node, &node.post("/runs", &manual).await).await;
+    assert_eq!((&run["inputs"], &run["trigger"]["body"]), (&expected, &expected));
 }
