@@ -10,7 +10,8 @@ use orc_client::{
 use crate::{
     Failure, Global, Out,
     args::values,
-    connect::{client, interrupted, with_timeout},
+    connect::{client, with_timeout},
+    interrupted,
     output::{
         note,
         style::{Color, paint},

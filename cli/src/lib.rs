@@ -20,6 +20,7 @@ mod output;
 mod runs;
 mod schedule;
 mod server;
+mod signals;
 mod state;
 mod status;
 mod task;
@@ -33,13 +34,13 @@ use clap::{
 
 pub use args::parse;
 pub use cluster::backup::RestoreArgs;
-pub use connect::interrupted;
 pub use failure::Failure;
 use logging::LogFormat;
 pub use node::{BackupSummary, NodeError, NodeProcess, RestoredFolder};
 pub use output::style::ColorChoice;
 pub use output::{Format, Out, note};
 pub use server::ServerArgs;
+pub use signals::interrupted;
 
 /// The default address of a node.
 const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";

@@ -18,8 +18,12 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
         .iter()
         .find_map(|name| std::env::var(name).ok().filter(|text| !text.is_empty()));
     // Filter the logs of `openraft`, which would report an unreachable peer on every heartbeat. The node
-    // itself already reports such a peer once.
-    let quiet = |level: &str| format!("{level},openraft=error,openraft::replication=off,openraft::core=off");
+    // itself already reports such a peer once. The client does the same for a rejected certificate.
+    let quiet = |level: &str| {
+        format!(
+            "{level},openraft=error,openraft::replication=off,openraft::core=off,rustls_platform_verifier=off"
+        )
+    };
     let directives = match verbose {
         0 => quiet(default),
         1 => quiet("info"),
@@ -28,6 +32,8 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
     };
     let filter = EnvFilter::new(wanted.unwrap_or(directives));
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    // If stderr has no reader, log lines are lost. Reporting that failure on stderr would panic.
+    let builder = builder.log_internal_errors(false);
     // Tests run several commands in one process, so repeated initialization is ignored.
     match format {
         LogFormat::Text => builder.with_ansi(false).try_init().ok(),

@@ -8,8 +8,8 @@ use super::{BenchError, Options, Report, StateOp, WATCH_RATE, Workload};
 use crate::{
     Failure, Global, Out,
     args::values,
-    connect::interrupted,
     dev::DevError,
+    interrupted,
     output::{Column, column, note},
 };
 use orc_workflow::definition::duration::format_duration;

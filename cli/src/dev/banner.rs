@@ -25,6 +25,11 @@ pub(super) fn node_ended(node: &NodePlan, ended: ExitStatus, pause: Duration) {
     ));
 }
 
+pub(super) fn node_excluded(node: &NodePlan) {
+    let log = node.log_file.display();
+    print_line(&format!(" node-{} is refused by the cluster and stays down; {log} says why", node.number));
+}
+
 /// Shows the cluster's addresses. `status` is `None` if the cluster did not form in time.
 pub(super) fn show(plan: &Plan, options: &DevOptions, status: Option<&ClusterStatus>) {
     let leader = match status {

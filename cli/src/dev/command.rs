@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::{DevError, DevOptions};
-use crate::{Failure, Global, args::values, connect::interrupted};
+use crate::{Failure, Global, args::values, interrupted};
 
 /// Starts a cluster on this machine, in the foreground: one process per node, and a worker with the built-in
 /// actions.
@@ -53,6 +53,7 @@ pub struct DevArgs {
 }
 
 pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
+    crate::worker::supervise_if_first_process().await?;
     let mut server_flags = Vec::new();
     if let Some(preset) = args.preset {
         server_flags.extend(["--preset".to_owned(), preset]);

@@ -27,6 +27,8 @@ const GRACE: Duration = Duration::from_secs(15);
 /// The exit code of a node whose data is damaged or belongs to another node. Restarting such a node does not
 /// help.
 const EXIT_DATA: i32 = 74;
+/// The exit code of a node that was removed from the cluster. The other nodes continue without it.
+const EXIT_REMOVED: i32 = 77;
 const EXIT_USAGE: i32 = 2;
 
 pub(crate) struct SupervisedNode {
@@ -54,6 +56,10 @@ impl SupervisedNode {
                 ended = child.wait() => ended.map_err(DevError::Program)?,
                 () = stop_requested(&mut stopped) => return self.end(child, stdin).await,
             };
+            if ended.code() == Some(EXIT_REMOVED) {
+                banner::node_excluded(&self.plan);
+                return Ok(());
+            }
             let killed = ended.signal().is_some();
             failed_starts = if killed || begun.elapsed() > STARTED_AFTER { 0 } else { failed_starts + 1 };
             let is_permanent = matches!(ended.code(), Some(EXIT_DATA | EXIT_USAGE));

@@ -3,6 +3,7 @@
 
 use std::{
     net::TcpListener,
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
 
@@ -79,7 +80,10 @@ impl Plan {
             // have been killed and left its folder behind.
             std::fs::remove_dir_all(&folder).ok();
         }
-        std::fs::create_dir_all(&folder)
+        std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&folder)
             .map_err(|source| DevError::Folder { path: folder.clone(), source })?;
         let stored = read_ports(&folder)?;
         let mut notes = Vec::new();

@@ -6,10 +6,7 @@ use std::{future::Future, io::IsTerminal, io::Write, time::Duration};
 use clap::Args;
 
 use super::note;
-use crate::{
-    Failure, Global, Out,
-    connect::{interrupted, with_timeout},
-};
+use crate::{Failure, Global, Out, connect::with_timeout, interrupted};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

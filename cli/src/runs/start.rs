@@ -22,8 +22,9 @@ use crate::{
         inputs::{InputArgs, Inputs, Types},
         suggestion, values,
     },
-    connect::{client, interrupted, with_timeout},
+    connect::{client, with_timeout},
     failure::headline,
+    interrupted,
     output::{
         note,
         style::{bold, status_style},

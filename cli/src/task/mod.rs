@@ -14,7 +14,8 @@ use crate::{
         ids::{self, Access},
         values,
     },
-    connect::{client, interrupted, with_timeout},
+    connect::{client, with_timeout},
+    interrupted,
     logs::{self, TaskLogsArgs},
     output::{
         Column, column, explain, ids_column, note, spare_column, style, text_column,

@@ -1,0 +1,28 @@
+//! The signals that stop a node, a worker or a command gracefully.
+
+use std::{future::poll_fn, task::Poll};
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Returns on SIGINT (Ctrl-C), SIGTERM, SIGHUP or SIGQUIT. The last two stay ignored if the process was
+/// started that way, for example by `nohup`.
+pub async fn interrupted() {
+    let ignored = ignored_signals().unwrap_or(0);
+    let is_wanted = |kind: &SignalKind| ignored & (1 << (kind.as_raw_value() - 1)) == 0;
+    let optional = [SignalKind::hangup(), SignalKind::quit()].into_iter().filter(is_wanted);
+    let kinds = optional.chain([SignalKind::interrupt(), SignalKind::terminate()]);
+    // A signal whose handler cannot be installed still ends the process through its default action.
+    let mut signals: Vec<Signal> = kinds.filter_map(|kind| signal(kind).ok()).collect();
+    poll_fn(|context| match signals.iter_mut().any(|signal| signal.poll_recv(context).is_ready()) {
+        true => Poll::Ready(()),
+        false => Poll::Pending,
+    })
+    .await;
+}
+
+/// Returns the mask of signals that this process ignores. The lowest bit stands for signal 1.
+fn ignored_signals() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
+    u64::from_str_radix(mask.trim(), 16).ok()
+}
