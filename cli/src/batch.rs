@@ -13,7 +13,8 @@ use crate::{
     Failure, Global, Out,
     args::values,
     confirm::confirm,
-    connect::{client, interrupted, with_timeout},
+    connect::{client, with_timeout},
+    interrupted,
     output::{
         Column, column, note, style,
         watch::{WatchArg, show_or_watch},
@@ -107,7 +108,10 @@ pub(super) async fn bulk(
     if args.dry_run || found.matched == 0 {
         return print_match_count(out, &found);
     }
-    confirm(global, &format!("{} {} runs?", capitalize(batch.action.as_str()), found.matched))?;
+    confirm(
+        global,
+        &format!("{} {}?", capitalize(batch.action.as_str()), values::counted(found.matched, "run", "runs")),
+    )?;
     batch.dry_run = false;
     let started = with_timeout(global, async { Ok(client.batches().start(&batch).await?) }).await?;
     let id = started.id.clone().ok_or_else(|| Failure::Unexpected("the batch has no id".to_owned()))?;

@@ -136,8 +136,10 @@ fn text(status: &SystemStatus) -> String {
             parts.component_coordinator.free_slots
         ),
         format!(
-            "State       {} keys, event {}, rev {}",
-            parts.state_manager.keys, parts.state_manager.last_event, parts.state_manager.rev
+            "State       {}, event {}, rev {}",
+            values::counted(parts.state_manager.keys, "key", "keys"),
+            parts.state_manager.last_event,
+            parts.state_manager.rev
         ),
     ]);
     let paused = &parts.task_scheduler.paused_actions;

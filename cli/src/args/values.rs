@@ -84,13 +84,13 @@ pub(crate) fn json_or_text(text: &str) -> Value {
         Value::Number(number) => number.to_string() == text.trim(),
         _ => true,
     };
-    serde_json::from_str(text).ok().filter(is_whole).unwrap_or_else(|| Value::from(text))
+    orc_workflow::json::parse(text).ok().filter(is_whole).unwrap_or_else(|| Value::from(text))
 }
 
 /// Reads a JSON file; `-` is stdin.
 pub(crate) fn read_json(path: &Path) -> Result<Value, Failure> {
     let text = read_text(path)?;
-    serde_json::from_str(&text).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
+    orc_workflow::json::parse(&text).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
 }
 
 /// Reads a text file; `-` is stdin.
@@ -109,6 +109,12 @@ pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, Failure> {
         return Ok(bytes);
     }
     std::fs::read(path).map_err(|error| Failure::file(path, &error))
+}
+
+/// Formats a count with the singular or the plural: `1 task is`, `2 tasks are`.
+pub(crate) fn counted(count: impl ToString, one: &str, many: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {}", if count == "1" { one } else { many })
 }
 
 /// Formats a time as `2m ago`, or as a full timestamp with `--utc`.

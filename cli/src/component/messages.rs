@@ -154,7 +154,7 @@ pub(super) async fn list_dead(
 }
 
 pub(super) async fn requeue(out: &Out, components: &Components, args: SelectArgs) -> Result<(), Failure> {
-    print_count(out, components.requeue_dead(&args.selection()).await?, "are in their queues again")
+    print_count(out, components.requeue_dead(&args.selection()).await?, "queued again")
 }
 
 pub(super) async fn drop_dead(
@@ -166,9 +166,11 @@ pub(super) async fn drop_dead(
     if args.ids.is_empty() {
         confirm(global, "These messages cannot be requeued any more.")?;
     }
-    print_count(out, components.drop_dead(&args.selection()).await?, "are off the dead-letter list")
+    print_count(out, components.drop_dead(&args.selection()).await?, "off the dead-letter list")
 }
 
 fn print_count(out: &Out, count: u64, what: &str) -> Result<(), Failure> {
-    out.item(&json!({ "count": count }), &count.to_string(), || format!("{count} messages {what}"))
+    out.item(&json!({ "count": count }), &count.to_string(), || {
+        format!("{} {what}", values::counted(count, "message is", "messages are"))
+    })
 }

@@ -172,7 +172,7 @@ pub struct RunActionArgs {
     /// Run id, a unique prefix of one, or @last
     #[arg(required_unless_present = "all_matching", conflicts_with = "all_matching")]
     id: Option<String>,
-    /// Reason for the action
+    /// Reason for the action; delete and retry record it only with --all-matching, in the batch
     #[arg(long)]
     pub(crate) reason: Option<String>,
     /// The filters for `--all-matching`.
@@ -196,6 +196,13 @@ impl RunActionArgs {
             return Err(Failure::Usage(text.to_owned()));
         }
         Ok(self.id.as_deref())
+    }
+
+    /// Deleting or retrying a single run leaves no record that could hold a reason.
+    fn note_unused_reason(&self, out: &Out) {
+        if self.reason.is_some() {
+            out.hint("note: this command records --reason only with --all-matching");
+        }
     }
 }
 
@@ -252,6 +259,7 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
         RunsCommand::Reject(args) => with_timeout(global, decide(global, out, &client, args, false)).await,
         RunsCommand::Retry(args) => match args.of.one()? {
             Some(id) => {
+                args.of.note_unused_reason(out);
                 let run = with_timeout(global, handle(global, &client, id)).await?;
                 with_timeout(global, retry::retry(out, &client, &run, &args)).await
             }
@@ -320,6 +328,7 @@ async fn apply_action(
     let id = with_timeout(global, ids::run(client, id, Access::Change(global))).await?;
     let (handle, reason) = (client.runs().handle(&id), args.reason.as_deref());
     if action == BatchAction::Delete {
+        args.note_unused_reason(out);
         confirm(global, &format!("Delete {id} for good?"))?;
         with_timeout(global, async { Ok(handle.delete().await?) }).await?;
         return out

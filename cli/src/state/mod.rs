@@ -15,7 +15,8 @@ use orc_client::{
 use crate::{
     Failure, Global, Out,
     args::values,
-    connect::{client, interrupted, with_timeout},
+    connect::{client, with_timeout},
+    interrupted,
     output::{
         Column, column, text_column,
         watch::{WatchArg, show_or_watch},
@@ -35,7 +36,7 @@ pub enum StateCommand {
     },
     /// Sets the value of a key
     #[command(
-        after_help = "Examples:\n  orc state set config.workers 20 --if-version 2\n  orc state set app.version '\"1.0.0\"' --if-absent"
+        after_help = "Examples:\n  orc state set config.workers 20 --if-version 2\n  orc state set app.version '\"1.0.0\"' --if-absent\n  orc state set app.config --file config.json"
     )]
     Set(SetArgs),
     /// Lists keys
@@ -125,7 +126,11 @@ pub struct SetArgs {
     /// The dotted name of the key
     key: String,
     /// Value as JSON or plain text. A number such as 3.10 is stored as text to keep its spelling
-    value: String,
+    #[arg(required_unless_present = "file")]
+    value: Option<String>,
+    /// Reads the value from a file; - is stdin
+    #[arg(long, conflicts_with = "value")]
+    file: Option<PathBuf>,
     /// Only if the key has this version
     #[arg(long, conflicts_with = "if_absent")]
     if_version: Option<u64>,
@@ -138,6 +143,19 @@ pub struct SetArgs {
     /// Repeating the command with the same idempotency key does not write the value again
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
+}
+
+impl SetArgs {
+    fn read_value(&self, out: &Out) -> Result<serde_json::Value, Failure> {
+        if let Some(file) = &self.file {
+            return Ok(values::json_or_text(&values::read_text(file)?));
+        }
+        let text = self.value.as_deref().unwrap_or_default();
+        if text == "-" {
+            out.hint("note: the value is the text `-`; to read stdin, use --file -");
+        }
+        Ok(values::json_or_text(text))
+    }
 }
 
 const KEYS: [Column<StateEntry>; 3] = [
@@ -183,7 +201,7 @@ async fn execute(out: &Out, client: &Client, command: StateCommand) -> Result<()
     let state = client.state();
     match command {
         StateCommand::Set(args) => {
-            let mut set = state.set(&args.key, values::json_or_text(&args.value));
+            let mut set = state.set(&args.key, args.read_value(out)?);
             if let Some(version) = args.if_version {
                 set = set.if_version(version);
             }

@@ -144,7 +144,9 @@ async fn execute(out: &Out, client: &Client, command: SnapshotCommand) -> Result
         SnapshotCommand::Create { name, description } => {
             let view = snapshots.create(&CreateSnapshot { name, metadata: None, description }).await?;
             view.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
-            out.item(&view, &view.id, || format!("{} holds {} keys (rev {})", view.id, view.keys, view.rev))
+            out.item(&view, &view.id, || {
+                format!("{} holds {} (rev {})", view.id, values::counted(view.keys, "key", "keys"), view.rev)
+            })
         }
         SnapshotCommand::List { .. } | SnapshotCommand::Get { .. } => {
             unreachable!("the caller handles these commands")
@@ -167,9 +169,13 @@ async fn execute(out: &Out, client: &Client, command: SnapshotCommand) -> Result
             out.item(&done, &done.snapshot_id, || match dry_run {
                 true => {
                     let shown = out.table_text(&done.changes, &DIFFERENCES);
-                    format!("{} keys would change\n{shown}", done.keys).trim_end().to_owned()
+                    let keys = values::counted(done.keys, "key", "keys");
+                    format!("{keys} would change\n{shown}").trim_end().to_owned()
                 }
-                false => format!("{} keys are as they were in {snapshot}", done.keys),
+                false => format!(
+                    "{} in {snapshot}",
+                    values::counted(done.keys, "key is as it was", "keys are as they were")
+                ),
             })
         }
         SnapshotCommand::Delete { snapshot } => {

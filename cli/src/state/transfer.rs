@@ -66,7 +66,9 @@ pub(super) async fn import(out: &Out, client: &Client, file: &Path) -> Result<()
         ops.push(StateOperation { op: StateOp::Set, key: line.key, value: Some(line.value), ttl });
     }
     written += write(client, &mut ops).await?;
-    out.item(&json!({ "written": written }), &written.to_string(), || format!("{written} keys are set"))
+    out.item(&json!({ "written": written }), &written.to_string(), || {
+        format!("{} set", values::counted(written, "key is", "keys are"))
+    })
 }
 
 async fn write(client: &Client, ops: &mut Vec<StateOperation>) -> Result<usize, Failure> {

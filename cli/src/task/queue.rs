@@ -136,7 +136,7 @@ pub(super) async fn drop_dead(
     }
     let dropped = client.tasks().drop_dead(&args.selection()).await?;
     out.item(&dropped, &dropped.dropped.to_string(), || {
-        format!("{} tasks are off the dead-letter list", dropped.dropped)
+        format!("{} off the dead-letter list", values::counted(dropped.dropped, "task is", "tasks are"))
     })
 }
 
@@ -158,7 +158,8 @@ pub(super) async fn requeue(out: &Out, client: &Client, args: SelectArgs) -> Res
                     format!("{}  {}  in place of {dead}", task.task_id, style::status(task.status.as_str()))
                 };
                 let lines: Vec<String> = requeued.tasks.iter().map(line).collect();
-                format!("{} tasks are queued again\n{}", lines.len(), lines.join("\n")).trim_end().to_owned()
+                let count = values::counted(lines.len(), "task is", "tasks are");
+                format!("{} queued again\n{}", count, lines.join("\n")).trim_end().to_owned()
             });
         }
     }

@@ -250,7 +250,8 @@ fn add_rows(rows: &mut Vec<Row>, steps: &[StepOutline<'_>], depth: usize) {
 fn summary(compiled: &Compiled) -> String {
     let definition = &compiled.definition;
     let words = [compiled.mode.name()].into_iter().chain(outline::handlers(definition).into_keys());
-    format!("{} steps, {}", definition.steps.len(), words.collect::<Vec<_>>().join(", "))
+    let steps = crate::args::values::counted(definition.steps.len(), "step", "steps");
+    format!("{steps}, {}", words.collect::<Vec<_>>().join(", "))
 }
 
 fn compile(text: &[u8]) -> Result<Compiled, DefinitionErrors> {

@@ -220,7 +220,7 @@ fn of_approval(run: &Run, definition: &Definition, step_index: StepIx) -> Waitin
         Some(StepKind::Approval { approvers, .. }) => approvers.iter().map(ToString::to_string).collect(),
         Some(_) | None => Vec::new(),
     };
-    let approver = if on.is_empty() { "somebody".to_owned() } else { format!("one of {}", on.join(", ")) };
+    let approver = if on.is_empty() { "a person".to_owned() } else { format!("one of {}", on.join(", ")) };
     WaitingFor { on, ..reason("approval", format!("{approver} has to approve or reject it")) }
 }
 
@@ -290,7 +290,7 @@ mod tests {
             on_timeout: OnTimeout::Reject,
         };
         let work = || Work::Approval("{}".into());
-        check(approval(&[]), work(), waiting, ("approval", &[], "somebody"));
+        check(approval(&[]), work(), waiting, ("approval", &[], "a person"));
         check(approval(&["ann", "bob"]), work(), waiting, ("approval", &["ann", "bob"], "one of ann, bob"));
         let progress = ForEachProgress { total: 10, next: 5, running: 3, ended: 2, failed: 1, bytes: 0 };
         let each = StepKind::ForEach {

@@ -138,7 +138,7 @@ async fn durable_messages_are_queued_dead_lettered_requeued_and_dropped() {
     assert_eq!(json(&node, &dead).await["items"].as_array().map(Vec::len), Some(2));
     orc(&node, &["component", "register", "cli-mailer"]).await;
     let requeued = orc(&node, &["component", "dead", "requeue", &second]).await;
-    assert_eq!(requeued, "1 messages are in their queues again");
+    assert_eq!(requeued, "1 message is queued again");
     assert_eq!(orc(&node, &[&queue[..], &["-q"]].concat()).await, second);
     let output = refused(&node, 2, &["component", "dead", "drop", "--component", "cli-mailer"]).await;
     assert!(output.contains("cannot be requeued any more") && output.contains("--yes"), "{output}");

@@ -79,7 +79,8 @@ async fn last_is_the_newest_run_that_was_started_from_here() {
     assert_eq!(orc(&node, &["runs", "get", "@last", "-q"]).await, mine);
     assert_eq!(orc(&node, &["runs", "cancel", "@last", "-q"]).await, mine);
     crate::driver::ended(&node, &mine).await;
-    orc(&node, &["runs", "delete", "@last", "--yes"]).await;
+    let noted = super::orc_stderr(&node, &["runs", "delete", "@last", "--yes", "--reason", "old"]).await;
+    assert_contains(&noted, &["records --reason only with --all-matching"]);
     // The run that `@last` referred to has been deleted, so the CLI falls back to another run and prints a
     // note. Commands that would change the fallback run require confirmation.
     let shown = ended(&node, &["runs", "get", "@last", "-q"]).await;

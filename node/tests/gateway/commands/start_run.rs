@@ -101,7 +101,7 @@ async fn an_invalid_file_or_input_is_reported_before_the_start() {
         &text(&plan.stdout),
         &["STEP", "check", "condition", "n == 7", "finally", "after", "delay"],
     );
-    assert_contains(&text(&plan.stderr), &["CMD Uncounted: 1 steps, sequence, finally"]);
+    assert_contains(&text(&plan.stderr), &["CMD Uncounted: 1 step, sequence, finally"]);
     let plan = json(&node, &["run", &path, "--dry-run"]).await;
     assert_eq!((&plan["valid"], &plan["steps"][0]["id"]), (&json!(true), &json!("check")));
     assert_eq!(json(&node, &["runs", "ls", "--workflow", "cmd-uncounted"]).await["items"], json!([]));

@@ -205,3 +205,13 @@ async fn a_watch_prints_each_change_until_it_is_interrupted() {
     assert_eq!(after.line().await, "seen.past = 2 (version 2)");
     after.stop().await;
 }
+
+#[tokio::test]
+async fn a_value_is_read_from_stdin_with_the_file_flag() {
+    let node = shared().await;
+    orc_with_stdin(&node, "{\n  \"a\": 1\n}\n", &["state", "set", "piped.value", "--file", "-"]).await;
+    assert_eq!(stored(&node, "piped.value").await, Some(json!({"a": 1})));
+    assert!(super::orc_stderr(&node, &["state", "set", "piped.value", "-"]).await.contains("--file -"));
+    assert_eq!(stored(&node, "piped.value").await, Some(json!("-")));
+    refused(&node, 2, &["state", "set", "piped.value"]).await;
+}

@@ -206,7 +206,7 @@ async fn files_are_validated_without_a_node() {
     let bad = file(&folder, "bad.yaml", "name: Bad\nsteps:\n- { id: a, needs: [b], typ: task }\n");
     assert_contains(
         &orc(&node, &["workflow", "validate", &good]).await,
-        &["good.yaml: valid, 1 steps, sequence"],
+        &["good.yaml: valid, 1 step, sequence"],
     );
     let both = ended(&node, &["workflow", "validate", &good, &bad]).await;
     assert_eq!(both.status.code(), Some(8));
