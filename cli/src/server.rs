@@ -24,7 +24,8 @@ pub struct ServerArgs {
     /// Address for requests from other nodes [default: 127.0.0.1:7520]
     #[arg(long, value_name = "ADDRESS")]
     pub peer_listen: Option<String>,
-    /// Host name at which clients and other nodes reach this node [default: the listen address]
+    /// Host name or IP address, without a port, at which clients and other nodes reach this node [default:
+    /// the listen address]
     #[arg(long, value_name = "HOST")]
     pub advertise: Option<String>,
     /// Host names that requests may use, besides the node's addresses and localhost [default: any name,
@@ -37,7 +38,8 @@ pub struct ServerArgs {
     /// Creates a new cluster; ignored if the data folder already belongs to a cluster
     #[arg(long)]
     pub bootstrap: bool,
-    /// Joins a cluster through the peer address of any member; ignored if this node is already a member
+    /// Joins a cluster through the peer address of any member. A node that is already a member uses the
+    /// addresses to find nodes that have moved, and stops if they belong to another cluster
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', conflicts_with = "bootstrap")]
     pub join: Vec<String>,
     /// Configuration file in TOML format

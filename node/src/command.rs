@@ -81,7 +81,9 @@ async fn run_with(layers: &Layers, args: &ServerArgs) -> Result<(), Failure> {
         LogFormat::Json => config.notes.iter().for_each(|text| tracing::info!("{text}")),
     }
     let temporary = config.ephemeral.then(|| config.data_dir.clone());
-    let secrets = Secrets::load(config.secrets_file.as_deref(), std::env::vars()).map_err(config_failure)?;
+    let variables = variables().map_err(config_failure)?;
+    let secrets =
+        Secrets::load(config.secrets_file.as_deref(), variables.into_iter()).map_err(config_failure)?;
     let ended = server::run(config, secrets, shutdown(args.exit_with_stdin)).await;
     if let Some(folder) = temporary {
         // If the removal fails, the operating system will eventually clean up the temporary folder.
@@ -101,9 +103,19 @@ fn layers(args: &ServerArgs) -> Result<Layers, ConfigErrors> {
         let text = text::read(path).map_err(|error| ConfigErrors(vec![format!("{file}: {error}")]))?;
         layers.push(Layer::of_toml(&text, &file)?);
     }
-    layers.push(Layer::of_environment(std::env::vars()));
+    layers.push(Layer::of_environment(variables()?.into_iter()));
     layers.push(of_flags(args)?);
     Ok(Layers(layers))
+}
+
+/// Returns the `ORC_*` variables. Other variables may contain any bytes.
+fn variables() -> Result<Vec<(String, String)>, ConfigErrors> {
+    let own = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ORC_"));
+    own.map(|(name, value)| match (name.to_str(), value.into_string()) {
+        (Some(name), Ok(value)) => Ok((name.to_owned(), value)),
+        _ => Err(ConfigErrors(vec![format!("{}: must be text in UTF-8", name.display())])),
+    })
+    .collect()
 }
 
 fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
@@ -147,7 +159,7 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
     Ok(layer)
 }
 
-/// Returns on SIGTERM, on Ctrl-C and, if requested, when stdin is closed.
+/// Returns on a signal to stop and, if requested, when stdin is closed.
 async fn shutdown(with_stdin: bool) {
     tokio::select! {
         () = interrupted() => {}

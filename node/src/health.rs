@@ -16,7 +16,7 @@ use tracing::{debug, info, warn};
 
 use crate::config::ServerConfig;
 use orc_gateway::{
-    health::{Check, Disk, Memory, Report, checks},
+    health::{Check, Disk, DiskProbe, Memory, Report, checks},
     replica::Cluster,
 };
 
@@ -34,8 +34,8 @@ pub struct Monitor {
 
 /// Limits that are derived from the Raft timers.
 struct Limits {
-    /// The limit for a disk sync is the maximum election timeout. A leader with slower syncs can lose its
-    /// leadership.
+    /// The limit for a disk sync is half of the minimum election timeout. A vote counts only if it is synced
+    /// and delivered within that timeout.
     sync: Duration,
     /// How long the cluster may be without a leader. The limit is three election timeouts: one to detect the
     /// failure, one to vote, and one to vote again after a split vote.
@@ -50,13 +50,12 @@ impl Monitor {
         actors: HealthHandle,
         memory: watch::Receiver<Memory>,
     ) -> Arc<Monitor> {
-        let election = config.raft.election_max;
         Arc::new(Monitor {
             cluster,
             actors,
             disk: Disk::new(config.data_dir.clone(), config.disk),
             memory,
-            limits: Limits { sync: election, leader: election * 3 },
+            limits: Limits { sync: config.raft.election_min / 2, leader: config.raft.election_max * 3 },
             reports: watch::Sender::default(),
         })
     }
@@ -107,7 +106,7 @@ impl Monitor {
         let (leader, progress, probed, actors) = tokio::join!(
             self.leader(),
             self.cluster.replica().progress(),
-            self.disk.probe(),
+            self.probe_disk(),
             self.actors.check()
         );
         let mut found = vec![
@@ -126,6 +125,14 @@ impl Monitor {
             found.push(checks::nodes(&replica.silent_nodes(self.limits.leader), self.limits.leader));
         }
         self.store_report(Report { checked_at: Some(self.cluster.now()), checks: found });
+    }
+
+    /// Probes the disk. A slow probe is repeated once, because a single slow sync does not prevent elections.
+    async fn probe_disk(&self) -> DiskProbe {
+        match self.disk.probe().await {
+            DiskProbe { sync: Ok(took), .. } if took > self.limits.sync => self.disk.probe().await,
+            probed => probed,
+        }
     }
 
     async fn leader(&self) -> Check {

@@ -17,7 +17,7 @@ const BLOCKING_WORK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Runs the command line of this process on its own Tokio runtime and returns the exit code.
 pub fn run_command_line() -> ExitCode {
     for (name, action) in orc_runtime::fail_point::begin() {
-        eprintln!("fail point {name}: {action}");
+        cli::note(&format!("fail point {name}: {action}"));
     }
     let cli::Cli { global, command } = cli::parse();
     global.color.apply();

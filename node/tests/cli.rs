@@ -80,7 +80,7 @@ fn an_invalid_command_line_exits_with_2() {
     check(&["run", "/no/such/file.yaml"], 2, "/no/such/file.yaml");
     check(&["run", "-", "-i", "novalue"], 2, "KEY=VALUE");
     check(&["worker", "--allow", "echo,rm"], 2, "rm");
-    check(&["--addr", "https://x", "status"], 2, "http://");
+    check(&["--addr", "ftp://x", "status"], 2, "http://");
     check(&["cluster", "remove", "node-3"], 2, "--yes");
 }
 
@@ -127,8 +127,8 @@ fn empty_variables_and_addresses_are_ignored() {
     };
     let (code, _) = printed(&format!("{UNREACHABLE},"));
     assert_eq!(code, Some(7));
-    let (code, text) = printed("https://x");
-    assert!(code == Some(2) && text.contains("ORC_ADDR: https://x is not an address"), "{text}");
+    let (code, text) = printed("ftp://x");
+    assert!(code == Some(2) && text.contains("ORC_ADDR: ftp://x is not an address"), "{text}");
 }
 
 #[test]

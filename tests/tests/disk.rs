@@ -132,3 +132,36 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
     ensure!(run.get().await?.status.is_terminal(), "the run has ended");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_not_ready_yet_stops_before_its_disk_is_full() -> Result<()> {
+    if fs::metadata("/proc/self")?.uid() != 0 {
+        println!("skipped: only root can mount a small disk");
+        return Ok(());
+    }
+    let limits = ["--set=disk.low-percent=20", "--set=disk.full-percent=20"].map(str::to_owned).to_vec();
+    let mut cluster = Cluster::launch("unready", 0, Options { arguments: limits, ..Options::default() })?;
+    let mut disks = Vec::new();
+    for _ in 0..2 {
+        let id = cluster.add_member()?;
+        disks.push(SmallDisk::new(cluster.data(id), 400)?);
+        cluster.start_node(id)?;
+        cluster.ready(id).await?;
+    }
+    cluster.voters(2).await?;
+    cluster.kill_node(2)?;
+    cluster.kill_node(1)?;
+    // Without the other node, this one never becomes ready.
+    cluster.start_node(1)?;
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while cluster.output(1)?.matches(", peers ").count() < 2 {
+        ensure!(Instant::now() < deadline, "the node does not start");
+        sleep(Duration::from_millis(20)).await;
+    }
+
+    disks[0].leave(60)?;
+    let ended = cluster.process(1)?.ended(Duration::from_secs(30)).await?;
+    let output = cluster.process(1)?.output();
+    ensure!(ended.code() == Some(74) && output.contains("has no room to go on"), "{ended}\n{output}");
+    Ok(())
+}

@@ -57,11 +57,16 @@ pub fn apply_lag(progress: &Progress) -> Check {
     subject.at_most(lag, format!("applied up to entry {applied} of {committed} committed"))
 }
 
-/// Checks whether the disk syncs a write within the election timeout. A leader with a slower disk may lose
-/// its leadership while it waits for a sync.
+/// Checks whether the disk syncs a write fast enough for an election. A vote is synced before it is sent,
+/// and a late vote does not count.
 pub fn disk_latency(probed: &DiskProbe, limit: Duration) -> Check {
     let subject = Subject::new(DISK_LATENCY, micros(limit), "us");
     match &probed.sync {
+        Ok(took) if *took > limit => {
+            let advice =
+                "elections may fail; use a faster disk, or raise raft.election-min and raft.election-max";
+            subject.at_most(micros(*took), format!("a small write was synced after {took:.1?}: {advice}"))
+        }
         Ok(took) => subject.at_most(micros(*took), format!("a small write was synced after {took:.1?}")),
         Err(error) => subject.failed(format!("the data folder cannot be written: {error}")),
     }
@@ -194,14 +199,15 @@ mod tests {
     #[test]
     fn a_healthy_disk_is_fast_and_has_free_space() {
         let probed = |sync, room| DiskProbe { sync, room };
-        let room =
-            |free| Ok(DiskSpace::new(free, 1 << 40, DiskLimits { low_percent: 0, ..DiskLimits::default() }));
+        let room = |free| {
+            Ok(DiskSpace::new(free, 1 << 40, DiskLimits { low_percent: Some(0), ..DiskLimits::default() }))
+        };
         let broken = || Error::other("broken");
         let good = probed(Ok(SECOND), room(512 << 20));
         check(&disk_latency(&good, SECOND), true, Some(1_000_000), "1.0s");
         check(&disk_space(&good), true, Some(512 << 20), "512 of");
         let bad = probed(Ok(2 * SECOND), room((512 << 20) - 1));
-        check(&disk_latency(&bad, SECOND), false, Some(2_000_000), "2.0s");
+        check(&disk_latency(&bad, SECOND), false, Some(2_000_000), "2.0s: elections may fail");
         check(&disk_space(&bad), false, Some((512 << 20) - 1), "511 of");
         let none = probed(Err(broken()), Err(broken()));
         check(&disk_latency(&none, SECOND), false, None, "broken");

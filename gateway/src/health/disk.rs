@@ -3,6 +3,7 @@
 use std::{
     fs::OpenOptions,
     io::{Error, ErrorKind, Result, Write},
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
@@ -63,7 +64,7 @@ fn hangs() -> DiskProbe {
 
 fn write(folder: &Path) -> Result<Duration> {
     let path = folder.join(PROBE_FILE);
-    let mut file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+    let mut file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(path)?;
     let started = Instant::now();
     file.write_all(&[0; PROBE_BYTES])?;
     file.sync_data()?;

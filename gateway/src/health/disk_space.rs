@@ -14,24 +14,28 @@ use tokio::{sync::watch, time::sleep};
 /// disks, the node cannot fill that reserve within one interval, even at 300 MiB/s.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The thresholds at which free disk space counts as low or as exhausted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The thresholds at which free disk space counts as low or as exhausted. A configured threshold applies as
+/// it is. `None` selects a default that fits the size of the disk.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskLimits {
     /// Free space counts as low when it falls below this percentage of the disk or below `low_bytes`,
     /// whichever is larger.
-    pub low_percent: u64,
+    pub low_percent: Option<u64>,
     /// Free space always counts as low when it falls below this number of bytes.
-    pub low_bytes: u64,
+    pub low_bytes: Option<u64>,
     /// The node stops if less than this percentage of the disk is free.
-    pub out_percent: u64,
+    pub out_percent: Option<u64>,
 }
 
-impl Default for DiskLimits {
-    /// `low_bytes` is 512 MiB, because a node has two databases whose write-ahead logs may each grow to 256
-    /// MiB.
-    fn default() -> Self {
-        DiskLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 }
-    }
+impl DiskLimits {
+    pub const LOW_PERCENT: u64 = 10;
+    pub const OUT_PERCENT: u64 = 3;
+    /// A node has two databases whose write-ahead logs may each grow to 256 MiB.
+    const LOW_BYTES: u64 = 512 << 20;
+    /// The largest default threshold for stopping. A node does not write faster on a larger disk.
+    const OUT_BYTES_MAX: u64 = 2 << 30;
+    /// The largest default distance between the two thresholds.
+    const GAP_BYTES_MAX: u64 = 3 << 30;
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,9 +62,15 @@ pub struct DiskSpace {
 
 impl DiskSpace {
     pub fn new(free: u64, total: u64, limits: DiskLimits) -> DiskSpace {
+        if total == 0 {
+            return DiskSpace::default();
+        }
         let percent = |percent: u64| (total / 100).saturating_mul(percent);
-        let low = percent(limits.low_percent).max(limits.low_bytes);
-        DiskSpace { free, total, low, out: percent(limits.out_percent) }
+        let default_out = percent(DiskLimits::OUT_PERCENT).min(DiskLimits::OUT_BYTES_MAX);
+        let out = limits.out_percent.map_or(default_out, percent);
+        let default_low = percent(DiskLimits::LOW_PERCENT).min(out + DiskLimits::GAP_BYTES_MAX);
+        let low_bytes = limits.low_bytes.unwrap_or(DiskLimits::LOW_BYTES.min(total / 4));
+        DiskSpace { free, total, low: limits.low_percent.map_or(default_low, percent).max(low_bytes), out }
     }
 
     /// Measures the free space on the disk of a folder. The call blocks.
@@ -68,6 +78,11 @@ impl DiskSpace {
         let found = rustix::fs::statvfs(folder)?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
         Ok(DiskSpace::new(bytes(found.f_bavail), bytes(found.f_blocks), limits))
+    }
+
+    /// Whether the file system reports its size. Some, such as ramfs, report 0 of 0 blocks.
+    pub fn is_known(&self) -> bool {
+        self.total > 0
     }
 
     pub fn stage(&self) -> Stage {
@@ -81,6 +96,9 @@ impl DiskSpace {
 
 impl fmt::Display for DiskSpace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.is_known() {
+            return f.write_str("the file system does not report its size");
+        }
         write!(f, "{} of {} MiB are free", self.free >> 20, self.total >> 20)
     }
 }
@@ -137,12 +155,12 @@ mod tests {
 
     #[test]
     fn the_greater_of_ten_percent_and_512_mib_is_low_and_three_percent_is_out() {
-        check(10_000, 100_000, Stage::Plenty);
-        check(9_999, 100_000, Stage::Low);
-        check(3_000, 100_000, Stage::Low);
-        check(2_999, 100_000, Stage::Out);
-        check(512, 1_000, Stage::Plenty);
-        check(511, 1_000, Stage::Low);
+        check(1_000, 10_000, Stage::Plenty);
+        check(999, 10_000, Stage::Low);
+        check(300, 10_000, Stage::Low);
+        check(299, 10_000, Stage::Out);
+        check(512, 3_000, Stage::Plenty);
+        check(511, 3_000, Stage::Low);
         check(29, 1_000, Stage::Out);
         check(0, 1, Stage::Out);
     }
@@ -152,5 +170,25 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let room = *follow(folder.path().join("a/b"), DiskLimits::default()).await.borrow();
         assert!(room.free > 0 && room.free <= room.total, "{room:?}");
+    }
+
+    #[test]
+    fn default_thresholds_fit_small_large_and_unknown_disks() {
+        check(128, 512, Stage::Plenty);
+        check(127, 512, Stage::Low);
+        check(5_120, 10_000_000, Stage::Plenty);
+        check(5_119, 10_000_000, Stage::Low);
+        check(2_048, 10_000_000, Stage::Low);
+        check(2_047, 10_000_000, Stage::Out);
+        check(0, 0, Stage::Plenty);
+    }
+
+    #[test]
+    fn configured_thresholds_are_not_capped() {
+        let limits = DiskLimits { low_percent: Some(40), low_bytes: Some(900 * MIB), out_percent: Some(20) };
+        let large = DiskSpace::new(0, 1_000_000 * MIB, limits);
+        assert_eq!((large.low / MIB, large.out / MIB), (400_000, 200_000));
+        assert_eq!(DiskSpace::new(0, 1_000 * MIB, limits).low, 900 * MIB);
+        assert_eq!(DiskSpace::new(0, 0, limits).stage(), Stage::Plenty);
     }
 }

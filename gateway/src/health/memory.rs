@@ -56,18 +56,28 @@ impl fmt::Display for Memory {
 }
 
 /// Returns the default memory limit, which is three quarters of the usable memory. The usable memory is the
-/// machine's memory or the process's cgroup v2 limit, whichever is smaller.
+/// machine's memory or the process's cgroup limit, whichever is smaller.
 pub fn default_memory_max() -> u64 {
     let machine = if SIMULATED { None } else { read_to_string("/proc/meminfo").ok() };
     let Some(machine) = machine.and_then(|text| proc_bytes(&text, "MemTotal:")) else { return NO_LIMIT };
     let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let root = Path::new("/sys/fs/cgroup");
-    let own = root.join(groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default());
-    let limits = own
-        .ancestors()
-        .take_while(|group| group.starts_with(root))
-        .filter_map(|group| read_to_string(group.join("memory.max")).ok()?.trim().parse().ok());
+    let limits = groups.lines().filter_map(|line| group_limit(Path::new("/sys/fs/cgroup"), line));
     (limits.fold(machine, u64::min) / 4 * 3).max(DEFAULT_MIN)
+}
+
+/// Returns the lowest memory limit of a control group and its ancestors, for a line of `/proc/self/cgroup`
+/// in version 1 or 2. In a container, the named folders may be missing, and the root has the limit.
+fn group_limit(mounts: &Path, line: &str) -> Option<u64> {
+    let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+    let (root, file) = match controllers {
+        "" => (mounts.to_owned(), "memory.max"),
+        _ if controllers.split(',').any(|name| name == "memory") => {
+            (mounts.join("memory"), "memory.limit_in_bytes")
+        }
+        _ => return None,
+    };
+    let limit = |group: &Path| read_to_string(root.join(group).join(file)).ok()?.trim().parse().ok();
+    Path::new(group).ancestors().filter_map(limit).min()
 }
 
 /// Measures the memory use repeatedly until all receivers are dropped. The first measurement is done before
@@ -122,5 +132,29 @@ mod tests {
         let machine = machine.expect("a number");
         let most = default_memory_max();
         assert!(most >= DEFAULT_MIN && most <= (machine / 4 * 3).max(DEFAULT_MIN), "{most} of {machine}");
+    }
+
+    #[test]
+    fn the_limits_of_both_cgroup_versions_are_read() {
+        let mounts = tempfile::tempdir().expect("a folder");
+        for (file, limit) in [
+            ("a/memory.max", "100\n"),
+            ("a/b/memory.max", "max\n"),
+            ("memory/memory.limit_in_bytes", "300\n"),
+            ("memory/a/memory.limit_in_bytes", "200\n"),
+        ] {
+            let path = mounts.path().join(file);
+            std::fs::create_dir_all(path.parent().expect("a parent")).expect("a folder");
+            std::fs::write(path, limit).expect("a file");
+        }
+        for (line, limit) in [
+            ("0::/a/b", Some(100)),
+            ("0::/", None),
+            ("4:memory:/a", Some(200)),
+            ("4:cpu,memory:/docker/1f", Some(300)),
+            ("3:pids:/a", None),
+        ] {
+            assert_eq!(group_limit(mounts.path(), line), limit, "{line}");
+        }
     }
 }

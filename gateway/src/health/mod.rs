@@ -10,6 +10,7 @@ pub use crate::health::checks::DISK_LATENCY;
 pub use crate::health::checks::DISK_SPACE;
 pub use crate::health::checks::apply_lag;
 pub use crate::health::disk::Disk;
+pub use crate::health::disk::DiskProbe;
 pub use crate::health::disk_space::DiskLimits;
 pub use crate::health::disk_space::DiskSpace;
 pub use crate::health::disk_space::Stage;

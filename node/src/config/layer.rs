@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 41] = [
+pub(super) const KEYS: [&str; 43] = [
     "node-id",
     "data-dir",
     "listen",
@@ -20,6 +20,7 @@ pub(super) const KEYS: [&str; 41] = [
     "advertise",
     "hosts",
     "browser-origins",
+    "trusted-proxies",
     "bootstrap",
     "join",
     "preset",
@@ -27,6 +28,7 @@ pub(super) const KEYS: [&str; 41] = [
     "limits.connections",
     "limits.body",
     "limits.header-timeout",
+    "limits.idle-timeout",
     "limits.body-timeout",
     "limits.write-timeout",
     "limits.connections-per-peer",

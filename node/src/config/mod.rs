@@ -8,4 +8,4 @@ mod server;
 pub use layer::{Layer, Layers};
 pub use orc_gateway::settings::{ConfigErrors, Secrets};
 pub use preset::Preset;
-pub use server::{ServerConfig, Start};
+pub use server::{Limits, ServerConfig, Start};

@@ -1,7 +1,11 @@
 //! Parses individual settings into typed values and collects the errors, so that all of them can be reported
 //! together.
 
-use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
+use std::{
+    net::{SocketAddr, ToSocketAddrs},
+    ops::RangeInclusive,
+    time::Duration,
+};
 
 use serde_json::Value;
 
@@ -109,12 +113,16 @@ impl Reader<'_> {
         let full = if text.starts_with(':') {
             format!("0.0.0.0{text}")
         } else {
-            text.replace("localhost:", "127.0.0.1:")
+            text.strip_prefix("localhost:").map_or_else(|| text.clone(), |port| format!("127.0.0.1:{port}"))
         };
-        full.parse().unwrap_or_else(|_| {
+        // A host name stands for its first IPv4 address, if it has one.
+        let found = full.to_socket_addrs().ok().and_then(|all| all.min_by_key(SocketAddr::is_ipv6));
+        found.unwrap_or_else(|| {
             let origin = self.layers.get(key).map_or(key, |(_, origin)| origin);
-            self.errors
-                .push(format!("{origin}: `{text}` is not an address such as 127.0.0.1:{}", default.port()));
+            self.errors.push(format!(
+                "{origin}: `{text}` is not an address such as 127.0.0.1:{}, or its host name is unknown",
+                default.port()
+            ));
             default
         })
     }

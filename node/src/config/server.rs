@@ -1,16 +1,20 @@
 //! The validated configuration of a server. Validation reports all errors together.
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{
+    net::{SocketAddr, SocketAddrV6},
+    path::PathBuf,
+    time::Duration,
+};
 
 use orc_domain::{ClusterConfig, NodeId, Rules};
-use orc_raft::store::EventRetention;
+use orc_raft::{codec::BATCH_BYTES_MAX, store::EventRetention};
 use serde_json::Value;
 use uuid::Uuid;
 
 use super::{ConfigErrors, Layers, Preset, reader::Reader};
 use orc_cli::logging::LogFormat;
 use orc_gateway::health::{DiskLimits, default_memory_max};
-use orc_gateway::settings::{Browsers, canonical_origin, host_name, merge_cluster_config};
+use orc_gateway::settings::{Browsers, Network, canonical_origin, host_name, merge_cluster_config};
 use orc_gateway::task_logs::LogLimits;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -52,6 +56,8 @@ pub struct ServerConfig {
     pub secrets_file: Option<PathBuf>,
     /// Controls which web pages may call this node.
     pub browsers: Browsers,
+    /// The proxies whose `X-Forwarded-For` header names the client.
+    pub trusted_proxies: Vec<Network>,
 }
 
 /// How a node becomes a member of a cluster.
@@ -76,10 +82,21 @@ pub struct Limits {
     pub body: usize,
     /// The time limit for receiving all headers of a request.
     pub header_timeout: Duration,
+    /// How long a connection stays open between two requests.
+    pub idle_timeout: Duration,
     /// The time limit for receiving the body of a request.
     pub body_timeout: Duration,
     /// The connection is closed if a client stops reading a response for this long.
     pub write_timeout: Duration,
+}
+
+impl Limits {
+    /// Warns if a body may be larger than a log entry. Such a body is accepted if only a part is stored.
+    fn note(&self) -> Option<String> {
+        let most = BATCH_BYTES_MAX >> 20;
+        (self.body > BATCH_BYTES_MAX)
+            .then(|| format!("limits.body: a request that stores more than {most} MiB is still refused"))
+    }
 }
 
 /// Raft timers.
@@ -116,10 +133,15 @@ impl ServerConfig {
         let (data_dir, ephemeral) = reader.data_dir(preset);
         let listen = reader.address("listen", ([127, 0, 0, 1], 7420).into());
         let peer_listen = reader.address("peer-listen", ([127, 0, 0, 1], 7520).into());
-        let advertise = reader.text("advertise");
+        let advertise = reader.advertised_host();
         let advertise_http = reader.advertised(advertise.as_deref(), listen, "listen");
         let advertise_peer = reader.advertised(advertise.as_deref(), peer_listen, "peer-listen");
         let browsers = reader.browsers(listen, advertise.as_deref());
+        let trusted_proxies = reader.parsed_list(
+            "trusted-proxies",
+            Network::parse,
+            "an IP address or a network such as 10.0.0.0/8",
+        );
         let start = reader.start();
         reader.check_advertised_address(&start, &advertise_peer);
         let (limits, raft, snapshot) = (reader.limits(), reader.raft(), reader.snapshot());
@@ -129,7 +151,8 @@ impl ServerConfig {
             Some("json") => LogFormat::Json,
             Some(_) | None => LogFormat::Text,
         };
-        let (cluster, notes) = reader.cluster(preset);
+        let (cluster, mut notes) = reader.cluster(preset);
+        notes.extend(limits.note());
         let rules = reader.number("rules", 0..=u64::from(Rules::LATEST.number()));
         let secrets_file = reader.text("secrets-file").map(PathBuf::from);
         if !reader.errors.is_empty() {
@@ -159,11 +182,30 @@ impl ServerConfig {
             memory_max,
             secrets_file,
             browsers,
+            trusted_proxies,
         })
     }
 }
 
 impl Reader<'_> {
+    /// Reads `advertise`, and puts an IPv6 address in brackets. A name is not resolved, because it may be
+    /// registered only after the node has started.
+    fn advertised_host(&mut self) -> Option<String> {
+        let host = self.text("advertise")?;
+        let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(&host);
+        if format!("[{bare}]:0").parse::<SocketAddrV6>().is_ok() {
+            return Some(format!("[{bare}]"));
+        }
+        if host_name(&host).is_none() {
+            let (_, origin) = self.layers.get("advertise")?;
+            self.errors.push(format!(
+                "{origin}: `{host}` is not a host name or an IP address: write only the host, such as orc-1 or \
+                 10.0.0.1; the ports come from --listen and --peer-listen"
+            ));
+        }
+        Some(host)
+    }
+
     /// Returns the address to advertise for a listener. `host`, if given, replaces the IP address of the
     /// listener.
     fn advertised(&mut self, host: Option<&str>, listen: SocketAddr, key: &str) -> String {
@@ -206,7 +248,7 @@ impl Reader<'_> {
         Browsers { origins, hosts: checked.then_some(hosts) }
     }
 
-    fn parsed_list(&mut self, key: &str, read: fn(&str) -> Option<String>, wanted: &str) -> Vec<String> {
+    fn parsed_list<T>(&mut self, key: &str, read: fn(&str) -> Option<T>, wanted: &str) -> Vec<T> {
         let mut all = Vec::new();
         for text in self.texts(key).into_iter().filter(|text| !text.is_empty()) {
             match read(&text) {
@@ -284,11 +326,13 @@ impl Reader<'_> {
         let per_peer = self.number("limits.connections-per-peer", 1..=connections);
         let per_peer = per_peer.unwrap_or(connections.div_ceil(2));
         let body = self.size("limits.body", 1 << 20, "1KiB", "1GiB");
+        let header_timeout = self.duration("limits.header-timeout", Duration::from_secs(5));
         Limits {
             connections: usize::try_from(connections).unwrap_or(usize::MAX),
             connections_per_peer: usize::try_from(per_peer).unwrap_or(usize::MAX),
             body: usize::try_from(body).unwrap_or(usize::MAX),
-            header_timeout: self.duration("limits.header-timeout", Duration::from_secs(5)),
+            header_timeout,
+            idle_timeout: self.duration("limits.idle-timeout", header_timeout.max(Duration::from_secs(120))),
             body_timeout: self.duration("limits.body-timeout", Duration::from_secs(60)),
             write_timeout: self.duration("limits.write-timeout", Duration::from_secs(30)),
         }
@@ -335,17 +379,18 @@ impl Reader<'_> {
     }
 
     fn disk(&mut self) -> DiskLimits {
-        let default = DiskLimits::default();
         let limits = DiskLimits {
-            low_percent: self.number("disk.low-percent", 0..=90).unwrap_or(default.low_percent),
-            low_bytes: self.size("disk.low-bytes", default.low_bytes, "0", "1024GiB"),
-            out_percent: self.number("disk.full-percent", 0..=50).unwrap_or(default.out_percent),
+            low_percent: self.number("disk.low-percent", 0..=90),
+            low_bytes: self
+                .layers
+                .get("disk.low-bytes")
+                .map(|_| self.size("disk.low-bytes", 0, "0", "1024GiB")),
+            out_percent: self.number("disk.full-percent", 0..=50),
         };
-        if limits.low_percent < limits.out_percent {
-            self.errors.push(format!(
-                "disk: low-percent ({}) must not be below full-percent ({})",
-                limits.low_percent, limits.out_percent
-            ));
+        let low = limits.low_percent.unwrap_or(DiskLimits::LOW_PERCENT);
+        let out = limits.out_percent.unwrap_or(DiskLimits::OUT_PERCENT);
+        if low < out {
+            self.errors.push(format!("disk: low-percent ({low}) must not be below full-percent ({out})"));
         }
         limits
     }
@@ -404,8 +449,7 @@ mod tests {
         );
         assert_eq!((config.limits.connections, config.limits.body), (1_024, 1 << 20));
         assert_eq!((config.limits.connections_per_peer, config.limits.write_timeout.as_secs()), (512, 30));
-        let disk = DiskLimits { low_percent: 10, low_bytes: 512 << 20, out_percent: 3 };
-        assert_eq!(config.disk, disk);
+        assert_eq!(config.disk, DiskLimits::default());
         let millis = [config.raft.heartbeat, config.raft.election_min, config.raft.election_max]
             .map(|time| time.as_millis());
         assert_eq!(millis, [100, 500, 1000]);
@@ -477,6 +521,27 @@ mod tests {
     }
 
     #[test]
+    fn advertise_takes_only_a_host_and_puts_ipv6_in_brackets() {
+        let layers = |host| vec![flags(&PLAIN), flags(&[("advertise", host)])];
+        for (host, address) in
+            [("::1", "[::1]:7420"), ("[::1]", "[::1]:7420"), ("orc_1.lan.", "orc_1.lan.:7420")]
+        {
+            assert_eq!(configured(layers(host)).advertise_http, address);
+        }
+        for host in ["127.0.0.1:7420", "[::1]:7420", "orc-1:7420", "http://orc-1", "no such host", "[orc-1]"]
+        {
+            check_errors(layers(host), &["write only the host"]);
+        }
+    }
+
+    #[test]
+    fn a_listen_address_may_have_a_host_name() {
+        // Only the resolver knows this spelling.
+        let config = configured(vec![flags(&PLAIN), flags(&[("listen", "LocalHost:7421")])]);
+        assert_eq!(config.listen.to_string(), "127.0.0.1:7421");
+    }
+
+    #[test]
     fn host_names_are_checked_on_loopback_or_if_hosts_is_set() {
         let hosts = |pairs: &[(&str, &str)]| configured(vec![flags(&PLAIN), flags(pairs)]).browsers.hosts;
         assert_eq!(hosts(&[]), Some(Vec::new()));
@@ -521,7 +586,10 @@ mod tests {
         );
         let off = [("disk.low-percent", "0"), ("disk.low-bytes", "0"), ("disk.full-percent", "0")];
         let config = configured(vec![flags(&PLAIN), flags(&off)]);
-        assert_eq!(config.disk, DiskLimits { low_percent: 0, low_bytes: 0, out_percent: 0 });
+        assert_eq!(
+            config.disk,
+            DiskLimits { low_percent: Some(0), low_bytes: Some(0), out_percent: Some(0) }
+        );
     }
 
     #[test]

@@ -87,7 +87,7 @@ async fn back_up(replica: &Replica, folder: &Path, room: DiskSpace) -> io::Resul
 /// Checks that the disk has space for a new backup, because a node stops when its disk is full. The new
 /// backup must fit alongside the backup that it replaces, which is deleted only afterwards.
 fn fits(size: u64, room: DiskSpace) -> io::Result<()> {
-    if room.free < room.low.saturating_add(size) {
+    if room.is_known() && room.free < room.low.saturating_add(size) {
         let message = format!("{room}, too little for another backup of {size} bytes");
         return Err(io::Error::new(io::ErrorKind::StorageFull, message));
     }

@@ -1,21 +1,39 @@
-//! Raises the limit on open files and connections to the maximum that the system allows.
+//! Raises the limit on open files to the maximum that the system allows, and fits the limits on connections
+//! to it.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tracing::warn;
 
-/// The file descriptors reserved for database tables, logs and connections to other nodes.
-const RESERVED: u64 = 512;
+use crate::config::Limits;
 
-/// Raises the limit, and warns if it is still too low. The node stops if its database cannot open a file.
-pub(super) fn raise(connections: usize) {
+/// The file descriptors reserved for database tables, logs, connections to other nodes, and clients that are
+/// being refused.
+const RESERVED: usize = 512;
+
+/// Raises the limit on open files and returns it.
+pub(super) fn raise() -> usize {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    let raised = setrlimit(Resource::Nofile, limit);
-    let needed = connections as u64 + RESERVED;
-    if let Some(allowed) = getrlimit(Resource::Nofile).current.filter(|allowed| *allowed < needed) {
-        let error = raised.err().map(|error| error.to_string());
-        warn!(allowed, needed, error, "too few open files: raise LimitNOFILE or lower limits.connections");
+    if let Err(error) = setrlimit(Resource::Nofile, limit) {
+        warn!(%error, "the limit on open files cannot be raised");
     }
+    getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX)
+}
+
+/// Lowers the limits on connections if clients could otherwise use up all file descriptors. The node stops if
+/// its database cannot open a file.
+pub(super) fn fit(limits: Limits, files: usize) -> Limits {
+    let connections = files - RESERVED.min(files / 2);
+    if connections >= limits.connections {
+        return limits;
+    }
+    let needed = limits.connections + RESERVED;
+    warn!(
+        allowed = files,
+        needed, connections, "too few open files: limits.connections is lowered; raise LimitNOFILE"
+    );
+    let connections_per_peer = (limits.connections_per_peer * connections).div_ceil(limits.connections);
+    Limits { connections, connections_per_peer, ..limits }
 }
 
 #[cfg(test)]
@@ -27,7 +45,7 @@ mod tests {
         let most = getrlimit(Resource::Nofile);
         let fewer = rustix::process::Rlimit { current: most.maximum.map(|most| most / 2), ..most };
         setrlimit(Resource::Nofile, fewer).expect("the limit can be lowered");
-        raise(1);
+        raise();
         assert_eq!(getrlimit(Resource::Nofile).current, most.maximum);
     }
 }

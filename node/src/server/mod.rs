@@ -11,6 +11,7 @@ mod snapshots;
 
 use std::{
     future::Future,
+    io::Write,
     net::SocketAddr,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -44,19 +45,20 @@ use orc_gateway::{
 };
 use replica_adapter::ReplicaAdapter;
 
-/// How long a stopping node waits for pending requests.
-const DRAIN_WITHIN: Duration = Duration::from_secs(20);
+/// How long a stopping node waits for open connections after its pending writes are answered. A stalled
+/// client must not use up the 10 s that `docker stop` allows.
+const DRAIN_WITHIN: Duration = Duration::from_secs(5);
 /// How often to check whether the node is ready.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs a node until `shutdown` completes, then stops it gracefully.
 pub async fn run(
-    config: ServerConfig,
+    mut config: ServerConfig,
     secrets: Secrets,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServerError> {
     let mut shutdown = std::pin::pin!(shutdown);
-    file_limit::raise(config.limits.connections);
+    config.limits = file_limit::fit(config.limits, file_limit::raise());
     // Bind the socket first. If the address is in use, the node then fails before it writes to disk.
     let address = config.listen;
     let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
@@ -64,17 +66,22 @@ pub async fn run(
     backups::remove_unfinished(&config.data_dir, config.node_id).await;
     let room = watch_disk_space(config.data_dir.clone(), config.disk).await;
     check_disk_space(&config, *room.borrow())?;
-    let starting = Replica::start(replica_options(&config, http_addr));
+    let mut disk_full = std::pin::pin!(disk_full(&config, room.clone()));
+    let starting = Replica::start(replica_options(&config, http_addr, room.clone()));
     let replica = tokio::select! {
         started = starting => started.map_err(ServerError::Replica)?,
-        never = starting::answer(&socket, config.limits.header_timeout) => match never {},
+        never = starting::run(&socket, config.limits.header_timeout, config.browsers.clone()) => match never {},
+        full = &mut disk_full => return Err(full),
         () = &mut shutdown => return Ok(()),
     };
     let logs = open_logs(&config).await?;
-    let mut node = Node::start(&config, secrets, replica, socket, room, logs)?;
+    let excluded = replica.excluded();
+    let node = Node::start(&config, secrets, replica, socket, room, logs)?;
     announce(&config, &node);
     let ended = tokio::select! {
-        ended = node.serve(&config) => ended,
+        Err(error) = node.become_ready(&config) => Err(error),
+        full = disk_full => Err(full),
+        why = excluded => Err(ServerError::Excluded(why)),
         () = &mut shutdown => Ok(()),
     };
     node.stop().await;
@@ -87,6 +94,16 @@ fn check_disk_space(config: &ServerConfig, room: DiskSpace) -> Result<(), Server
         Stage::Plenty | Stage::Low => Ok(()),
         Stage::Out => Err(ServerError::DiskFull { folder: config.data_dir.clone(), room }),
     }
+}
+
+/// Completes when the disk is full.
+async fn disk_full(config: &ServerConfig, mut room: watch::Receiver<DiskSpace>) -> ServerError {
+    while room.changed().await.is_ok() {
+        if let Err(full) = check_disk_space(config, *room.borrow_and_update()) {
+            return full;
+        }
+    }
+    std::future::pending().await
 }
 
 /// Opens the store of task logs on a blocking thread, since an old folder may have many files.
@@ -106,7 +123,11 @@ fn advertised_address(config: &ServerConfig, bound: SocketAddr) -> String {
     }
 }
 
-fn replica_options(config: &ServerConfig, http_addr: String) -> ReplicaOptions {
+fn replica_options(
+    config: &ServerConfig,
+    http_addr: String,
+    room: watch::Receiver<DiskSpace>,
+) -> ReplicaOptions {
     let mode = match &config.start {
         Start::Bootstrap => Mode::Bootstrap,
         Start::Join(addresses) => Mode::Join(addresses.clone()),
@@ -116,6 +137,10 @@ fn replica_options(config: &ServerConfig, http_addr: String) -> ReplicaOptions {
     options.peer_listen = config.peer_listen;
     options.peer_advertise = Some(config.advertise_peer.clone()).filter(|_| config.peer_listen.port() != 0);
     options.http_addr = http_addr;
+    options.disk_room = Arc::new(move || {
+        let room = *room.borrow();
+        room.is_known().then(|| room.free.saturating_sub(room.out))
+    });
     options.timings = Timings {
         heartbeat: config.raft.heartbeat,
         election_min: config.raft.election_min,
@@ -135,8 +160,8 @@ fn replica_options(config: &ServerConfig, http_addr: String) -> ReplicaOptions {
 fn announce(config: &ServerConfig, node: &Node) {
     let (id, replica) = (config.node_id, node.gateway.cluster.replica());
     let (http, peers) = (format!("http://{}", node.address), replica.peer_address());
-    match config.log_format {
-        LogFormat::Text => println!("{id}: {http}, peers {peers}, cluster {}", replica.cluster()),
+    let line = match config.log_format {
+        LogFormat::Text => format!("{id}: {http}, peers {peers}, cluster {}", replica.cluster()),
         LogFormat::Json => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
             let line = json!({
@@ -148,16 +173,17 @@ fn announce(config: &ServerConfig, node: &Node) {
                 "peers": peers.to_string(),
                 "cluster": replica.cluster().to_string(),
             });
-            println!("{line}");
+            line.to_string()
         }
-    }
+    };
+    // If stdout has no reader, the node runs without this line.
+    writeln!(std::io::stdout().lock(), "{line}").ok();
 }
 
 struct Node {
     gateway: Arc<Gateway>,
     handles: Handles,
     monitor: Arc<Monitor>,
-    room: watch::Receiver<DiskSpace>,
     address: SocketAddr,
     http: JoinHandle<()>,
     background_tasks: Vec<JoinHandle<()>>,
@@ -183,18 +209,20 @@ impl Node {
         let settings =
             GatewaySettings { limits, browsers: config.browsers.clone(), secrets: secrets.clone() };
         let gateway = Gateway::new(cluster, metrics.clone(), logs.clone(), settings);
-        let connections = listen::ConnectionLimits {
+        let connections = listen::ConnectionSettings {
             total_max: config.limits.connections,
-            per_peer_max: Some(config.limits.connections_per_peer),
+            per_peer_max: config.limits.connections_per_peer,
             header_timeout: config.limits.header_timeout,
             write_timeout: config.limits.write_timeout,
+            idle_timeout: config.limits.idle_timeout,
+            trusted_proxies: config.trusted_proxies.clone(),
         };
         let mut background_tasks = vec![
             tokio::spawn(follow_events(gateway.clone(), gateway.cluster.events())),
             tokio::spawn(metrics.clone().follow_leadership(replica.leadership())),
             tokio::spawn(metrics.clone().follow_events(gateway.cluster.clone(), gateway.cluster.events())),
         ];
-        let http = tokio::spawn(listen::serve(socket, gateway.clone(), connections));
+        let http = tokio::spawn(listen::run(socket, gateway.clone(), connections));
         let replica_adapter = ReplicaAdapter::new(gateway.cluster.clone(), gateway.catalog.clone());
         let replied = ReplyListener::new(move |component, took| metrics.replied(component, took));
         let options = Options { replied, ..Options::new(tokio::runtime::Handle::current()) };
@@ -216,12 +244,12 @@ impl Node {
         background_tasks
             .push(tokio::spawn(retention::enforce(gateway.cluster.clone(), handles.proposer.clone())));
         let folder = backups::folder(&config.data_dir);
-        background_tasks.push(tokio::spawn(backups::run(gateway.cluster.clone(), folder, room.clone())));
+        background_tasks.push(tokio::spawn(backups::run(gateway.cluster.clone(), folder, room)));
         background_tasks
             .push(tokio::spawn(snapshots::run(gateway.cluster.clone(), handles.proposer.clone())));
         background_tasks.push(tokio::spawn(follow_triggers(gateway.clone())));
         background_tasks.push(tokio::spawn(monitor.clone().run(handles.proposer.clone())));
-        Ok(Node { gateway, handles, monitor, room, address, http, background_tasks })
+        Ok(Node { gateway, handles, monitor, address, http, background_tasks })
     }
 
     /// Waits until the node has caught up, and then starts accepting requests. A new cluster is set up before
@@ -247,22 +275,6 @@ impl Node {
         Ok(())
     }
 
-    /// Starts accepting requests, and returns only on a fatal error.
-    async fn serve(&mut self, config: &ServerConfig) -> Result<(), ServerError> {
-        self.become_ready(config).await?;
-        self.wait_for_full_disk(config).await
-    }
-
-    /// Completes when the disk is full.
-    async fn wait_for_full_disk(&mut self, config: &ServerConfig) -> Result<(), ServerError> {
-        loop {
-            match self.room.changed().await {
-                Ok(()) => check_disk_space(config, *self.room.borrow_and_update())?,
-                Err(_) => std::future::pending().await,
-            }
-        }
-    }
-
     /// Refuses new work, ends sessions, transfers leadership, completes pending requests, then stops.
     async fn stop(self) {
         let Node { gateway, handles, http, background_tasks, .. } = self;
@@ -270,9 +282,8 @@ impl Node {
         gateway.enter(Phase::Draining);
         handles.shutdown().await;
         gateway.enter(Phase::Closed);
-        let requests = timeout(DRAIN_WITHIN, http);
-        let (drained, ()) = tokio::join!(requests, gateway.cluster.replica().shutdown());
-        if drained.is_err() {
+        gateway.cluster.replica().shutdown().await;
+        if timeout(DRAIN_WITHIN, http).await.is_err() {
             warn!("requests were still in progress: closing their connections");
         }
         background_tasks.iter().for_each(JoinHandle::abort);

@@ -121,3 +121,9 @@ async fn a_node_low_on_memory_refuses_new_work_only() {
     .await;
     assert_eq!(api.get("/readyz").await.status(), 200, "other requests are still answered");
 }
+
+#[tokio::test]
+async fn the_disk_must_sync_within_half_of_the_election_timeout() {
+    let status = shared().await.read("/status").await.ok(200);
+    assert_eq!(check(&status, "diskLatency")["limit"], 1_000_000, "raft.election-min is 2 s");
+}

@@ -1,11 +1,17 @@
 //! Tests how a node starts, reports its health and metrics, and shuts down. Also tests that it rejects
 //! another node's data folder.
 
-use std::process::{Command, Stdio};
+use std::{
+    ffi::OsStr,
+    io::{BufRead, BufReader, Read, Write},
+    net::{TcpListener, TcpStream},
+    os::unix::ffi::OsStrExt,
+    process::{Command, Stdio},
+};
 
 use serde_json::json;
 
-use crate::node::{Answer, Node, NodeClient, server, server_at, shared, start, until};
+use crate::node::{Answer, Node, NodeClient, WAIT_TIMEOUT, server, server_at, shared, start, until};
 
 #[tokio::test]
 async fn a_node_reports_health_status_and_metrics() {
@@ -36,9 +42,7 @@ async fn a_node_reports_health_status_and_metrics() {
 #[tokio::test]
 async fn a_node_answers_requests_while_it_waits_to_join() {
     let folder = tempfile::tempdir().expect("a folder");
-    let free = std::net::TcpListener::bind("127.0.0.1:0")
-        .and_then(|socket| socket.local_addr())
-        .expect("a free port");
+    let free = free_address();
     let mut command = server_at(&free.to_string(), 2, Some(folder.path()));
     // Nothing listens on port 1, so the node never finishes joining.
     command.args(["--join", "127.0.0.1:1"]);
@@ -53,12 +57,17 @@ async fn a_node_answers_requests_while_it_waits_to_join() {
     assert_eq!(terminate(node).await, Some(0));
 }
 
-async fn terminate(mut node: Node) -> Option<i32> {
-    let response = Command::new("kill")
-        .args(["-TERM", &node.child.id().to_string()])
-        .status()
-        .expect("kill is installed");
-    assert!(response.success());
+async fn terminate(node: Node) -> Option<i32> {
+    signal(&node, "-TERM");
+    exit_code(node).await
+}
+
+fn signal(node: &Node, name: &str) {
+    let sent = Command::new("kill").args([name, &node.child.id().to_string()]).status();
+    assert!(sent.expect("kill is installed").success());
+}
+
+async fn exit_code(mut node: Node) -> Option<i32> {
     for _ in 0..1_500 {
         if let Some(ended) = node.child.try_wait().expect("a child") {
             return ended.code();
@@ -114,4 +123,145 @@ async fn a_stopping_node_ends_pending_requests() {
     if let Ok(answer) = answered {
         assert!(answer.status == 200 || answer.status == 503, "{answer:?}");
     }
+}
+
+fn free_address() -> std::net::SocketAddr {
+    TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port")
+}
+
+/// Builds the command for a cluster of one node with a temporary folder.
+fn single() -> Command {
+    let mut command = server(1, None);
+    command.args(["--bootstrap", "--preset", "testing"]);
+    command
+}
+
+/// Runs a command through a program such as `nohup`.
+fn wrapped(wrapper: &[&str], inner: &Command) -> Command {
+    let mut command = Command::new(wrapper[0]);
+    command.args(&wrapper[1..]).arg(inner.get_program()).args(inner.get_args());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    command
+}
+
+/// The tests themselves may run under `nohup` or in the background, where these signals are ignored.
+const DEFAULT_SIGNALS: [&str; 2] = ["env", "--default-signal=HUP,QUIT"];
+
+/// Starts a process that is killed when the test ends.
+fn spawn(command: &mut Command) -> Node {
+    let mut child = command.spawn().expect("the binary starts");
+    Node { address: String::new(), _stdin: child.stdin.take(), child }
+}
+
+#[tokio::test]
+async fn sighup_and_sigquit_stop_workers_and_nodes_gracefully() {
+    for name in ["-HUP", "-QUIT"] {
+        let node = start(wrapped(&DEFAULT_SIGNALS, &single())).await;
+        let mut worker = wrapped(&DEFAULT_SIGNALS, &Command::new(env!("CARGO_BIN_EXE_orc")));
+        let worker = spawn(worker.args(["worker", "--name", "w", "--addr", &node.address]));
+        let api = node.client();
+        until(|| async { (api.read("/components/w").await.status == 200).then_some(()) }).await;
+        for process in [worker, node] {
+            signal(&process, name);
+            assert_eq!(exit_code(process).await, Some(0), "{name}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn sighup_makes_orc_dev_remove_its_temporary_folder() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut dev = wrapped(&DEFAULT_SIGNALS, &Command::new(env!("CARGO_BIN_EXE_orc")));
+    dev.args(["dev", "--ephemeral", "--no-worker", "--port", &free_address().port().to_string()]);
+    let mut dev =
+        spawn(dev.arg("--set=disk.full-percent=0").env("TMPDIR", folder.path()).stderr(Stdio::piped()));
+    let banner = BufReader::new(dev.child.stderr.take().expect("stderr is piped"));
+    assert!(banner.lines().map_while(Result::ok).any(|line| line.contains("Ctrl-C")));
+    signal(&dev, "-HUP");
+    assert_eq!(exit_code(dev).await, Some(0));
+    assert_eq!(folder.path().read_dir().expect("the folder exists").count(), 0);
+}
+
+#[tokio::test]
+async fn a_node_under_nohup_ignores_sighup() {
+    let node = start(wrapped(&["nohup"], &single())).await;
+    signal(&node, "-HUP");
+    for _ in 0..5 {
+        node.client().put("/state/keys/a", r#"{"value":1}"#).await.ok(200);
+    }
+    assert_eq!(terminate(node).await, Some(0));
+}
+
+#[tokio::test]
+async fn a_node_runs_without_a_reader_of_its_log() {
+    let unread = || std::io::pipe().expect("a pipe").1;
+    for format in ["text", "json"] {
+        let address = free_address().to_string();
+        let mut command = server_at(&address, 1, None);
+        command.args(["--bootstrap", "--preset", "testing", "--log-format", format]);
+        let node = spawn(command.stdout(unread()).stderr(unread()));
+        let api = NodeClient::at(&address);
+        let ready = || api.request(reqwest::Method::GET, "/readyz").send();
+        until(|| async { ready().await.ok().filter(|answer| answer.status() == 200) }).await;
+        assert_eq!(terminate(node).await, Some(0), "{format}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_nodes_own_variables_must_be_utf8() {
+    let bytes = OsStr::from_bytes(b"caf\xe9");
+    let mut command = single();
+    command.env("OTHER", bytes).env(bytes, "1");
+    start(command).await;
+    let refused = single().env("ORC_SECRET_KEY", bytes).stderr(Stdio::piped()).output().expect("it ends");
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("ORC_SECRET_KEY: must be text in UTF-8"));
+}
+
+/// Sends a request on a new connection. Returns the connection and the status of the first response.
+fn open(node: &Node, request: &str) -> (TcpStream, String) {
+    let mut stream = TcpStream::connect(&node.address).expect("the node listens");
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a valid timeout");
+    stream.write_all(format!("{request}\r\nhost: localhost\r\n\r\n").as_bytes()).expect("it is sent");
+    let mut start = [0; "HTTP/1.1 200".len()];
+    stream.read_exact(&mut start).expect("the node answers");
+    (stream, String::from_utf8_lossy(&start["HTTP/1.1 ".len()..]).into_owned())
+}
+
+#[tokio::test]
+async fn a_node_with_few_open_files_answers_every_client() {
+    let node = start(wrapped(&["prlimit", "--nofile=256"], &single())).await;
+    let request = format!("GET {} HTTP/1.1\r\naccept: text/event-stream", orc_api::paths::EVENTS_STREAM);
+    let streams: Vec<_> =
+        (0..300).map(|_| open(&node, &request)).filter(|(_, status)| status != "503").collect();
+    assert!((60..=64).contains(&streams.len()), "one address gets half of 128: {}", streams.len());
+}
+
+#[tokio::test]
+async fn a_stopping_node_does_not_wait_for_a_stalled_upload() {
+    let node = start(single()).await;
+    let request = "PUT /api/v1/state/keys/a HTTP/1.1\r\ncontent-length: 1000\r\nexpect: 100-continue";
+    let (mut upload, status) = open(&node, request);
+    assert_eq!(status, "100");
+    signal(&node, "-TERM");
+    // The trickle keeps the upload from timing out. The node must close the connection itself.
+    let mut sent = 0;
+    while upload.write_all(b" ").is_ok() {
+        sent += 1;
+        assert!(sent < 150, "the node still waits after 15 s");
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    assert_eq!(exit_code(node).await, Some(0));
+}
+
+#[tokio::test]
+async fn a_value_that_can_never_be_stored_is_refused_as_too_large() {
+    let mut command = single();
+    command.arg("--set=limits.body=16MiB");
+    let node = start(command).await;
+    let value = |bytes| format!(r#"{{"value":"{}"}}"#, "x".repeat(bytes));
+    let refused = node.client().put("/state/keys/a", &value(3 << 20)).await;
+    assert_eq!(refused.problem(422, "VALIDATION_FAILED")["retryable"], false);
+    assert!(refused.text.contains("too large"), "{}", refused.text);
+    assert_eq!(node.client().put("/state/keys/a", &value((3 << 20) - 1_024)).await.status, 200);
 }

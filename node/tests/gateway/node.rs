@@ -29,6 +29,8 @@ pub async fn shared() -> NodeClient {
         .get_or_init(|| async {
             let mut command = server(1, None);
             command.args(["--bootstrap", "--preset", "testing", "--set", "limits.header-timeout=1s"]);
+            // These timeouts let the disk of a busy machine pass the health check.
+            command.args(["--set=raft.election-min=2s", "--set=raft.election-max=3s"]);
             command.env("ORC_SECRET_TEST_HOOK", "s3cret");
             start(command).await
         })
