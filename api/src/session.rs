@@ -136,8 +136,13 @@ pub fn encode_frame<'a, M: Serialize + 'a>(messages: impl IntoIterator<Item = &'
         if !frame.is_empty() {
             frame.push(b'\n');
         }
+        let start = frame.len();
         serde_json::to_writer(&mut frame, message)
             .expect("session messages have string keys, so they serialize");
+        // Raw JSON may span several lines. Strings escape their line breaks, so these bytes are white space.
+        for byte in &mut frame[start..] {
+            *byte = if matches!(*byte, b'\n' | b'\r') { b' ' } else { *byte };
+        }
     }
     String::from_utf8(frame).expect("JSON is UTF-8")
 }
@@ -545,6 +550,14 @@ mod tests {
         assert!(
             matches!(ComponentMessage::from_line(lines[1]), Ok(ComponentMessage::Complete(read)) if read.task_id == "t\n")
         );
+    }
+
+    #[test]
+    fn raw_json_over_several_lines_is_written_as_one_line() {
+        let output = serde_json::from_str("{\r\n\"a\":\"x\\ny\"\n}").expect("reads");
+        let message = ComponentMessage::from(Complete { task_id: "t".into(), token: 2, output });
+        let line = r#"{"type":"complete","taskId":"t","token":2,"output":{  "a":"x\ny" }}"#;
+        assert_eq!(encode_frame([&message, &message]), format!("{line}\n{line}"));
     }
 
     #[test]

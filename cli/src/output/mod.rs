@@ -284,7 +284,8 @@ impl Out {
     }
 
     pub(crate) fn json_line<T: Serialize>(&self, value: &T) -> Result<(), Failure> {
-        self.line(&serde_json::to_string(value).map_err(Failure::serialization)?)
+        // Values are passed on as they were stored, and may have line breaks as white space.
+        self.line(&serde_json::to_string(value).map_err(Failure::serialization)?.replace(['\n', '\r'], " "))
     }
 
     pub(crate) fn line(&self, text: &str) -> Result<(), Failure> {
