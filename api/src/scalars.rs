@@ -42,15 +42,13 @@ impl std::str::FromStr for Timestamp {
         {
             return Err(WRONG);
         }
+        let days = days_from_civil(year, month, day);
+        if civil_from_days(days) != (year, month, day) {
+            return Err("this month has no such day");
+        }
         let ms: u64 =
             format!("{fraction:0<3}").get(..3).and_then(|digits| digits.parse().ok()).ok_or(WRONG)?;
-        Ok(Self(
-            days_from_civil(year, month, day) * DAY_MS
-                + hour * 3_600_000
-                + minute * 60_000
-                + second * 1000
-                + ms,
-        ))
+        Ok(Self(days * DAY_MS + hour * 3_600_000 + minute * 60_000 + second * 1000 + ms))
     }
 }
 
@@ -322,6 +320,13 @@ mod tests {
         {
             assert!(wrong.parse::<Timestamp>().is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn days_that_a_month_does_not_have_are_refused() {
+        let exists = |date| format!("{date}T00:00:00Z").parse::<Timestamp>().is_ok();
+        assert_eq!(["2026-02-31", "2026-02-29", "2100-02-29", "2026-04-31"].map(exists), [false; 4]);
+        assert_eq!(["2028-02-29", "2026-01-31"].map(exists), [true; 2]);
     }
 
     #[test]
