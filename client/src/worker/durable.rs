@@ -74,6 +74,8 @@ impl Durable {
         if self.failed_round.is_some_and(|failed_round| order.round <= failed_round) {
             return Vec::new();
         }
+        // A new round invalidates the deliveries of earlier rounds, and brings their messages again.
+        self.waiting.retain(|waiting| waiting.round >= order.round);
         self.waiting.push_back(order);
         self.start_next()
     }
@@ -115,7 +117,8 @@ impl Durable {
             Ok(()) => Ack { message_id, token }.into(),
             Err(error) => {
                 self.skip(order.round);
-                Nack { message_id, token, error: error.into_body(), retry_after: None }.into()
+                let retry_after = error.retry_after.map(crate::wait::millis);
+                Nack { message_id, token, error: error.into_body(), retry_after }.into()
             }
         }
     }
@@ -126,11 +129,11 @@ impl Durable {
     }
 
     /// Starts handling the next message unless a handler is still running. A message that was already handled
-    /// is acknowledged immediately.
+    /// is acknowledged immediately, because its delivery could expire before that handler ends.
     fn start_next(&mut self) -> Vec<ComponentMessage> {
         let mut acks = Vec::new();
-        while !self.busy
-            && let Some(order) = self.waiting.pop_front()
+        while let Some(order) =
+            self.waiting.pop_front_if(|order| !self.busy || self.done.contains(&order.message_id))
         {
             match self.done.contains(&order.message_id) {
                 true => acks.push(self.answer(&order, Ok(()))),
@@ -149,5 +152,64 @@ impl Durable {
             // Sending fails only if the worker has been dropped.
             handled.send(Handled { session, order, result }).await.ok();
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    /// A delivery whose token has two digits: the round and the number of the message.
+    fn order(token: u64) -> DurableOrder {
+        let (round, number) = (token / 10, token % 10);
+        let (message_id, message_type) = (format!("m{number}"), "ping".to_owned());
+        DurableOrder {
+            message_id,
+            message_type,
+            payload: crate::wire::raw_null(),
+            number,
+            token,
+            round,
+            delivery: 1,
+        }
+    }
+
+    fn acknowledged(messages: Vec<ComponentMessage>) -> Vec<u64> {
+        let token = |message| match message {
+            ComponentMessage::Ack(ack) => ack.token,
+            other => panic!("expected an ack, not {other:?}"),
+        };
+        messages.into_iter().map(token).collect()
+    }
+
+    #[tokio::test]
+    async fn a_slow_handler_acknowledges_the_newest_delivery() {
+        let mut durable = Durable::new(MessageHandlers::new());
+        for token in [11, 12, 21, 22] {
+            assert!(durable.receive(order(token)).is_empty());
+        }
+        assert_eq!(acknowledged(durable.next().await), [11, 21]);
+        assert_eq!(acknowledged(durable.next().await), [22]);
+        assert!(!durable.is_busy());
+    }
+
+    #[tokio::test]
+    async fn a_handled_message_is_acknowledged_while_the_next_handler_runs() {
+        let mut durable = Durable::new(MessageHandlers::new());
+        durable.receive(order(11));
+        durable.receive(order(12));
+        assert_eq!(acknowledged(durable.next().await), [11]);
+        assert_eq!(acknowledged(durable.receive(order(21))), [21]);
+        assert!(durable.receive(order(22)).is_empty());
+        assert_eq!(acknowledged(durable.next().await), [12, 22]);
+    }
+
+    #[test]
+    fn a_nack_carries_the_delay_of_the_handler() {
+        let error = TaskError::new("LATER", "not now").retry_after(Duration::from_secs(7));
+        let nack = Durable::new(MessageHandlers::new()).answer(&order(11), Err(error));
+        assert!(matches!(nack, ComponentMessage::Nack(Nack { retry_after: Some(7000), .. })), "{nack:?}");
     }
 }

@@ -54,7 +54,7 @@ impl TaskError {
         Self { retryable: false, ..Self::new(code, message) }
     }
 
-    /// Sets the delay before the next attempt.
+    /// Sets the delay before the next attempt, or before the next delivery of a durable message.
     #[must_use]
     pub fn retry_after(mut self, pause: Duration) -> Self {
         self.retry_after = Some(pause);
