@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// The maximum number of concurrent calls on one channel. The node rejects further calls with `OVERLOADED`.
 pub const CALLS_MAX: usize = 4_096;
-/// The maximum size of a message in bytes. It allows 1 MiB for the body and 64 KiB for the head.
+/// The maximum size of a call in bytes. It allows 1 MiB for the body and 64 KiB for the head.
 pub const MESSAGE_MAX: usize = (1 << 20) + (64 << 10);
 
 /// Header names in lower case, with their values.
@@ -39,6 +39,14 @@ pub struct AnswerHead<'a> {
     /// The headers of the answer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Headers<'a>,
+}
+
+/// Ends a call without an answer, as closing the connection ends an HTTP request. It is sent as a text
+/// message, because nodes ignore the text messages that they do not know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CancelCall {
+    /// The id of the call.
+    pub cancel: u64,
 }
 
 /// Writes a message from a head and a body.

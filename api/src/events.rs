@@ -48,7 +48,8 @@ pub struct EventPage {
     pub last_seq: u64,
 }
 
-/// The name of the event that reports a gap in a stream. A gap occurs when older events have been deleted.
+/// The name of the event that reports a gap in a stream. A gap occurs when older events have been deleted,
+/// or when the requested position is ahead of this cluster's log.
 /// The stream continues at [`StreamReset::first_seq`].
 pub const STREAM_EVENT_RESET: &str = "reset";
 
@@ -56,7 +57,7 @@ pub const STREAM_EVENT_RESET: &str = "reset";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StreamReset {
-    /// The sequence number of the oldest stored event. The stream continues with that event.
+    /// The sequence number of the event with which the stream continues.
     pub first_seq: u64,
 }
 

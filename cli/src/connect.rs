@@ -23,7 +23,8 @@ fn builder(global: &Global) -> ClientBuilder {
     // API requests give up slightly before `--timeout` expires. If the cluster is unreachable, the user
     // therefore sees a connection error instead of a generic timeout.
     let timeout = global.timeout.map_or(CALL_TIMEOUT, |timeout| timeout.mul_f64(0.9).min(CALL_TIMEOUT));
-    Client::builder().nodes(global.addr.iter().cloned()).timeout(timeout)
+    let transfer_timeout = global.timeout.map_or(Duration::MAX, |timeout| timeout.mul_f64(0.9));
+    Client::builder().nodes(global.addr.iter().cloned()).timeout(timeout).transfer_timeout(transfer_timeout)
 }
 
 fn build(global: &Global, builder: ClientBuilder) -> Result<Client, Failure> {
@@ -41,18 +42,5 @@ pub(super) async fn with_timeout<T>(
     match global.timeout {
         Some(timeout) => tokio::time::timeout(timeout, work).await.unwrap_or(Err(Failure::Timeout(timeout))),
         None => work.await,
-    }
-}
-
-/// Returns on Ctrl-C or SIGTERM.
-pub async fn interrupted() {
-    use tokio::signal::unix::{SignalKind, signal};
-    match (signal(SignalKind::interrupt()), signal(SignalKind::terminate())) {
-        (Ok(mut interrupt), Ok(mut terminate)) => {
-            tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
-        }
-        // If the signal handlers cannot be installed, wait forever. A signal still terminates the process
-        // through its default action.
-        (Err(_), _) | (_, Err(_)) => std::future::pending().await,
     }
 }

@@ -86,7 +86,7 @@ pub(super) const EXIT_CODES: [(&str, &str); 16] = [
         "74, 75",
         "`orc server`: its data is damaged or foreign, the disk is full; 75: another process uses the data",
     ),
-    ("77", "`orc server`: the cluster does not admit it"),
+    ("77", "`orc server`: the cluster does not admit it, it was removed, or it is a copy of a running node"),
 ];
 
 impl Failure {
@@ -211,7 +211,11 @@ fn is_about_a_definition(problem: &Problem) -> bool {
 fn print_call_error(error: &Error, format: Format) {
     let Some(problem) = error.problem() else {
         headline(error.code(), &with_sources(error));
-        if matches!(error, Error::Unreachable { .. }) {
+        if orc_client::tls::is_untrusted(error) {
+            hint(
+                "the certificate must name this host, and come from an authority of the system or of ORC_CA",
+            );
+        } else if matches!(error, Error::Unreachable { .. }) {
             hint("is a node running there? `orc dev` starts one; --addr or ORC_ADDR say where nodes are");
         }
         return;

@@ -1,53 +1,68 @@
-//! `orc healthcheck`: requests `/readyz` from one node. The request is written directly to a socket, which
-//! keeps the command fast enough for container health checks.
+//! `orc healthcheck`: requests `/readyz` or `/healthz` from one node.
 
 use std::time::Duration;
 
 use clap::Args;
-use orc_client::wire::paths::READYZ;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use orc_client::{Client, TransportError, wire::paths};
 
 use crate::{Failure, Global};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-const ANSWER_MAX: u64 = 16 * 1024;
 
 /// Exits with 0 if the node is ready
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  orc healthcheck\n  orc healthcheck --addr http://127.0.0.1:7421 --timeout 1s"
 )]
-pub struct HealthArgs {}
+pub struct HealthArgs {
+    /// Checks only that the process answers, even if the cluster has no leader
+    #[arg(long)]
+    live: bool,
+}
 
 /// Checks the first address of `--addr`.
-pub(super) async fn run(global: &Global, _args: &HealthArgs) -> Result<(), Failure> {
+pub(super) async fn run(global: &Global, args: &HealthArgs) -> Result<(), Failure> {
     let address = global.addr.first().map_or("127.0.0.1:7420", String::as_str);
+    let client = Client::builder().nodes([address]).timeout(global.timeout.unwrap_or(TIMEOUT)).build();
+    // Docker reserves the exit code 2, so an invalid address is not reported as a usage error.
+    let client = client.map_err(|error| Failure::NotReady(error.to_string()))?;
     let address = address.trim_start_matches("http://").trim_end_matches('/');
-    let answered = tokio::time::timeout(global.timeout.unwrap_or(TIMEOUT), request_readiness(address)).await;
-    match answered {
-        Ok(Ok(answer)) => check_response(address, &answer),
-        Ok(Err(error)) => Err(Failure::NotReady(format!("{address}: {error}"))),
-        Err(_) => Err(Failure::NotReady(format!("{address} does not answer"))),
-    }
+    let path = if args.live { paths::HEALTHZ } else { paths::READYZ };
+    Err(Failure::NotReady(match client.probe(path).await {
+        Ok((200, _)) => return Ok(()),
+        Ok((status, text)) => format!("{address} is not ready ({status}) {text}"),
+        Err(TransportError::Http(error)) if error.is_timeout() => format!("{address} does not answer"),
+        Err(error) => format!("{address}: {}", root_cause(&error)),
+    }))
 }
 
-async fn request_readiness(address: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(address).await?;
-    let request = format!("GET {READYZ} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut answer = Vec::new();
-    stream.take(ANSWER_MAX).read_to_end(&mut answer).await?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
 }
 
-fn check_response(address: &str, answer: &str) -> Result<(), Failure> {
-    let status = answer.split_whitespace().nth(1).unwrap_or("no status");
-    if status == "200" {
-        return Ok(());
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_without_a_leader_is_live_but_not_ready() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = format!("{}/orc", listener.local_addr().expect("bound"));
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut request = Vec::with_capacity(4096);
+                stream.read_buf(&mut request).await.expect("a request");
+                let status = if request.starts_with(b"GET /orc/healthz ") { 200 } else { 503 };
+                stream.write_all(format!("HTTP/1.1 {status} X\r\n\r\nno leader").as_bytes()).await.ok();
+            }
+        });
+        let global =
+            crate::Cli::parse_from(["orc", "healthcheck", "--timeout=30s", "--addr", &address]).global;
+        run(&global, &HealthArgs { live: true }).await.expect("the node is live");
+        let failure = run(&global, &HealthArgs { live: false }).await.expect_err("the node is not ready");
+        assert_eq!(failure.to_string(), format!("{address} is not ready (503) no leader"));
     }
-    let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body).trim();
-    Err(Failure::NotReady(format!("{address} is not ready ({status}) {body}")))
 }

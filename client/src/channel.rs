@@ -2,6 +2,7 @@
 //! channel closes when it is idle or when the node stops answering. Queued calls are written in batches.
 
 use std::collections::HashMap;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,16 +12,15 @@ use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use parking_lot::Mutex;
 use reqwest::Method;
-use tokio::net::TcpStream;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
-use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::http::read_problem;
-use crate::socket::{self, OpenError};
-use crate::wire::calls::{AnswerHead, CallHead, Headers, join, split};
+use crate::progress::Progress;
+use crate::socket::{Endpoint, OpenError, Socket};
+use crate::wire::calls::{AnswerHead, CallHead, CancelCall, Headers, join, split};
 use crate::wire::{Problem, headers, paths};
 
 /// The maximum number of calls waiting to be written to the WebSocket. Callers wait while the queue is full.
@@ -45,6 +45,8 @@ pub(crate) struct Request {
     pub(crate) target: String,
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) body: Option<Bytes>,
+    /// Whether the node may hold the call. Such a call is cancelled when its caller stops waiting.
+    pub(crate) is_long_poll: bool,
 }
 
 /// The answer of a node.
@@ -65,6 +67,8 @@ pub(crate) enum NoAnswer {
         /// Whether the error indicates that no server is listening at the address.
         is_refused: bool,
     },
+    /// The node's certificate was rejected for this reason.
+    Untrusted(String),
     /// The node temporarily refused to open a channel.
     Refused(Box<Problem>, Option<Duration>),
     /// The node, or a proxy in front of it, does not support channels.
@@ -80,9 +84,34 @@ struct QueuedCall {
     reply: Reply,
 }
 
+/// A call that has been written and has no answer yet.
+struct PendingCall {
+    reply: Reply,
+    is_long_poll: bool,
+}
+
+/// A caller's wait for an answer. If `on_drop` is set, dropping the wait wakes the writer task.
+struct AnswerWait<'a> {
+    answered: oneshot::Receiver<Result<Answer, NoAnswer>>,
+    on_drop: Option<&'a Notify>,
+}
+
+impl Drop for AnswerWait<'_> {
+    fn drop(&mut self) {
+        if let Some(abandoned) = self.on_drop {
+            self.answered.close();
+            abandoned.notify_one();
+        }
+    }
+}
+
 /// The channel to one node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Channel {
+    endpoint: Endpoint,
+    progress: Progress,
+    /// Signals that the caller of a long poll has stopped waiting.
+    abandoned: Arc<Notify>,
     /// Passes calls to the background task that owns the connection. That task runs on the async runtime of
     /// the first caller. If that runtime has shut down, the next call spawns a new task.
     driver: Mutex<Option<mpsc::Sender<QueuedCall>>>,
@@ -90,44 +119,69 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
+    pub(crate) fn new(endpoint: Endpoint) -> Self {
+        Self {
+            endpoint,
+            progress: Progress::default(),
+            abandoned: Arc::default(),
+            driver: Mutex::default(),
+            channels_unsupported: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
     /// Whether the node lacks support for channels. Calls to such a node use plain HTTP requests.
     pub(crate) fn is_unsupported(&self) -> bool {
         self.channels_unsupported.load(Ordering::Relaxed)
     }
 
     /// Sends a call and waits for the answer. If the future is dropped, the answer is ignored.
-    pub(crate) async fn call(&self, base: &str, request: Request) -> Result<Answer, NoAnswer> {
+    pub(crate) async fn call(&self, request: Request) -> Result<Answer, NoAnswer> {
         let (reply, answered) = oneshot::channel();
-        let sent = self.queue(base).send(QueuedCall { request, reply }).await;
+        let mut wait = AnswerWait { answered, on_drop: request.is_long_poll.then_some(&*self.abandoned) };
+        let sent = self.queue().send(QueuedCall { request, reply }).await;
         let answer = match sent {
-            Ok(()) => answered.await.unwrap_or(Err(NoAnswer::Lost)),
+            Ok(()) => (&mut wait.answered).await.unwrap_or(Err(NoAnswer::Lost)),
             Err(_) => Err(unreachable("the runtime of the connection has ended")),
         };
+        wait.on_drop = None;
         if let Err(NoAnswer::ChannelsUnsupported) = &answer {
             self.channels_unsupported.store(true, Ordering::Relaxed);
         }
         answer
     }
 
-    fn queue(&self, base: &str) -> mpsc::Sender<QueuedCall> {
+    fn queue(&self) -> mpsc::Sender<QueuedCall> {
         let mut driver = self.driver.lock();
         match &*driver {
             Some(queue) if !queue.is_closed() => queue.clone(),
             Some(_) | None => {
                 let (queue, waiting) = mpsc::channel(QUEUED_CALLS_MAX);
-                tokio::spawn(drive(base.to_owned(), waiting));
+                tokio::spawn(drive(
+                    self.endpoint.clone(),
+                    self.progress.clone(),
+                    self.abandoned.clone(),
+                    waiting,
+                ));
                 driver.insert(queue).clone()
             }
         }
     }
 }
 
-async fn drive(base: String, mut waiting: mpsc::Receiver<QueuedCall>) {
+async fn drive(
+    endpoint: Endpoint,
+    progress: Progress,
+    abandoned: Arc<Notify>,
+    mut waiting: mpsc::Receiver<QueuedCall>,
+) {
     while let Some(first) = waiting.recv().await {
-        match socket::open(&base, paths::CALLS).await {
+        match endpoint.open(paths::CALLS, &progress).await {
             Ok(socket) => {
-                let (sink, stream) = socket.split();
-                OpenChannel::new(sink, stream).run(first, &mut waiting).await;
+                OpenChannel::new(socket, progress.clone()).run(first, &mut waiting, &abandoned).await;
             }
             Err(error) => {
                 let why = classify_open_error(&error);
@@ -152,6 +206,7 @@ fn classify_open_error(error: &OpenError) -> NoAnswer {
             NoAnswer::Refused(Box::new(problem), seconds.map(Duration::from_secs))
         }
         Some(_) => NoAnswer::ChannelsUnsupported,
+        None if crate::tls::is_untrusted(error) => NoAnswer::Untrusted(error.to_string()),
         None => NoAnswer::Unreachable { reason: error.to_string().into(), is_refused: error.is_refused() },
     }
 }
@@ -160,23 +215,21 @@ fn unreachable(reason: &str) -> NoAnswer {
     NoAnswer::Unreachable { reason: reason.into(), is_refused: false }
 }
 
-type Socket = WebSocketStream<TcpStream>;
-
 /// The state shared by the reader task and the writer task.
 struct Shared {
-    pending: Mutex<HashMap<u64, Reply>>,
-    last_received: Mutex<Instant>,
+    pending: Mutex<HashMap<u64, PendingCall>>,
+    progress: Progress,
 }
 
 impl Shared {
-    fn register_call(&self, id: u64, reply: Reply) {
+    fn register_call(&self, id: u64, call: PendingCall) {
         let mut pending = self.pending.lock();
         if pending.is_empty() {
-            // No call was pending, so the node had no reason to send anything. Reset `last_received` so that
+            // No call was pending, so the node had no reason to send anything. Reset the silence so that
             // this idle time is not mistaken for an unresponsive node.
-            *self.last_received.lock() = Instant::now();
+            self.progress.reset_silence();
         }
-        pending.insert(id, reply);
+        pending.insert(id, call);
     }
 }
 
@@ -190,14 +243,15 @@ struct OpenChannel {
 }
 
 impl OpenChannel {
-    fn new(sink: SplitSink<Socket, Message>, stream: SplitStream<Socket>) -> Self {
-        let shared = Shared { pending: Mutex::default(), last_received: Mutex::new(Instant::now()) };
+    fn new(socket: Socket, progress: Progress) -> Self {
+        let (sink, stream) = socket.split();
+        let shared = Shared { pending: Mutex::default(), progress };
         let shared = Arc::new(shared);
         let answers = tokio::spawn(read_answers(stream, shared.clone()));
         Self { sink, answers, shared, next_id: 0, last_write: Instant::now() }
     }
 
-    async fn run(mut self, first: QueuedCall, waiting: &mut mpsc::Receiver<QueuedCall>) {
+    async fn run(mut self, first: QueuedCall, waiting: &mut mpsc::Receiver<QueuedCall>, abandoned: &Notify) {
         let mut batch = vec![first];
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -206,23 +260,26 @@ impl OpenChannel {
                 break;
             }
             tokio::select! {
-                taken = waiting.recv_many(&mut batch, CALLS_PER_WRITE_MAX) => if taken == 0 { break },
+                // New calls come last, so that they follow cancellations and avoid a broken connection.
+                biased;
                 _ = &mut self.answers => break,
+                () = abandoned.notified() => if self.remove_abandoned().await.is_none() { break },
                 _ = tick.tick() => if self.check_connection().await.is_none() { break },
+                taken = waiting.recv_many(&mut batch, CALLS_PER_WRITE_MAX) => if taken == 0 { break },
             }
         }
         self.answers.abort();
         for unsent in batch {
             let _ = unsent.reply.send(Err(unreachable("the connection broke")));
         }
-        for (_, reply) in self.shared.pending.lock().drain() {
+        for (_, PendingCall { reply, .. }) in self.shared.pending.lock().drain() {
             let _ = reply.send(Err(NoAnswer::Lost));
         }
     }
 
     /// Writes a batch of calls, skipping any call whose caller has stopped waiting. Answers often wake
     /// several callers at the same time. This method therefore yields to the async runtime before writing, so
-    /// that those callers can add their next calls to the batch.
+    /// that those callers can add their next calls to the batch. Unsent calls stay in `batch`.
     async fn write(
         &mut self,
         batch: &mut Vec<QueuedCall>,
@@ -237,27 +294,45 @@ impl OpenChannel {
             batch.push(next);
         }
         self.last_write = Instant::now();
-        for QueuedCall { request, reply } in batch.drain(..).filter(|call| !call.reply.is_closed()) {
+        batch.retain(|call| !call.reply.is_closed());
+        batch.reverse();
+        while !batch.is_empty() {
+            timeout(WRITE_TIMEOUT, poll_fn(|context| self.sink.poll_ready_unpin(context)))
+                .await
+                .ok()?
+                .ok()?;
+            let QueuedCall { request, reply } = batch.pop()?;
             self.next_id += 1;
-            let message = message(self.next_id, &request);
-            self.shared.register_call(self.next_id, reply);
-            timeout(WRITE_TIMEOUT, self.sink.feed(message)).await.ok()?.ok()?;
+            self.shared
+                .register_call(self.next_id, PendingCall { reply, is_long_poll: request.is_long_poll });
+            self.sink.start_send_unpin(message(self.next_id, &request)).ok()?;
         }
         timeout(WRITE_TIMEOUT, self.sink.flush()).await.ok()?.ok()
+    }
+
+    /// Removes the calls whose callers have stopped waiting, and cancels the long polls among them. An
+    /// abandoned poll of a component would otherwise take the component's next tasks.
+    async fn remove_abandoned(&mut self) -> Option<()> {
+        let abandoned: Vec<_> =
+            self.shared.pending.lock().extract_if(|_, call| call.reply.is_closed()).collect();
+        for (cancel, call) in abandoned {
+            if call.is_long_poll {
+                let text = serde_json::to_string(&CancelCall { cancel }).expect("numbers have a JSON form");
+                timeout(WRITE_TIMEOUT, self.sink.send(Message::text(text))).await.ok()?.ok()?;
+            }
+        }
+        Some(())
     }
 
     /// Checks the connection, and sends a ping if the node is silent. Returns `None` if the connection must
     /// be closed, either because the node is unresponsive or because the connection has been idle for too
     /// long.
     async fn check_connection(&mut self) -> Option<()> {
-        let quiet = {
-            let mut pending = self.shared.pending.lock();
-            pending.retain(|_, reply| !reply.is_closed());
-            if pending.is_empty() {
-                return (self.last_write.elapsed() < IDLE_MAX).then_some(());
-            }
-            self.shared.last_received.lock().elapsed()
-        };
+        self.remove_abandoned().await?;
+        if self.shared.pending.lock().is_empty() {
+            return (self.last_write.elapsed() < IDLE_MAX).then_some(());
+        }
+        let quiet = self.shared.progress.silence();
         if quiet > SILENCE_MAX {
             return None;
         }
@@ -281,14 +356,14 @@ fn message(id: u64, request: &Request) -> Message {
 
 async fn read_answers(mut stream: SplitStream<Socket>, shared: Arc<Shared>) {
     while let Some(Ok(message)) = stream.next().await {
-        *shared.last_received.lock() = Instant::now();
+        shared.progress.end_message();
         let Message::Binary(message) = message else { continue };
         let Ok((AnswerHead { id, status, headers }, body)) = split(&message) else {
             tracing::warn!("ignored an answer that cannot be read");
             continue;
         };
-        let reply = shared.pending.lock().remove(&id);
-        if let Some(reply) = reply {
+        let call = shared.pending.lock().remove(&id);
+        if let Some(PendingCall { reply, .. }) = call {
             let index = number(&headers, headers::ORC_INDEX);
             let retry_after = number(&headers, headers::RETRY_AFTER).map(Duration::from_secs);
             let _ = reply.send(Ok(Answer { status, index, retry_after, body }));
@@ -298,4 +373,30 @@ async fn read_answers(mut stream: SplitStream<Socket>, shared: Arc<Shared>) {
 
 fn number(headers: &Headers<'_>, name: &str) -> Option<u64> {
     headers.iter().find(|(known, _)| known == name)?.1.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio_tungstenite::tungstenite::protocol::Role;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn calls_behind_a_failed_write_are_reported_as_not_sent() {
+        let (broken, _) = tokio::io::duplex(1);
+        let socket = Socket::from_raw_socket(Box::new(broken), Role::Client, None).await;
+        let (queue, mut waiting) = mpsc::channel(4);
+        let [first, .., last] = [(); 4].map(|()| {
+            let (reply, answered) = oneshot::channel();
+            let (target, body) = ("/".to_owned(), Some(vec![0; 200_000].into()));
+            let request =
+                Request { method: Method::POST, target, headers: Vec::new(), body, is_long_poll: false };
+            assert!(queue.try_send(QueuedCall { request, reply }).is_ok());
+            answered
+        });
+        let call = waiting.recv().await.expect("a call is queued");
+        OpenChannel::new(socket, Progress::default()).run(call, &mut waiting, &Notify::new()).await;
+        assert!(matches!(first.await, Ok(Err(NoAnswer::Lost))));
+        assert!(matches!(last.await, Ok(Err(NoAnswer::Unreachable { .. }))));
+    }
 }

@@ -1,20 +1,25 @@
 //! The client, which holds the node addresses and the settings and provides access to each group of API
 //! methods.
 
+use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::channel::Channel;
 use crate::http::Call;
+use crate::socket::Endpoint;
 use crate::wire::{SystemStatus, paths};
 use crate::{
-    Approvals, Batches, Cluster, Components, Error, Events, Runs, Schedules, State, Tasks, Workflows,
+    Approvals, Batches, Cluster, Components, Error, Events, Runs, Schedules, State, Tasks, Workflows, tls,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time for connecting and the TLS handshake together.
+const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+const PROBE_BYTES_MAX: usize = 16 << 10;
 /// The default address of a node.
 const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";
 
@@ -41,6 +46,7 @@ pub struct Client {
 #[derive(Debug)]
 struct Inner {
     http: reqwest::Client,
+    tls: Arc<rustls::ClientConfig>,
     nodes: Vec<String>,
     /// One channel per node. Empty if the client uses only plain HTTP requests.
     channels: Vec<Channel>,
@@ -51,6 +57,7 @@ struct Inner {
     index_seen: AtomicU64,
     timeout: Duration,
     attempt_timeout: Duration,
+    transfer_timeout: Duration,
     retries: bool,
     fails_when_refused: bool,
     /// Whether any node has answered so far.
@@ -63,16 +70,27 @@ pub struct ClientBuilder {
     nodes: Vec<String>,
     timeout: Duration,
     attempt_timeout: Duration,
+    transfer_timeout: Duration,
+    ca: Option<OsString>,
     plain_http: bool,
     retries: bool,
     fails_when_refused: bool,
 }
 
 impl ClientBuilder {
-    /// Adds the addresses of nodes: `http://host:port` or `host:port`.
+    /// Adds the addresses of nodes: `host:port`, `http://host:port` or `https://host:port`. If a proxy
+    /// serves the nodes under a path, add that path: `https://host/orc`.
     #[must_use]
     pub fn nodes<N: Into<String>>(mut self, nodes: impl IntoIterator<Item = N>) -> Self {
         self.nodes.extend(nodes.into_iter().map(Into::into));
+        self
+    }
+
+    /// Trusts these certificate authorities in addition to those of the system. `ca` is the path of a PEM
+    /// file, or the text of one. The default is the value of `ORC_CA`.
+    #[must_use]
+    pub fn ca(mut self, ca: impl Into<OsString>) -> Self {
+        self.ca = Some(ca.into());
         self
     }
 
@@ -84,10 +102,19 @@ impl ClientBuilder {
     }
 
     /// Sets the timeout for each attempt to send a call (default 5 s). For a long poll, the timeout is
-    /// extended by the time that the node may hold the request.
+    /// extended by the time that the node may hold the request. The timeout does not expire while a long
+    /// answer keeps arriving.
     #[must_use]
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.attempt_timeout = timeout;
+        self
+    }
+
+    /// Raises the total time limit of a call for as long as a long answer keeps arriving. Use it to read
+    /// large runs over a slow line. By default, [`ClientBuilder::timeout`] applies to such calls, too.
+    #[must_use]
+    pub fn transfer_timeout(mut self, timeout: Duration) -> Self {
+        self.transfer_timeout = timeout;
         self
     }
 
@@ -125,25 +152,33 @@ impl ClientBuilder {
         if nodes.is_empty() {
             return Err(Error::Usage("a client needs the address of at least one node".to_owned()));
         }
+        let tls = tls::config(self.ca);
+        let uses_tls = nodes.iter().any(|node| node.to_ascii_lowercase().starts_with("https:"));
         let http = reqwest::Client::builder()
+            .tls_backend_preconfigured(tls.clone())
+            // A proxy that compresses would hold back events and hide the length of backups.
+            .no_gzip()
             .no_proxy()
             .tcp_nodelay(true)
-            .connect_timeout(CONNECT_TIMEOUT)
+            .connect_timeout(if uses_tls { TLS_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT })
             .redirect(reqwest::redirect::Policy::none())
             .build()
             .map_err(|error| Error::Usage(format!("no HTTP client could be made: {error}")))?;
         let (timeout, attempt_timeout) = (self.timeout, self.attempt_timeout);
         let (preferred, index_seen) = (AtomicUsize::new(0), AtomicU64::new(0));
-        let channels = if self.plain_http { 0 } else { nodes.len() };
-        let channels = (0..channels).map(|_| Channel::default()).collect();
+        let tls = Arc::new(tls);
+        let channel = |node: &String| Channel::new(Endpoint { base: node.clone(), tls: tls.clone() });
+        let channels = if self.plain_http { Vec::new() } else { nodes.iter().map(channel).collect() };
         let inner = Inner {
             http,
+            tls,
             nodes,
             channels,
             preferred,
             index_seen,
             timeout,
             attempt_timeout,
+            transfer_timeout: self.transfer_timeout.max(timeout),
             retries: self.retries,
             fails_when_refused: self.fails_when_refused,
             answered: AtomicBool::new(false),
@@ -165,8 +200,11 @@ fn base_url(node: &str) -> Result<String, Error> {
     let url = if node.contains("://") { node.to_owned() } else { format!("http://{node}") };
     let parsed = reqwest::Url::parse(&url)
         .map_err(|error| Error::Usage(format!("{node} is not an address: {error}")))?;
-    if parsed.scheme() != "http" || !parsed.has_host() {
-        return Err(Error::Usage(format!("{node} is not an address: only http:// is supported")));
+    if !matches!(parsed.scheme(), "http" | "https") || !parsed.has_host() {
+        return Err(Error::Usage(format!("{node} is not an address: use http:// or https://")));
+    }
+    if parsed.query().is_some() || parsed.fragment().is_some() {
+        return Err(Error::Usage(format!("{node} is not an address: remove the part from ? or # on")));
     }
     Ok(url.trim_end_matches('/').to_owned())
 }
@@ -192,6 +230,8 @@ impl Client {
             nodes: Vec::new(),
             timeout: TIMEOUT,
             attempt_timeout: ATTEMPT_TIMEOUT,
+            transfer_timeout: Duration::ZERO,
+            ca: None,
             plain_http: false,
             retries: true,
             fails_when_refused: false,
@@ -276,7 +316,25 @@ impl Client {
         self.call_text(Call::get(paths::METRICS)).await
     }
 
-    /// The addresses of the nodes, as `http://host:port`.
+    /// Requests [`paths::READYZ`] or [`paths::HEALTHZ`] from the first node, once. Returns the HTTP status,
+    /// which is 200 if the check passes, and the text of the answer.
+    ///
+    /// # Errors
+    /// Returns the reason if the node does not answer.
+    pub async fn probe(&self, path: &str) -> Result<(u16, String), crate::TransportError> {
+        let request = self.http().get(format!("{}{path}", self.node(0)));
+        let mut response = request.timeout(self.timeout()).send().await?;
+        let mut body = Vec::new();
+        while body.len() < PROBE_BYTES_MAX
+            && let Some(piece) = response.chunk().await?
+        {
+            body.extend_from_slice(&piece);
+        }
+        body.truncate(PROBE_BYTES_MAX);
+        Ok((response.status().as_u16(), crate::http::without_html(&body)))
+    }
+
+    /// The addresses of the nodes, with their scheme and without a slash at the end.
     #[must_use]
     pub fn nodes(&self) -> &[String] {
         &self.inner.nodes
@@ -292,6 +350,14 @@ impl Client {
 
     pub(crate) fn attempt_timeout(&self) -> Duration {
         self.inner.attempt_timeout
+    }
+
+    pub(crate) fn transfer_timeout(&self) -> Duration {
+        self.inner.transfer_timeout
+    }
+
+    pub(crate) fn endpoint(&self, position: usize) -> Endpoint {
+        Endpoint { base: self.node(position).to_owned(), tls: self.inner.tls.clone() }
     }
 
     pub(crate) fn retries(&self) -> bool {
@@ -349,7 +415,7 @@ mod tests {
         };
         let expected = ["http://127.0.0.1:7420", "http://n2:1"].map(str::to_owned);
         assert_eq!(nodes(&["127.0.0.1:7420", "http://n2:1/"]).expect("good addresses"), expected);
-        for wrong in [&[][..], &["https://x"], &["http://"], &["not an address"]] {
+        for wrong in [&[][..], &["ftp://x"], &["http://x/?a"], &["http://"], &["not an address"]] {
             assert!(matches!(nodes(wrong), Err(Error::Usage(_))), "{wrong:?}");
         }
     }

@@ -85,6 +85,9 @@ impl Components {
     /// the request for up to `wait`. The client does not automatically retry a failed poll that the node may
     /// have executed. In that case, call this method again.
     ///
+    /// Dropping the future ends the poll at the node. If the answer is already on its way at that moment, its
+    /// tasks are retried only after their time limit. In a `select!` loop, it is safer to keep the future.
+    ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn poll(&self, id: &str, max: u32, wait: Duration) -> Result<Polled, Error> {

@@ -35,19 +35,25 @@ impl Download {
     pub(crate) async fn begin(client: &Client, target: &str) -> Result<Self, Error> {
         let deadline = Instant::now() + client.timeout();
         let nodes = u32::try_from(client.nodes().len()).unwrap_or(u32::MAX);
-        let (mut position, mut attempts) = (client.preferred(), 0);
+        let (mut position, mut attempts, mut refused_in_a_row) = (client.preferred(), 0, 0);
         loop {
             let failure = match Self::try_node(client, position, target).await {
                 Ok(download) => return Ok(download),
                 Err(failure) => failure,
             };
             attempts += 1;
+            refused_in_a_row = match &failure {
+                Failure::Transport(error) if error.is_refused() => refused_in_a_row + 1,
+                Failure::Transport(_) | Failure::Problem(_) => 0,
+            };
+            let all_refused = refused_in_a_row >= nodes && client.fails_when_refused();
             let last = failure.into_error(attempts);
             let pause = match attempts % nodes {
                 0 => backoff::pause(attempts / nodes - 1),
                 _ => Duration::ZERO,
             };
-            if !last.is_retryable() || !client.retries() || Instant::now() + pause >= deadline {
+            if all_refused || !last.is_retryable() || !client.retries() || Instant::now() + pause >= deadline
+            {
                 return Err(last);
             }
             tokio::time::sleep(pause).await;
@@ -62,6 +68,7 @@ impl Download {
         let silent = || TransportError::Silent { node: node.clone(), timeout: within };
         let response = timeout(within, request.send()).await.map_err(|_| Failure::Transport(silent()))?;
         let response = response.map_err(|error| Failure::Transport(error.into()))?;
+        client.record_answer();
         if !response.status().is_success() {
             return Err(Failure::from_response(response, client.attempt_timeout()).await);
         }

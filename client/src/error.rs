@@ -53,11 +53,11 @@ pub enum Error {
         /// The error in the reply.
         error: ErrorBody,
     },
-    /// Events were deleted before they could be read. The stream continues with the event whose sequence
-    /// number is `first_seq`.
+    /// Events were deleted before they could be read, or the position is ahead of this cluster's log. The
+    /// stream continues with the event whose sequence number is `first_seq`.
     #[error("events before {first_seq} are no longer kept")]
     EventsReset {
-        /// The sequence number of the oldest stored event.
+        /// The sequence number of the event with which the stream continues.
         first_seq: u64,
     },
     /// The answer of a node has an unexpected shape.
@@ -94,6 +94,14 @@ pub enum TransportError {
         /// The time limit of the attempt.
         timeout: Duration,
     },
+    /// The node's certificate was rejected, so the call was not sent.
+    #[error("{node} is not trusted: {reason}")]
+    Untrusted {
+        /// The address of the node.
+        node: String,
+        /// The reason for the rejection.
+        reason: String,
+    },
     /// An HTTP request failed.
     #[error(transparent)]
     Http(#[from] reqwest::Error),
@@ -104,10 +112,15 @@ impl TransportError {
     #[must_use]
     pub fn executed(&self) -> Option<bool> {
         match self {
-            Self::Unreachable { .. } => Some(false),
+            Self::Unreachable { .. } | Self::Untrusted { .. } => Some(false),
             Self::Lost { .. } | Self::Silent { .. } => None,
             Self::Http(error) => (error.is_connect() || error.is_builder()).then_some(false),
         }
+    }
+
+    /// Whether a plain HTTP request failed because no server is listening at the address.
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self, Self::Http(error) if crate::http::is_refused(error))
     }
 
     /// Whether the request is malformed and cannot be sent to any node.

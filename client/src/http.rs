@@ -2,7 +2,7 @@
 //! the call succeeds or its deadline passes. A call uses the node's call channel if possible, and a plain
 //! HTTP request otherwise.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use reqwest::Method;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 use crate::backoff;
@@ -112,6 +112,33 @@ impl Call {
     }
 }
 
+/// The time limits of one attempt to send a call.
+#[derive(Clone, Copy)]
+struct AttemptLimits {
+    begun: Instant,
+    /// How long the node may take to begin its answer.
+    timeout: Duration,
+    /// The longest pause between two pieces of a long answer.
+    pause_max: Duration,
+    /// How long the attempt may take even if pieces keep arriving.
+    total: Duration,
+}
+
+impl AttemptLimits {
+    /// When the attempt fails unless another piece of a long answer arrives.
+    fn deadline(self, last_piece: Option<Instant>) -> Instant {
+        let extended = last_piece
+            .and_then(|at| at.checked_duration_since(self.begun))
+            .map_or(Duration::ZERO, |elapsed| elapsed.saturating_add(self.pause_max).min(self.total));
+        self.begun + self.timeout.max(extended)
+    }
+
+    fn expired(self, node: &str) -> TransportError {
+        let timeout = if self.begun.elapsed() >= self.total { self.total } else { self.timeout };
+        TransportError::Silent { node: node.to_owned(), timeout }
+    }
+}
+
 /// The reason why an attempt to send a call failed.
 enum Failure {
     Transport {
@@ -206,13 +233,18 @@ impl Client {
     }
 
     async fn attempt(&self, position: usize, call: &Call, remaining: Duration) -> Result<Bytes, Failure> {
-        let timeout = remaining.min(self.attempt_timeout() + call.server_wait);
-        let answer = match self.over_channel(position, call, timeout).await {
+        let limits = AttemptLimits {
+            begun: Instant::now(),
+            timeout: remaining.min(self.attempt_timeout() + call.server_wait),
+            pause_max: self.attempt_timeout(),
+            total: remaining.saturating_add(self.transfer_timeout() - self.timeout()),
+        };
+        let answer = match self.over_channel(position, call, limits).await {
             Some(answer) => answer?,
-            None => self.over_http(position, call, timeout).await.map_err(|error| Failure::Transport {
-                is_refused: is_refused(&error),
-                error: error.into(),
-            })?,
+            None => self
+                .over_http(position, call, limits)
+                .await
+                .map_err(|error| Failure::Transport { is_refused: error.is_refused(), error })?,
         };
         self.record_answer();
         let Answer { status, index, retry_after, body } = answer;
@@ -230,7 +262,7 @@ impl Client {
         &self,
         position: usize,
         call: &Call,
-        timeout: Duration,
+        limits: AttemptLimits,
     ) -> Option<Result<Answer, Failure>> {
         if call.body.as_ref().is_some_and(|body| body.len() > CHANNEL_BODY_MAX) {
             return None; // a message that is too long would make the node close the channel
@@ -241,10 +273,23 @@ impl Client {
             target: call.target.clone(),
             headers: self.headers_of(call),
             body: call.body.clone(),
+            is_long_poll: !call.server_wait.is_zero(),
         };
         let node = || self.node(position).to_owned();
         let mut refused = false;
-        let error = match tokio::time::timeout(timeout, channel.call(self.node(position), request)).await {
+        let (mut answer, mut deadline) = (pin!(channel.call(request)), limits.deadline(None));
+        let answered = loop {
+            let answered = timeout_at(deadline, &mut answer).await;
+            if answered.is_ok() {
+                break answered;
+            }
+            // A long answer that is still arriving is either the answer to this call, or delays that answer.
+            deadline = limits.deadline(channel.progress().last_piece());
+            if deadline <= Instant::now() {
+                break answered;
+            }
+        };
+        let error = match answered {
             Ok(Ok(answer)) => return Some(Ok(answer)),
             Ok(Err(NoAnswer::ChannelsUnsupported)) => return None,
             Ok(Err(NoAnswer::Refused(problem, retry_after))) => {
@@ -255,8 +300,12 @@ impl Client {
                 refused = is_refused;
                 TransportError::Unreachable { node: node(), reason: (*reason).to_owned() }
             }
+            Ok(Err(NoAnswer::Untrusted(reason))) => {
+                refused = true;
+                TransportError::Untrusted { node: node(), reason }
+            }
             Ok(Err(NoAnswer::Lost)) => TransportError::Lost { node: node() },
-            Err(_) => TransportError::Silent { node: node(), timeout },
+            Err(_) => limits.expired(self.node(position)),
         };
         Some(Err(Failure::Transport { error, is_refused: refused }))
     }
@@ -266,10 +315,10 @@ impl Client {
         &self,
         position: usize,
         call: &Call,
-        timeout: Duration,
-    ) -> Result<Answer, reqwest::Error> {
+        limits: AttemptLimits,
+    ) -> Result<Answer, TransportError> {
         let url = format!("{}{}", self.node(position), call.target);
-        let mut request = self.http().request(call.method.clone(), url).timeout(timeout);
+        let mut request = self.http().request(call.method.clone(), url);
         for (name, value) in self.headers_of(call) {
             request = request.header(name, value);
         }
@@ -279,11 +328,18 @@ impl Client {
             }
             request = request.body(body.clone());
         }
-        let response = request.send().await?;
+        let expired = |_| limits.expired(self.node(position));
+        let mut response = timeout_at(limits.deadline(None), request.send()).await.map_err(expired)??;
+        let mut body = Vec::new();
+        while let Some(piece) =
+            timeout_at(limits.deadline(Some(Instant::now())), response.chunk()).await.map_err(expired)??
+        {
+            body.extend_from_slice(&piece);
+        }
         let number = |name| number(response.headers(), name);
         let (index, retry_after) = (number(headers::ORC_INDEX), number(headers::RETRY_AFTER));
         let retry_after = retry_after.map(Duration::from_secs);
-        Ok(Answer { status: response.status().as_u16(), index, retry_after, body: response.bytes().await? })
+        Ok(Answer { status: response.status().as_u16(), index, retry_after, body: body.into() })
     }
 
     /// Returns the headers of a call. For a read request, an extra header makes the node wait until it has
@@ -320,12 +376,22 @@ pub(crate) fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
 /// Parses the body of an error answer as a [`Problem`]. A proxy may send a body in another format. In that
 /// case, the start of the body becomes the problem's `detail`.
 pub(crate) fn read_problem(status: u16, body: &[u8]) -> Problem {
-    serde_json::from_slice(body).unwrap_or_else(|_| {
-        let mut problem =
-            Problem::new(&format!("HTTP_{status}"), String::from_utf8_lossy(&body[..body.len().min(200)]));
-        problem.status = status;
-        problem
+    node_problem(body).unwrap_or_else(|| {
+        let detail: String = without_html(body).chars().take(200).collect();
+        Problem { status, ..Problem::new(&format!("HTTP_{status}"), detail) }
     })
+}
+
+/// Parses the body of an error answer. Returns `None` if the body does not come from a node.
+pub(crate) fn node_problem(body: &[u8]) -> Option<Problem> {
+    serde_json::from_slice(body).ok().filter(|problem: &Problem| !problem.code.is_empty())
+}
+
+/// Returns a body as one line of text. The error page of a proxy is reduced to its title or heading.
+pub(crate) fn without_html(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(body);
+    let heading = ["<title>", "<h1>"].iter().find_map(|tag| text.split_once(tag)?.1.split('<').next());
+    heading.unwrap_or(&text).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 fn final_error(failure: Failure, attempts: u32, executed: Option<bool>) -> Error {

@@ -1,21 +1,37 @@
 //! Opens WebSockets to nodes.
 
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::Url;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_tungstenite::tungstenite::{self, http::Response};
-use tokio_tungstenite::{WebSocketStream, client_async};
+use tokio_rustls::TlsConnector;
+use tokio_tungstenite::tungstenite::{self, http::Response, protocol::WebSocketConfig};
+use tokio_tungstenite::{WebSocketStream, client_async_with_config};
+
+use crate::progress::{Progress, TrackedStream};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum size of a message from a node, in bytes. A run alone can have 64 MiB of outputs.
+const MESSAGE_MAX: usize = 256 << 20;
+
+/// A connection with or without TLS.
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
+pub(crate) type Socket = WebSocketStream<Box<dyn Transport>>;
 
 /// The reason why a WebSocket could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
-    #[error("the node cannot be reached: {0}")]
+    #[error("{0}")]
     Io(#[from] std::io::Error),
     #[error("the WebSocket failed: {0}")]
     Socket(Box<tungstenite::Error>),
@@ -35,30 +51,57 @@ impl OpenError {
         }
     }
 
-    /// Whether the connection was refused, or the host name is unknown.
+    /// Whether the connection was refused, the host name is unknown, or TLS failed.
     pub(crate) fn is_refused(&self) -> bool {
         matches!(self, Self::Io(error) if is_refused(error))
     }
 }
 
-/// Whether an I/O error means that the connection was refused or that the host name is unknown.
+/// Whether an I/O error means that the connection was refused, the host name is unknown, or TLS failed.
 pub(crate) fn is_refused(error: &std::io::Error) -> bool {
-    // An error without an OS error code is either a failed DNS lookup or a timeout.
+    // An error without an OS error code is a failed DNS lookup, a failed TLS handshake or a timeout.
     let unknown_name = error.raw_os_error().is_none() && error.kind() != ErrorKind::TimedOut;
     error.kind() == ErrorKind::ConnectionRefused || unknown_name
 }
 
-/// Connects to the node at the URL `base` and upgrades the connection at `path`.
-pub(crate) async fn open(base: &str, path: &str) -> Result<WebSocketStream<TcpStream>, OpenError> {
-    let url = Url::parse(base).map_err(std::io::Error::other)?;
-    let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or(80));
-    let connect = TcpStream::connect(format!("{host}:{port}"));
-    let stream = timeout(CONNECT_TIMEOUT, connect).await.map_err(|_| OpenError::Silent)??;
-    stream.set_nodelay(true)?;
-    let upgrade = client_async(format!("ws://{host}:{port}{path}"), stream);
-    match timeout(UPGRADE_TIMEOUT, upgrade).await {
-        Ok(Ok((socket, _))) => Ok(socket),
-        Ok(Err(error)) => Err(OpenError::Socket(Box::new(error))),
-        Err(_) => Err(OpenError::Silent),
+/// The address of a node, with the TLS settings that apply if it begins with `https://`.
+#[derive(Clone, Debug)]
+pub(crate) struct Endpoint {
+    pub(crate) base: String,
+    pub(crate) tls: Arc<ClientConfig>,
+}
+
+impl Endpoint {
+    /// Connects to the node and upgrades the connection at `path`, which follows the path of the address.
+    pub(crate) async fn open(&self, path: &str, progress: &Progress) -> Result<Socket, OpenError> {
+        let url = Url::parse(&self.base).map_err(std::io::Error::other)?;
+        let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or(80));
+        let connect = TcpStream::connect(format!("{host}:{port}"));
+        let stream = timeout(CONNECT_TIMEOUT, connect).await.map_err(|_| OpenError::Silent)??;
+        stream.set_nodelay(true)?;
+        let upgrade = self.upgrade(&url, path, TrackedStream { stream, progress: progress.clone() });
+        let upgraded = timeout(UPGRADE_TIMEOUT, upgrade).await;
+        progress.end_message();
+        upgraded.map_err(|_| OpenError::Silent)?
+    }
+
+    async fn upgrade(&self, url: &Url, path: &str, stream: TrackedStream) -> Result<Socket, OpenError> {
+        let host = url.host_str().unwrap_or_default();
+        let (scheme, stream): (_, Box<dyn Transport>) = if url.scheme() == "https" {
+            let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+            let name = name.map_err(std::io::Error::other)?;
+            ("wss", Box::new(TlsConnector::from(self.tls.clone()).connect(name, stream).await?))
+        } else {
+            ("ws", Box::new(stream))
+        };
+        // Proxies route by `Host`. Leave a default port out of it, as plain requests do.
+        let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+        let target = format!("{scheme}://{host}{port}{}{path}", url.path().trim_end_matches('/'));
+        let config =
+            WebSocketConfig::default().max_frame_size(Some(MESSAGE_MAX)).max_message_size(Some(MESSAGE_MAX));
+        match client_async_with_config(target, stream, Some(config)).await {
+            Ok((socket, _)) => Ok(socket),
+            Err(error) => Err(OpenError::Socket(Box::new(error))),
+        }
     }
 }

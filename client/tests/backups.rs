@@ -46,3 +46,13 @@ async fn an_incomplete_backup_is_an_error() {
         .expect_err("the backup is incomplete");
     assert!(matches!(error, Error::Unreachable { .. }), "{error:?}");
 }
+
+#[tokio::test]
+async fn a_download_gives_up_when_all_nodes_refuse() {
+    let closed = tokio::net::TcpSocket::new_v4().expect("a socket");
+    closed.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    let address = closed.local_addr().expect("bound").to_string();
+    let client = Client::builder().nodes([&address, &address]).give_up_when_refused().build().expect("nodes");
+    let refused = with_timeout("the error", client.cluster().backup()).await;
+    assert!(matches!(refused, Err(Error::Unreachable { attempts: 2, .. })));
+}

@@ -9,6 +9,7 @@ use futures::future::pending;
 use orc_client::wire::session::ComponentMessage;
 use orc_client::{Client, TaskCtx, TaskError, Worker, WorkerError};
 use serde_json::{Value, json};
+use support::http::{FakeHttp, ScriptedAnswer};
 use support::session::{FakeNode, FakeSession, TIME};
 use support::with_timeout;
 use tokio::sync::{Semaphore, oneshot};
@@ -251,7 +252,6 @@ async fn a_superseded_worker_stops() {
 
 #[tokio::test]
 async fn a_refused_worker_stops() {
-    use support::http::{FakeHttp, ScriptedAnswer};
     let problem = r#"{"status":422,"code":"VALIDATION_FAILED","detail":"bad id"}"#;
     let node = FakeHttp::start([ScriptedAnswer::Answer(422, "", problem.to_owned())]).await;
     let client = Client::builder().nodes([&node.url]).build().expect("a node");
@@ -271,4 +271,33 @@ async fn a_background_worker_reports_its_connection_and_its_end() {
     let (connected, mut session) = tokio::join!(worker().start().connected(), node.welcome());
     drop(connected.expect("the worker has a session"));
     assert!(matches!(session.next().await, Some(ComponentMessage::Drain(_))), "a dropped worker drains");
+}
+
+#[tokio::test]
+async fn a_worker_uses_the_path_of_a_proxy_and_outlasts_its_errors() {
+    let answers = [
+        (404, "<html><title>Not Found</title></html>"),
+        (404, r#"{"status":404,"error":"no route"}"#),
+        (408, ""),
+        (502, ""),
+        (401, "<html>\n<head><title>Log in</title></head>"),
+    ];
+    let proxy =
+        FakeHttp::start(answers.map(|(status, body)| ScriptedAnswer::Answer(status, "", body.into()))).await;
+    let client = Client::builder().nodes([format!("{}/orc/", proxy.url)]).build().expect("a node");
+    let end = with_timeout("the end", Worker::new(client).id("w").run(pending())).await;
+    assert!(matches!(&end, Err(WorkerError::Refused(problem)) if problem.detail == "Log in"), "{end:?}");
+    assert_eq!(proxy.requests()[0].line, "GET /orc/api/v1/components/w/connect");
+}
+
+#[tokio::test]
+async fn a_worker_names_the_proxy_that_drops_its_upgrade() {
+    let problem = r#"{"status":426,"code":"BAD_REQUEST","detail":"ask for an upgrade"}"#;
+    let node = FakeHttp::start([ScriptedAnswer::Answer(426, "", problem.to_owned())]).await;
+    let client = Client::builder().nodes([&node.url]).build().expect("a node");
+    let end = with_timeout("the end", Worker::new(client).run(pending())).await;
+    assert!(
+        matches!(&end, Err(WorkerError::Refused(problem)) if problem.detail.contains("proxy")),
+        "{end:?}"
+    );
 }

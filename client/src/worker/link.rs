@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
-use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
-use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::{self, Bytes, Message};
 
-use crate::http::read_problem;
-use crate::socket::{self, OpenError};
+use crate::http::{node_problem, read_problem};
+use crate::progress::Progress;
+use crate::socket::{Endpoint, OpenError, Socket};
 use crate::wire::Problem;
 use crate::wire::session::{ByeReason, NodeMessage, Welcome, frame_lines};
 
@@ -25,6 +24,9 @@ const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a batched frame in bytes. A frame with a single message may be larger.
 const FRAME_BYTES_MAX: usize = 256 * 1024;
 
+const UPGRADE_HINT: &str = "let the proxy forward the headers Upgrade and Connection (nginx: proxy_http_version 1.1; \
+    proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;), or connect to the node directly";
+
 /// The reason why a session could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LinkError {
@@ -34,6 +36,8 @@ pub(super) enum LinkError {
     Socket(#[from] tungstenite::Error),
     #[error("the node refuses the session: {0}")]
     Refused(Box<Problem>),
+    #[error("the address answers {0}")]
+    Unavailable(Box<Problem>),
     #[error("the node ended the session: {0}")]
     Bye(ByeReason),
     #[error("the node did not answer in time")]
@@ -44,13 +48,24 @@ pub(super) enum LinkError {
 
 impl From<OpenError> for LinkError {
     fn from(error: OpenError) -> Self {
-        match error.answer() {
-            Some(response) if response.status().is_client_error() => {
-                let body = response.body().as_deref().unwrap_or_default();
-                Self::Refused(Box::new(read_problem(response.status().as_u16(), body)))
+        let Some(response) = error.answer() else { return Self::Open(error) };
+        let (status, body) = (response.status().as_u16(), response.body().as_deref().unwrap_or_default());
+        let mut problem = Box::new(read_problem(status, body));
+        let is_final = match status {
+            // The worker did ask for an upgrade, so the request was changed on its way.
+            426 => {
+                problem.detail =
+                    "a proxy between this worker and the node does not forward WebSockets".to_owned();
+                problem.hint = Some(UPGRADE_HINT.to_owned());
+                true
             }
-            Some(_) | None => Self::Open(error),
-        }
+            401 | 403 => true,
+            408 | 429 => false,
+            // A proxy answers 404, for example, while it has no backend.
+            400..500 => node_problem(body).is_some(),
+            _ => false,
+        };
+        if is_final && !problem.retryable { Self::Refused(problem) } else { Self::Unavailable(problem) }
     }
 }
 
@@ -62,7 +77,10 @@ pub(super) struct Link {
 }
 
 /// Receives messages from the node.
-pub(super) struct Incoming(SplitStream<WebSocketStream<TcpStream>>);
+pub(super) struct Incoming {
+    frames: SplitStream<Socket>,
+    progress: Progress,
+}
 
 /// Sends messages to the node. Dropping this value closes the connection.
 pub(super) struct Outgoing {
@@ -75,13 +93,14 @@ impl Link {
     /// Connects, sends `hello` and waits for `welcome`. Also returns any messages that followed `welcome` in
     /// the same frame.
     pub(super) async fn open(
-        base: &str,
+        endpoint: &Endpoint,
         path: &str,
         hello: String,
     ) -> Result<(Self, Welcome, Vec<NodeMessage>), LinkError> {
-        let (mut sink, incoming) = socket::open(base, path).await?.split();
+        let progress = Progress::default();
+        let (mut sink, frames) = endpoint.open(path, &progress).await?.split();
         sink.send(Message::text(hello)).await?;
-        let mut incoming = Incoming(incoming);
+        let mut incoming = Incoming { frames, progress };
         let (welcome, rest) =
             timeout(WELCOME_TIMEOUT, incoming.welcome()).await.map_err(|_| LinkError::Silent)??;
         let ((frames, receiver), ping) = (mpsc::channel(1), Arc::new(Notify::new()));
@@ -91,6 +110,11 @@ impl Link {
 }
 
 impl Incoming {
+    /// The time since bytes last arrived from the node.
+    pub(super) fn silence(&self) -> Duration {
+        self.progress.silence()
+    }
+
     async fn welcome(&mut self) -> Result<(Welcome, Vec<NodeMessage>), LinkError> {
         while let Some(messages) = self.read().await {
             let mut messages = messages.into_iter();
@@ -109,7 +133,7 @@ impl Incoming {
     /// Reads the messages of the next frame. The list is empty for a frame without messages, such as a pong.
     /// `None` means that the connection is lost.
     pub(super) async fn read(&mut self) -> Option<Vec<NodeMessage>> {
-        match self.0.next().await? {
+        match self.frames.next().await? {
             Ok(Message::Text(text)) => Some(frame_lines(&text).filter_map(read_line).collect()),
             Ok(Message::Binary(_) | Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {
                 Some(Vec::new())
@@ -165,11 +189,7 @@ fn read_line(line: &str) -> Option<NodeMessage> {
         .ok()
 }
 
-async fn write(
-    mut sink: SplitSink<WebSocketStream<TcpStream>, Message>,
-    mut frames: mpsc::Receiver<Message>,
-    ping: Arc<Notify>,
-) {
+async fn write(mut sink: SplitSink<Socket, Message>, mut frames: mpsc::Receiver<Message>, ping: Arc<Notify>) {
     loop {
         let frame = tokio::select! {
             biased;

@@ -9,6 +9,7 @@ mod held;
 mod link;
 mod logs;
 mod messages;
+mod outage;
 mod running;
 mod runtime;
 mod time;
@@ -96,6 +97,7 @@ pub struct Worker {
     cancel_grace: Duration,
     drain_timeout: Duration,
     ttl: Option<Duration>,
+    on_connected: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl Worker {
@@ -116,6 +118,7 @@ impl Worker {
             cancel_grace: CANCEL_GRACE,
             drain_timeout: DRAIN_TIMEOUT,
             ttl: Some(TTL),
+            on_connected: Box::new(|_| {}),
         }
     }
 
@@ -187,6 +190,13 @@ impl Worker {
     /// Sets how long active attempts may continue after the worker is asked to stop (default 30 s).
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.drain_timeout = timeout;
+        self
+    }
+
+    /// Calls `report` with the node's address when the first session opens, and again after each outage. The
+    /// worker logs a warning about an outage once it has had no session for 3 s.
+    pub fn on_connected(mut self, report: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.on_connected = Box::new(report);
         self
     }
 

@@ -14,6 +14,7 @@ use super::handler::{TaskCtx, TaskError};
 use super::held::HeldAttempts;
 use super::link::{Link, LinkError};
 use super::logs::Logs;
+use super::outage::Outage;
 use super::time::ClusterTime;
 use super::{Worker, WorkerError, attempt};
 use crate::backoff;
@@ -103,6 +104,7 @@ impl Runtime {
     pub(super) async fn run(mut self, mut shutdown: Shutdown<'_>) -> Result<(), WorkerError> {
         let nodes = u32::try_from(self.worker.client.nodes().len()).unwrap_or(u32::MAX);
         let (mut position, mut failures) = (self.worker.client.preferred(), 0_u32);
+        let mut outage = Outage::begin();
         loop {
             while let Ok(ended) = self.ended.1.try_recv() {
                 self.held.end(&ended.task_id, ended.token, ended.line);
@@ -123,7 +125,10 @@ impl Runtime {
             match opened {
                 Ok(session) => {
                     let begun = Instant::now();
-                    self.connected.send_replace(true);
+                    let is_first = !self.connected.send_replace(true);
+                    if is_first || outage.was_reported() {
+                        (self.worker.on_connected)(self.worker.client.node(position));
+                    }
                     self.time = session.time;
                     match self.session(session, shutdown.as_mut()).await {
                         SessionEnd::Broken if begun.elapsed() > SESSION_MIN => failures = 0,
@@ -134,14 +139,19 @@ impl Runtime {
                             return Err(WorkerError::DrainTimeout { held: self.held.len() });
                         }
                     }
+                    outage = Outage::begin();
                 }
-                Err(LinkError::Refused(problem)) if problem.status != 429 && !problem.retryable => {
+                Err(LinkError::Refused(problem)) => {
                     return Err(WorkerError::Refused(problem));
                 }
                 Err(LinkError::Bye(ByeReason::Superseded)) => return Err(WorkerError::Superseded),
                 Err(error) => {
                     failures = failures.saturating_add(1);
-                    tracing::debug!(%error, node = self.worker.client.node(position), "no session");
+                    let address = self.worker.client.node(position);
+                    match outage.record_failure(address) {
+                        true => tracing::warn!(address, %error, "the worker cannot connect and keeps trying"),
+                        false => tracing::debug!(address, %error, "no session"),
+                    }
                 }
             }
             position += 1;
@@ -156,7 +166,7 @@ impl Runtime {
         }
         let path = paths::fill(paths::COMPONENT_CONNECT, &self.worker.id);
         let hello = encode_frame([&ComponentMessage::Hello(self.worker.hello(self.held.refs()))]);
-        let (link, welcome, first) = Link::open(self.worker.client.node(position), &path, hello).await?;
+        let (link, welcome, first) = Link::open(&self.worker.client.endpoint(position), &path, hello).await?;
         tracing::info!(component = %welcome.component_id, node = %welcome.node, held = self.held.len(), "session open");
         let heartbeat_interval =
             Duration::from_millis(welcome.heartbeat_interval / 3).max(Duration::from_millis(10));
@@ -179,7 +189,7 @@ impl Runtime {
         }
         let mut heartbeat = interval(heartbeat_interval);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut last_received, mut bye_due) = (Instant::now(), None);
+        let mut bye_due = None;
         loop {
             self.fill_outbox();
             let drained = self.drain_until.is_some() && self.is_idle();
@@ -187,7 +197,6 @@ impl Runtime {
             tokio::select! {
                 messages = incoming.read() => {
                     let Some(messages) = messages else { return SessionEnd::Broken };
-                    last_received = Instant::now();
                     for message in messages {
                         if let Some(end) = self.handle_message(message) {
                             outgoing.close().await;
@@ -215,7 +224,7 @@ impl Runtime {
                     }
                 }
                 _ = heartbeat.tick() => {
-                    if last_received.elapsed() > (heartbeat_interval * 3 / 2).max(SILENCE_MIN) {
+                    if incoming.silence() > (heartbeat_interval * 3 / 2).max(SILENCE_MIN) {
                         return SessionEnd::Broken;
                     }
                     outgoing.ping();
@@ -287,7 +296,10 @@ impl Runtime {
                 self.held.postpone(&retry.task_id, retry.token, Duration::from_millis(retry.retry_after));
             }
             NodeMessage::Bye(Bye { reason }) => {
-                tracing::info!(%reason, "the node ends the session");
+                match reason {
+                    ByeReason::Protocol => tracing::warn!("the node rejected a message and ends the session"),
+                    _ => tracing::info!(%reason, "the node ends the session"),
+                }
                 return Some(match reason {
                     ByeReason::Superseded => SessionEnd::Superseded,
                     ByeReason::Drained => SessionEnd::Drained,

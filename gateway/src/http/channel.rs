@@ -1,14 +1,15 @@
 //! `GET /calls`: many concurrent calls over one WebSocket. Each call gets the same answer as the equivalent
 //! HTTP request. Answers that are ready together are written together.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{
     FutureExt, SinkExt, StreamExt,
+    future::{AbortHandle, Abortable, abortable},
     stream::{FuturesUnordered, SplitSink, SplitStream},
 };
-use orc_api::calls::{CALLS_MAX, CallHead, Headers, MESSAGE_MAX, split};
+use orc_api::calls::{CALLS_MAX, CallHead, CancelCall, Headers, MESSAGE_MAX, split};
 use tokio::time::{Instant, sleep_until, timeout};
 use warp::{
     Reply as _,
@@ -21,6 +22,7 @@ use crate::{
     components::session::upgrade_of,
     http::{
         body::Body,
+        budget::ANSWER_SHARE_MAX,
         call::Call,
         dispatch::Arrived,
         listen::Slot,
@@ -30,6 +32,10 @@ use crate::{
 
 /// A client that accepts no data for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
+/// An answer with more bytes than this is written by itself, and gets more time.
+const SHORT_ANSWER_MAX: usize = 256 << 10;
+/// The lowest speed at which a client may read a long answer. The listener disconnects a client that stalls.
+const BYTES_PER_SECOND_MIN: u64 = 16 << 10;
 /// Calls beyond the channel's concurrency limit are refused. Once this many refusals are waiting to be sent,
 /// the node stops reading from the channel.
 const REFUSALS_MAX: usize = 1_024;
@@ -49,22 +55,71 @@ pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// The client disconnected, stalled, or violated the protocol.
 struct Gone;
 
+/// The unanswered calls of a channel. Each call yields its id and the message with its answer.
+struct InFlight<C> {
+    calls: FuturesUnordered<Abortable<C>>,
+    handles: HashMap<u64, AbortHandle>,
+}
+
+impl<C: Future<Output = (u64, Bytes)>> InFlight<C> {
+    fn push(&mut self, id: u64, call: C) {
+        let (call, handle) = abortable(call);
+        self.calls.push(call);
+        self.handles.insert(id, handle);
+    }
+
+    /// Cancels the call that a text message names. Other text messages are ignored.
+    fn cancel(&mut self, text: &[u8]) {
+        if let Ok(CancelCall { cancel }) = serde_json::from_slice(text)
+            && let Some(handle) = self.handles.remove(&cancel)
+        {
+            handle.abort();
+        }
+    }
+
+    /// Waits for the next answer. Returns `None` if no call is left.
+    async fn next(&mut self) -> Option<Bytes> {
+        loop {
+            if let Ok((id, answer)) = self.calls.next().await? {
+                self.handles.remove(&id);
+                return Some(answer);
+            }
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.calls.len()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.calls.is_empty()
+    }
+}
+
 /// Serves calls until the client disconnects, or until the gateway closes and the pending calls are answered.
 async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>) {
     let (mut sink, mut messages) = socket.split();
-    let mut in_flight = FuturesUnordered::new();
+    let mut in_flight = InFlight { calls: FuturesUnordered::new(), handles: HashMap::new() };
     let mut closed = std::pin::pin!(gateway.closed());
     let (mut open, mut idle_at) = (true, Instant::now() + IDLE_MAX);
     while open || !in_flight.is_empty() {
         let served = tokio::select! {
             message = next(&mut messages), if open && in_flight.len() < CALLS_MAX + REFUSALS_MAX => match message {
+                Some(message) if message.is_text() => {
+                    in_flight.cancel(message.as_bytes());
+                    Ok(())
+                }
                 Some(message) => {
                     let admitted = in_flight.len() < CALLS_MAX;
-                    begin(&gateway, &message, slot.as_ref(), admitted).map(|call| in_flight.push(call))
+                    begin(&gateway, &message.into_bytes(), slot.as_ref(), admitted)
+                        .map(|(id, call)| in_flight.push(id, call))
                 }
                 None => Err(Gone),
             },
-            Some(answer) = in_flight.next() => send_answers(&mut sink, answer, &mut in_flight).await,
+            answer = in_flight.next(), if !in_flight.is_empty() => match answer {
+                Some(answer) => send_answers(&gateway, &mut sink, answer, &mut in_flight).await,
+                None => Ok(()),
+            },
             () = &mut closed, if open => {
                 open = false;
                 Ok(())
@@ -80,26 +135,26 @@ async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>
     let _ = timeout(WRITE_TIMEOUT, sink.close()).await;
 }
 
-async fn next(messages: &mut SplitStream<WebSocket>) -> Option<Bytes> {
+async fn next(messages: &mut SplitStream<WebSocket>) -> Option<Message> {
     loop {
         let message = messages.next().await?.ok()?;
         if message.is_close() {
             return None;
         }
-        // warp answers pings itself. The protocol has no text messages, so they are ignored.
-        if message.is_binary() {
-            return Some(message.into_bytes());
+        // warp answers pings itself.
+        if message.is_binary() || message.is_text() {
+            return Some(message);
         }
     }
 }
 
-/// Starts a call. The returned future yields the message with the answer.
+/// Starts a call. Returns its id and its future for [`InFlight`].
 fn begin(
     gateway: &Arc<Gateway>,
     message: &Bytes,
     slot: Option<&Arc<Slot>>,
     admitted: bool,
-) -> Result<impl Future<Output = Bytes> + use<>, Gone> {
+) -> Result<(u64, impl Future<Output = (u64, Bytes)> + use<>), Gone> {
     let (CallHead { id, method, target, headers }, body) = split(message).map_err(|_| Gone)?;
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
     let arrived = Arrived {
@@ -112,7 +167,7 @@ fn begin(
         admitted,
         body: Body::Whole(body),
     };
-    Ok(gateway.clone().answer_call(id, arrived))
+    Ok((id, gateway.clone().answer_call(id, arrived).map(move |answer| (id, answer))))
 }
 
 fn header_map(headers: &Headers<'_>) -> Result<HeaderMap, Gone> {
@@ -126,24 +181,33 @@ fn header_map(headers: &Headers<'_>) -> Result<HeaderMap, Gone> {
 
 /// Writes an answer together with all other answers that are ready. One log entry often completes many calls,
 /// so this function first yields to let them finish.
-async fn send_answers<C: Future<Output = Bytes>>(
+async fn send_answers<C: Future<Output = (u64, Bytes)>>(
+    gateway: &Gateway,
     sink: &mut SplitSink<WebSocket, Message>,
     first: Bytes,
-    in_flight: &mut FuturesUnordered<C>,
+    in_flight: &mut InFlight<C>,
 ) -> Result<(), Gone> {
     if !in_flight.is_empty() {
         tokio::task::yield_now().await;
     }
-    let written = async {
-        let mut ready = Some(first);
-        while let Some(answer) = ready {
-            sink.feed(Message::binary(answer)).await?;
-            ready = in_flight.next().now_or_never().flatten();
+    let mut ready = Some(first);
+    while let Some(answer) = ready {
+        if answer.len() > SHORT_ANSWER_MAX {
+            // The share limits further long answers. This one is sent in any case: it may report a write.
+            let _share = gateway.calls.take(answer.len().min(ANSWER_SHARE_MAX));
+            let limit = WRITE_TIMEOUT + Duration::from_secs(answer.len() as u64 / BYTES_PER_SECOND_MIN);
+            write_within(limit, sink.send(Message::binary(answer))).await?;
+        } else {
+            write_within(WRITE_TIMEOUT, sink.feed(Message::binary(answer))).await?;
         }
-        sink.flush().await
-    };
-    match timeout(WRITE_TIMEOUT, written).await {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) | Err(_) => Err(Gone),
+        ready = in_flight.next().now_or_never().flatten();
     }
+    write_within(WRITE_TIMEOUT, sink.flush()).await
+}
+
+async fn write_within(
+    limit: Duration,
+    write: impl Future<Output = Result<(), warp::Error>>,
+) -> Result<(), Gone> {
+    timeout(limit, write).await.map_err(|_| Gone)?.map_err(|_| Gone)
 }

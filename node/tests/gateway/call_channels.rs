@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
 use orc_client::{
-    Client, Workflow,
+    Client, TaskCtx, Worker, Workflow,
     wire::calls::{AnswerHead, CALLS_MAX, CallHead, join, split},
 };
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use tokio_tungstenite::{
     tungstenite::{Message, http::header::CONTENT_TYPE},
 };
 
-use crate::node::{NodeClient, shared};
+use crate::node::{NodeClient, WAIT_TIMEOUT, server, shared, start, until};
 
 type Channel = WebSocketStream<TcpStream>;
 
@@ -154,4 +154,40 @@ async fn a_run_can_be_started_and_waited_for_in_one_call() {
         Some(1),
         "the key starts only one run across both transports: {runs}"
     );
+}
+
+#[tokio::test]
+async fn a_dropped_poll_takes_no_tasks() {
+    let node = shared().await;
+    node.put("/components/drops", r#"{"capabilities": ["drops"], "slots": 1}"#).await;
+    let client = Client::builder().nodes([&node.base]).build().expect("an address");
+    let components = client.components();
+    let is_polling = || async { components.heartbeat("drops").await.ok() };
+    tokio::select! {
+        _ = components.poll("drops", 1, WAIT_TIMEOUT) => {}
+        () = until(is_polling) => {}
+    }
+    let task = client.tasks().schedule("t").action("drops").send().await.expect("a task");
+    let polled = until(|| async { components.poll("drops", 1, WAIT_TIMEOUT).await.ok()?.tasks.pop() }).await;
+    assert_eq!((polled.task_id.as_str(), polled.attempt), (task.id(), 1));
+}
+
+#[tokio::test]
+async fn a_run_with_35_megabytes_of_outputs_can_be_read() {
+    let mut command = server(1, None);
+    command.args(["--bootstrap", "--preset", "testing"]);
+    let node = start(command).await;
+    let builder = Client::builder().nodes([&node.address]).attempt_timeout(WAIT_TIMEOUT);
+    let client = builder.clone().build().expect("an address");
+    let large = |_: TaskCtx, _: Value| async { Ok("x".repeat(250_000)) };
+    let _worker = Worker::new(client.clone()).slots(16).task_fn("large", large).start();
+    let step = |number| json!({"id": format!("s{number}"), "action": "large", "needs": []});
+    let definition = json!({"name": "large", "steps": (0..140).map(step).collect::<Vec<_>>()});
+    let run = client.runs().start(Workflow::definition(definition)).send().await.expect("a run");
+    let ended = run.wait().await.expect("an answer on a channel");
+    let plain = builder.plain_http().build().expect("an address").runs().get(run.id()).await;
+    for view in [ended.view(), &plain.expect("a plain answer")] {
+        let bytes = view.steps.iter().filter_map(|step| Some(step.output.as_ref()?.get().len()));
+        assert_eq!(bytes.sum::<usize>(), 140 * 250_002);
+    }
 }

@@ -15,6 +15,7 @@ mod start_run;
 mod state;
 mod tasks;
 mod watch;
+mod worker;
 mod workflows;
 
 use std::{

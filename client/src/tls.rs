@@ -1,0 +1,131 @@
+//! TLS for `https://` addresses. A server's certificate must come from one of the system's authorities or
+//! from an authority in `ORC_CA`. The authorities are loaded at the first handshake, so a program that uses
+//! only `http://` needs none.
+
+use std::ffi::{OsStr, OsString};
+use std::sync::{Arc, OnceLock};
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, OtherError, SignatureScheme};
+use rustls_platform_verifier::Verifier;
+
+/// Returns a builder of HTTP clients that trust the system's authorities and `ORC_CA`.
+pub fn http_builder() -> reqwest::ClientBuilder {
+    reqwest::Client::builder().tls_backend_preconfigured(config(None))
+}
+
+/// Whether a request failed because the server's certificate was rejected, or because the authorities could
+/// not be loaded.
+#[must_use]
+pub fn is_untrusted(error: &(dyn std::error::Error + 'static)) -> bool {
+    if let Some(crate::TransportError::Untrusted { .. }) = error.downcast_ref() {
+        return true;
+    }
+    match error.downcast_ref::<rustls::Error>() {
+        Some(rustls::Error::Other(other)) => other.0.is::<AuthorityError>(),
+        Some(error) => matches!(error, rustls::Error::InvalidCertificate(_)),
+        // The `source` of an I/O error skips the error that it wraps.
+        None => match error.downcast_ref::<std::io::Error>() {
+            Some(error) => error.get_ref().is_some_and(|inner| is_untrusted(inner)),
+            None => error.source().is_some_and(is_untrusted),
+        },
+    }
+}
+
+/// Creates the TLS settings of a client. If `ca` is given, it replaces `ORC_CA`.
+pub(crate) fn config(ca: Option<OsString>) -> ClientConfig {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let ca = ca.or_else(|| std::env::var_os("ORC_CA")).filter(|ca| !ca.is_empty());
+    let verifier = LazyVerifier { ca, provider: provider.clone(), loaded: OnceLock::new() };
+    ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("the default provider supports the default versions")
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_no_client_auth()
+}
+
+#[derive(Debug, thiserror::Error)]
+enum AuthorityError {
+    #[error("the certificate authority (ORC_CA) cannot be read from {origin}: {error}")]
+    Unreadable { origin: String, error: rustls::pki_types::pem::Error },
+    #[error("no certificate authority can be used: install ca-certificates, or check ORC_CA ({0})")]
+    Unusable(rustls::Error),
+}
+
+/// Passes every check to the platform's verifier, which it creates on first use.
+#[derive(Debug)]
+struct LazyVerifier {
+    ca: Option<OsString>,
+    provider: Arc<CryptoProvider>,
+    loaded: OnceLock<Verifier>,
+}
+
+impl LazyVerifier {
+    /// A failure is not remembered, so a worker recovers when a missing file appears.
+    fn get(&self) -> Result<&Verifier, rustls::Error> {
+        if let Some(verifier) = self.loaded.get() {
+            return Ok(verifier);
+        }
+        let verifier = self.load().map_err(|error| OtherError(Arc::new(error)))?;
+        Ok(self.loaded.get_or_init(|| verifier))
+    }
+
+    fn load(&self) -> Result<Verifier, AuthorityError> {
+        let own = self.ca.as_deref().map(read_authorities).transpose()?.unwrap_or_default();
+        Verifier::new_with_extra_roots(own, self.provider.clone()).map_err(AuthorityError::Unusable)
+    }
+}
+
+/// Reads the certificates of `ca`, which is the path of a PEM file or the text of one.
+fn read_authorities(ca: &OsStr) -> Result<Vec<CertificateDer<'static>>, AuthorityError> {
+    let text = ca.to_string_lossy();
+    let (origin, read): (&str, Result<Vec<_>, _>) = match text.contains("-----BEGIN") {
+        true => ("its text", CertificateDer::pem_slice_iter(text.trim().as_bytes()).collect()),
+        false => (&text, CertificateDer::pem_file_iter(ca).and_then(Iterator::collect)),
+    };
+    let error = match read {
+        Ok(certificates) if !certificates.is_empty() => return Ok(certificates),
+        Ok(_) => rustls::pki_types::pem::Error::NoItemsFound,
+        Err(error) => error,
+    };
+    Err(AuthorityError::Unreadable { origin: origin.to_owned(), error })
+}
+
+impl ServerCertVerifier for LazyVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        self.get()?.verify_server_cert(certificate, intermediates, name, ocsp_response, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.get()?.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.get()?.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.provider.signature_verification_algorithms.supported_schemes()
+    }
+}

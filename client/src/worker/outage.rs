@@ -1,0 +1,48 @@
+//! Decides when a worker reports that it has no session. It warns once for each address and outage, and
+//! stays quiet during a short failover.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// An outage that is shorter than this is not reported.
+const QUIET_FOR: Duration = Duration::from_secs(3);
+
+/// The time between two sessions, or before the first one.
+pub(super) struct Outage {
+    since: Instant,
+    reported: BTreeSet<String>,
+}
+
+impl Outage {
+    pub(super) fn begin() -> Self {
+        Self { since: Instant::now(), reported: BTreeSet::new() }
+    }
+
+    /// Records a failure to connect to `address`. Returns whether the worker should warn about it.
+    pub(super) fn record_failure(&mut self, address: &str) -> bool {
+        self.since.elapsed() >= QUIET_FOR && self.reported.insert(address.to_owned())
+    }
+
+    pub(super) fn was_reported(&self) -> bool {
+        !self.reported.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lasting_outage_is_reported_once_for_each_address() {
+        let mut outage = Outage::begin();
+        assert!(!outage.record_failure("a") && !outage.was_reported());
+        tokio::time::advance(QUIET_FOR).await;
+        assert_eq!(
+            ["a", "b", "a", "b"].map(|address| outage.record_failure(address)),
+            [true, true, false, false]
+        );
+        assert!(outage.was_reported());
+    }
+}
