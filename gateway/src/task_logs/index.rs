@@ -4,6 +4,7 @@
 use std::{
     collections::BTreeMap,
     fs, io,
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::LazyLock,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -64,7 +65,8 @@ impl LogFile {
 impl Index {
     /// Indexes the log files in a folder, and ignores all other files. Creates the folder if necessary.
     pub(super) fn open(folder: &Path) -> io::Result<Index> {
-        fs::create_dir_all(folder)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        orc_runtime::exclude_other_users(folder);
         let mut index = Index::default();
         for entry in fs::read_dir(folder)? {
             let entry = entry?;

@@ -117,6 +117,8 @@ pub(super) fn read(
             }
         }
     }
+    // The rest is a partial line or a deleted file. A follower that stayed before it would ask again at once.
+    lines.upto = files.last().map_or(0, LogFile::end);
     Ok(lines)
 }
 
@@ -139,11 +141,11 @@ fn open(
 
 /// Builds a notice that says how many older lines were deleted. Returns `None` if no lines were deleted.
 fn gap(folder: &Path, owner: Owner, oldest: &LogFile) -> io::Result<Option<FoundLine>> {
-    let mut first = String::new();
+    let mut first = Vec::new();
     if let Some(mut reader) = open(folder, owner, oldest, oldest.start)? {
-        reader.read_line(&mut first)?;
+        reader.read_until(b'\n', &mut first)?;
     }
-    let at = serde_json::from_str(&first).map_or(0, |record: Record| record.at);
+    let at = serde_json::from_slice(&first).map_or(0, |record: Record| record.at);
     let text = dropped_log_lines(oldest.lines_before, "only so much of a log is kept");
     let record = Record { at, step: None, task: None, attempt: 0, stream: LogStream::System, text };
     Ok((oldest.lines_before > 0).then_some(FoundLine { owner, to: oldest.start, record }))

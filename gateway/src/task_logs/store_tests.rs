@@ -225,3 +225,23 @@ async fn a_writer_that_waits_for_the_queue_loses_no_line() {
     }
     assert!(times.into_iter().eq(0..8000));
 }
+
+#[tokio::test]
+async fn a_follower_of_a_cut_or_deleted_log_waits_for_the_next_line() {
+    for deleted in [false, true] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join(format!("{RUN}.0.0.log"));
+        std::fs::write(&path, br#"{"at":9,"att"#).expect("written");
+        let store = LogStore::open(folder.path().to_owned(), LogLimits::default()).expect("a folder");
+        if deleted {
+            std::fs::remove_file(&path).expect("deleted");
+        }
+        let (_, upto, _) = found(&store, 0, wanted(9)).await;
+        let request = Request { after: vec![(RUN, upto)], wanted: wanted(9), wait: Duration::ZERO };
+        assert!(!store.has_more(&request), "deleted: {deleted}");
+        append(&store, RUN, &["next"]);
+        for after in [0, upto] {
+            assert_eq!(texts(&store, after, wanted(9)).await, ["next"], "deleted: {deleted}");
+        }
+    }
+}

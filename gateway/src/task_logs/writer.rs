@@ -3,7 +3,8 @@
 
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, Read, Write},
+    io::{self, Read, Seek, Write},
+    os::unix::fs::OpenOptionsExt,
     path::PathBuf,
     sync::{
         Arc,
@@ -118,13 +119,14 @@ impl LogWriter {
         let Some(mut file) = known else {
             return Ok(LogFile { start: 0, length: 0, lines_before: 0, lines: Some(0) });
         };
-        let path = file.path(&self.folder, owner);
         let mut text = Vec::new();
-        File::open(&path)?.read_to_end(&mut text)?;
+        let mut open = self.open(owner, &file)?;
+        open.rewind()?;
+        open.read_to_end(&mut text)?;
         if text.last().is_some_and(|last| *last != b'\n') {
             // The node stopped while writing the last line. Terminate that line, so that the next line is not
             // appended to it.
-            OpenOptions::new().append(true).open(&path)?.write_all(b"\n")?;
+            open.write_all(b"\n")?;
             text.push(b'\n');
         }
         file.length = text.len() as u64;
@@ -144,8 +146,7 @@ impl LogWriter {
         if text.is_empty() {
             return Ok(());
         }
-        let path = file.path(&self.folder, owner);
-        let mut open = OpenOptions::new().append(true).create(true).open(&path)?;
+        let mut open = self.open(owner, file)?;
         if let Err(error) = open.write_all(text) {
             // The failed write may have left a partial line. Remove it, so that the next line is not appended
             // to it.
@@ -156,6 +157,18 @@ impl LogWriter {
         file.lines = file.lines.map(|count| count + lines);
         self.index.lock().put(owner, *file, now_ms());
         Ok(())
+    }
+
+    /// Opens a file for appending. If another program deleted or shortened it, padding takes the place of the
+    /// lost lines, so that the offsets of readers stay valid.
+    fn open(&self, owner: Owner, file: &LogFile) -> io::Result<File> {
+        let path = file.path(&self.folder, owner);
+        let mut open = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
+        if open.metadata()?.len() < file.length {
+            open.set_len(file.length - 1)?;
+            open.write_all(b"\n")?;
+        }
+        Ok(open)
     }
 
     fn sweep(&self, now: u64) {
