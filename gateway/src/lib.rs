@@ -27,7 +27,7 @@ use std::{
 
 use orc_actors::{CoordinatorHandle, HealthHandle, NodeStatus, ProposerHandle, StateManagerHandle};
 use orc_domain::{ComponentId, Rules, Unavailable};
-use tokio::sync::watch as tokio_watch;
+use tokio::sync::{Semaphore, watch as tokio_watch};
 
 use crate::health::{DiskSpace, Memory, Report};
 pub use crate::http::body::BodyLimits;
@@ -54,6 +54,9 @@ pub use runs::progress;
 const CALLS_BYTES_MAX: usize = 64 << 20;
 /// The maximum memory for the stream buffers of all readers, in bytes.
 const STREAMS_BYTES_MAX: usize = 32 << 20;
+/// The maximum number of exports in progress. Each holds a thread of the blocking pool, which Raft needs,
+/// too.
+const EXPORTS_MAX: usize = 16;
 
 /// The context of all handlers.
 pub struct Gateway {
@@ -71,6 +74,7 @@ pub struct Gateway {
     calls: Arc<Budget>,
     /// Memory for stream buffers.
     streams: Arc<Budget>,
+    exports: Arc<Semaphore>,
     waiters: Waiters,
     secrets: Secrets,
     batches: Batches,
@@ -133,6 +137,7 @@ impl Gateway {
             limits: settings.limits,
             calls: Budget::new(CALLS_BYTES_MAX),
             streams: Budget::new(STREAMS_BYTES_MAX),
+            exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
             waiters: Waiters::default(),
             catalog,
             secrets: settings.secrets,

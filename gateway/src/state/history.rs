@@ -13,7 +13,7 @@ use std::{
 use bytes::{BufMut, Bytes, BytesMut};
 use orc_api::{
     ExportQuery, Millis, StateCondition, StateDiff, StateEntry, StateOp, StateOperation, StateTransaction,
-    StateWritten, VersionsDiffQuery, headers,
+    StateWritten, VersionsDiffQuery, codes, headers,
 };
 use orc_domain::{
     Answer, BadId, Command, Expect, Json, KeyRecord, KeyWrite, StateKey, Transaction, VersionRecord,
@@ -21,11 +21,11 @@ use orc_domain::{
 use orc_raft::store::Keys;
 use serde_json::Value;
 use similar::TextDiff;
-use tokio::{runtime::Handle, sync::mpsc};
+use tokio::{runtime::Handle, sync::mpsc, time::timeout};
 use warp::{Reply as _, http::header};
 
 use crate::{
-    Gateway,
+    EXPORTS_MAX, Gateway,
     http::{
         access::unexpected,
         call::Call,
@@ -43,6 +43,8 @@ const PIECES_MAX: usize = 4;
 const TTL_MAX: Duration = Duration::from_secs(10 * 366 * 86_400);
 /// A client is disconnected if it stops reading an export for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long an export waits for its turn. The wait lets a burst of short exports succeed.
+const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `POST /state/txn`
 pub async fn transact(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -165,6 +167,10 @@ pub async fn export(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: ExportQuery = call.query()?;
     gateway.await_consistency(&call).await?;
     let snapshot = query.snapshot.as_deref().map(|name| gateway.find_snapshot(name)).transpose()?;
+    let Ok(Ok(turn)) = timeout(TURN_TIMEOUT, gateway.exports.clone().acquire_owned()).await else {
+        let detail = format!("this node is already sending {EXPORTS_MAX} exports");
+        return Err(Refusal::new(codes::LIMIT_EXCEEDED, detail).retry_after(TURN_TIMEOUT));
+    };
     let wanted = Keys { prefix: query.prefix.unwrap_or_default(), after: None };
     let (pieces, mut body) = mpsc::channel::<Result<Bytes, std::io::Error>>(PIECES_MAX);
     let number = snapshot.as_ref().map(|snapshot| snapshot.number);
@@ -194,6 +200,7 @@ pub async fn export(gateway: Arc<Gateway>, call: Call) -> Answered {
             }
             (Ok(()), None) => None,
         };
+        drop(turn);
         if let Some(why) = broken {
             tracing::warn!(why, "an export is cut off");
             // Sending an error aborts the connection, which shows the client that the export is incomplete.
@@ -210,8 +217,10 @@ pub async fn export(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 fn line(piece: &mut BytesMut, row: &KeyRecord) {
     if let Some(shown) = entry(row)
-        && let Ok(text) = serde_json::to_vec(&shown)
+        && let Ok(mut text) = serde_json::to_vec(&shown)
     {
+        // A value keeps the layout in which it was written. In JSON, a line break is never part of a string.
+        text.retain(|byte| !matches!(byte, b'\n' | b'\r'));
         piece.put_slice(&text);
         piece.put_u8(b'\n');
     }
