@@ -5,11 +5,11 @@
 use std::{sync::Arc, time::Duration};
 
 use orc_actors::{Filter, SubscribeError, Subscription};
-use orc_api::codes;
+use orc_api::{codes, headers};
 use orc_domain::{ComponentId, Event, Recorded, RunId, Unavailable};
 use orc_raft::store::EventsError;
 use orc_workflow::pattern::Pattern;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::{
     Gateway,
@@ -18,6 +18,7 @@ use crate::{
         view::{component_of, envelope, kind},
     },
     http::{
+        call::{Call, Consistency},
         problem::Refusal,
         reply::Answered,
         sse,
@@ -26,6 +27,9 @@ use crate::{
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
+/// How long a stream waits for the leader to confirm the end of the log. Stale reads must work without a
+/// leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of events that are rendered in one batch.
 const BATCH_MAX: usize = 128;
 /// The approximate size limit for one piece of the stream, in bytes. A piece holds at most one batch of
@@ -63,7 +67,16 @@ impl EventFilter {
 
 impl Gateway {
     /// Answers with a stream of the events whose sequence number is greater than `after`.
-    pub async fn feed(self: Arc<Self>, wanted: EventFilter, after: u64) -> Answered {
+    pub async fn feed(self: Arc<Self>, call: &Call, mut wanted: EventFilter, mut after: u64) -> Answered {
+        let mut opening = sse::RETRY.to_owned();
+        let resumes = call.text_header(headers::LAST_EVENT_ID)?.is_some_and(|id| !id.is_empty());
+        if resumes && self.is_ahead_of_log(call, after).await? {
+            // The id is from another cluster at this address, or from before a backup was restored. The
+            // client may have seen the stored events, so it gets only new ones. The heartbeat replaces its
+            // id.
+            (after, wanted.above_rev) = (self.cluster.last_seq(), 0);
+            opening.extend([sse::reset(after + 1), sse::heartbeat(after)]);
+        }
         let wanted = Arc::new(wanted);
         // Make a trial subscription. If the node has too many subscribers, the call is refused before the
         // response begins.
@@ -73,9 +86,21 @@ impl Gateway {
         let feed = Feed { gateway: self, wanted, after, names: EventNames::default(), pieces };
         tokio::spawn(async move {
             let _guard = guard;
-            feed.run().await;
+            feed.run(opening).await;
         });
         Ok(sse::response(move |context| body.poll_next(context)))
+    }
+
+    /// Whether the cluster has no event `seq` yet. It is not enough that this node lacks it, since it may
+    /// lag.
+    async fn is_ahead_of_log(&self, call: &Call, seq: u64) -> Result<bool, Refusal> {
+        if seq <= self.cluster.last_seq() {
+            return Ok(false);
+        }
+        // The handler of a linearizable call has passed a barrier already.
+        let is_current = call.consistency()? == Consistency::Linearizable
+            || matches!(timeout(CONFIRM_TIMEOUT, self.cluster.read_barrier()).await, Ok(Ok(())));
+        Ok(is_current && seq > self.cluster.last_seq())
     }
 
     async fn subscribe(&self, wanted: &Arc<EventFilter>) -> Result<Subscription, Refusal> {
@@ -114,10 +139,10 @@ enum CatchUp {
 }
 
 impl Feed {
-    async fn run(mut self) {
+    async fn run(mut self, opening: String) {
         let draining = self.gateway.draining();
         tokio::select! {
-            StreamEnd = self.follow() => {}
+            StreamEnd = self.follow(opening) => {}
             () = draining => {}
         }
     }
@@ -125,8 +150,8 @@ impl Feed {
     /// Sends events until the stream ends, alternating between two phases. Stored events are sent at the
     /// reader's pace until it has caught up. Live events follow until the reader falls behind again. While
     /// waiting for a slow reader, the stream holds no subscription and no events.
-    async fn follow(&mut self) -> StreamEnd {
-        if let Err(over) = self.send_text(sse::RETRY.to_owned()).await {
+    async fn follow(&mut self, opening: String) -> StreamEnd {
+        if let Err(over) = self.send_text(opening).await {
             return over;
         }
         loop {
@@ -271,30 +296,18 @@ impl Feed {
         self.pieces.send(room, text).map_err(|_| StreamEnd)
     }
 
-    /// Waits until the reader's buffer has space for the next piece of the stream. Even an empty buffer may
-    /// have to wait, because all streams share one memory budget. In that case, the reader receives
-    /// heartbeats in the meantime.
+    /// Waits until the reader's buffer has space for the next piece of the stream.
     async fn room(&self, bytes: usize, events: usize) -> Result<Reservation, StreamEnd> {
-        loop {
-            let room = self.pieces.room(bytes, events, Instant::now() + HEARTBEAT).await;
-            match room {
-                Ok(Some(room)) => return Ok(room),
-                Ok(None) => {
-                    let text = sse::heartbeat(self.after);
-                    if let Some(room) = self.pieces.reserve_if_empty(text.len()) {
-                        self.send_short(room, text)?;
-                    }
-                }
-                Err(stream_buffer::StreamEnd::Gone) => return Err(StreamEnd),
-                Err(stream_buffer::StreamEnd::Slow) => {
-                    tracing::warn!(
-                        resume_after = self.after,
-                        "the reader of an event stream is too slow: closing the stream"
-                    );
-                    return Err(StreamEnd);
-                }
+        let after = self.after;
+        self.pieces.reserve(bytes, events, HEARTBEAT, move || sse::heartbeat(after)).await.map_err(|end| {
+            if end == stream_buffer::StreamEnd::Slow {
+                tracing::warn!(
+                    resume_after = after,
+                    "the reader of an event stream is too slow: closing the stream"
+                );
             }
-        }
+            StreamEnd
+        })
     }
 }
 

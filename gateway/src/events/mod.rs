@@ -174,7 +174,7 @@ pub async fn stream(gateway: Arc<Gateway>, call: Call) -> Answered {
     let since = resume(&call, query.since)?;
     gateway.await_consistency(&call).await?;
     let after = since.unwrap_or_else(|| gateway.cluster.last_seq());
-    gateway.feed(wanted, after).await
+    gateway.feed(&call, wanted, after).await
 }
 
 /// Returns the sequence number after which an event stream resumes. The `Last-Event-ID` header overrides

@@ -39,7 +39,9 @@ impl Gateway {
         self.await_min_index(call).await?;
         match call.consistency()? {
             Consistency::Linearizable => Ok(self.cluster.read_barrier().await?),
-            Consistency::Stale => Ok(()),
+            // While a snapshot is loaded, old and new rows are mixed. Otherwise, there is nothing to wait
+            // for.
+            Consistency::Stale => Ok(self.cluster.wait_applied(self.cluster.newest()).await?),
         }
     }
 

@@ -40,6 +40,12 @@ impl Default for BodyLimits {
 }
 
 impl BodyLimits {
+    /// The limits for webhooks. GitHub sends up to 25 MB and does not repeat a refused delivery.
+    pub fn for_hooks(self) -> BodyLimits {
+        let length_max = self.length_max.saturating_mul(25).min(25 << 20).max(self.length_max);
+        BodyLimits { length_max, ..self }
+    }
+
     /// Reads a request body. If the body exceeds a limit, the error says which limit. The body counts against
     /// the node's memory budget until the returned share is dropped.
     pub async fn read(
@@ -164,6 +170,17 @@ mod tests {
         check(vec!["12345", "67890", "1"], false, Err(413)).await;
         check(vec!["12345"], true, Err(408)).await;
         check(vec![], false, Ok("")).await;
+    }
+
+    #[tokio::test]
+    async fn the_largest_hook_fits_into_the_memory_budget() {
+        let pieces = stream::iter((0..25 * 16).map(|_| Ok(Bytes::from(vec![0; 64 << 10]))));
+        let headers =
+            HeaderMap::from_iter([(header::CONTENT_LENGTH, header::HeaderValue::from(25_usize << 20))]);
+        let (limits, budget) = (BodyLimits::default().for_hooks(), Budget::new(crate::CALLS_BYTES_MAX));
+        let (_, mut share) =
+            limits.read(&headers, Body::Stream(Box::pin(pieces)), &budget).await.expect("it fits");
+        assert!(!share.grow(33 << 20), "half of the budget stays free");
     }
 
     #[tokio::test]

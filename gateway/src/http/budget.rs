@@ -16,6 +16,12 @@ use crate::http::problem::Refusal;
 
 /// The `Retry-After` of calls refused for lack of memory.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The most that one answer counts against the budget. A run can be larger than the whole budget, and must
+/// still be readable. At most three such answers fit at a time.
+pub const ANSWER_SHARE_MAX: usize = 16 << 20;
+/// A share reaches this size only while much of the budget is free. It may then grow further than other
+/// shares, since the body of a large webhook would never fit otherwise.
+const LARGE_SHARE: usize = 8 << 20;
 
 /// A memory budget, which tracks the number of free bytes.
 #[derive(Debug)]
@@ -72,12 +78,14 @@ impl Share {
     }
 
     /// Grows the share to the given size, or returns false if the budget has no room. A non-empty share may
-    /// grow to at most a quarter of the free bytes.
+    /// grow to at most a quarter of the free bytes, and a large one until it equals the bytes that remain
+    /// free.
     #[must_use]
     pub fn grow(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
         let fits = |free: i64| {
-            more == 0 || signed(more) <= free / 2 && (self.bytes == 0 || signed(bytes) <= free / 4)
+            let most = if self.bytes >= LARGE_SHARE { free - signed(more) } else { free / 4 };
+            more == 0 || signed(more) <= free / 2 && (self.bytes == 0 || signed(bytes) <= most)
         };
         let less = |free: i64| fits(free).then(|| free - signed(more));
         let taken = self.budget.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok();

@@ -31,7 +31,7 @@ impl Gateway {
         let Some(room) = self.room().filter(|room| room.stage() != Stage::Plenty) else { return Ok(()) };
         let detail = format!("the disk of {node} has little room ({room}): it takes no new work");
         Err(Refusal::new(codes::INSUFFICIENT_STORAGE, detail).elsewhere().hint(format!(
-            "ask another node, or make room: above {} MiB {node} takes new work again; running work continues",
+            "ask another node, make room, or lower disk.low-percent and disk.low-bytes: above {} MiB {node} takes new work again; running work continues",
             room.low >> 20
         )))
     }

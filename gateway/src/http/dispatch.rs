@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
-use orc_api::{codes, headers};
+use orc_api::{codes, headers, paths};
 use orc_domain::Unavailable;
 use tracing::{debug, error, warn};
 use uuid::Uuid;
@@ -21,12 +21,13 @@ use warp::{
 use crate::{
     Gateway,
     http::{
-        body::Body,
+        body::{Body, BodyLimits},
         call::{Call, Effect},
         listen::Slot,
         problem::Refusal,
         reply::{Answered, Reply},
         routes::{Endpoint, Found},
+        sse,
     },
 };
 
@@ -55,7 +56,11 @@ impl Gateway {
     pub async fn answer(self: Arc<Self>, arrived: Arrived) -> Response {
         let request_id = request_id(&arrived.headers);
         let page = self.guard.listed(&arrived.headers);
-        let reply = self.clone().reply(arrived, &request_id).await;
+        let is_event_source = arrived.method == Method::GET && sse::is_event_source(&arrived.headers);
+        let mut reply = self.clone().reply(arrived, &request_id).await;
+        if is_event_source && matches!(reply.status_code(), 429 | 503) {
+            reply = sse::retry_later();
+        }
         let index = reply.index();
         let mut response = reply.into_response();
         self.common_headers(response.headers_mut(), index);
@@ -86,11 +91,15 @@ impl Gateway {
         let (method, path) = (arrived.method.clone(), arrived.path.clone());
         let found = self.router.find(&method, &path);
         let label = found.template().unwrap_or(UNMATCHED);
+        let is_over_limit = arrived.slot.as_ref().is_some_and(|slot| slot.is_over_limit())
+            && ![paths::HEALTHZ, paths::READYZ].contains(&label);
         let answered = match (self.guard.check(label, &method, &arrived.headers), found) {
             (Err(refusal), _) => Err(refusal),
             (Ok(Some(preflight)), _) => Ok(preflight),
+            (Ok(None), _) if is_over_limit => Err(too_many_connections()),
             (Ok(None), Found::Handler { endpoint, params, .. }) => {
-                let prepared = Prepared { endpoint, params, request_id };
+                let limits = if label == paths::HOOK { self.limits.for_hooks() } else { self.limits };
+                let prepared = Prepared { endpoint, limits, params, request_id };
                 self.clone().handle(prepared, arrived).await
             }
             (Ok(None), Found::WrongMethod { allow, .. }) => Err(wrong_method(&method, &path, &allow)),
@@ -106,7 +115,7 @@ impl Gateway {
             return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
         }
         // `_held` counts the body against the memory budget until the call has been handled.
-        let (body, _held) = self.limits.read(&arrived.headers, arrived.body, &self.calls).await?;
+        let (body, _held) = prepared.limits.read(&arrived.headers, arrived.body, &self.calls).await?;
         let budget = self.calls.clone();
         let reads = [Method::GET, Method::HEAD].contains(&arrived.method);
         let effect = Effect::default();
@@ -164,6 +173,7 @@ impl Gateway {
 
 struct Prepared<'a> {
     endpoint: &'static Endpoint,
+    limits: BodyLimits,
     params: Vec<(String, String)>,
     request_id: &'a str,
 }
@@ -193,6 +203,13 @@ fn request_id(headers: &HeaderMap) -> String {
         !text.is_empty() && text.len() <= 128 && text.bytes().all(letter)
     };
     given.filter(plain).map_or_else(|| format!("req_{}", Uuid::now_v7().simple()), str::to_owned)
+}
+
+fn too_many_connections() -> Refusal {
+    Refusal::new(codes::OVERLOADED, "too many connections")
+        .status(503)
+        .retry_after(Duration::from_secs(1))
+        .hint("raise limits.connections or limits.connections-per-peer; list a proxy in trusted-proxies")
 }
 
 fn wrong_method(method: &Method, path: &str, allow: &str) -> Refusal {

@@ -1,162 +1,168 @@
 //! The accept loop: limits connections, times out slow clients, and passes requests to the warp filter. It
 //! replaces warp's own server, which has neither limits nor timeouts.
 
-use std::{
-    collections::HashMap,
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-    time::Duration,
-};
+use std::{convert::Infallible, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
-use hyper::{server::conn::http1, service::service_fn};
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    service::TowerToHyperService,
+use futures::TryFutureExt;
+use http_body_util::BodyExt;
+use hyper::{
+    body::Incoming,
+    server::conn::http1,
+    service::{Service, service_fn},
 };
+use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use orc_runtime::net::{TcpListener, TcpStream};
-use parking_lot::Mutex;
-use tokio::{
-    io::AsyncWriteExt,
-    sync::{OwnedSemaphorePermit, Semaphore},
+use tokio::{io::AsyncWriteExt, time::timeout};
+use tracing::debug;
+use warp::{
+    http::{HeaderName, HeaderValue, Request, StatusCode, header},
+    reply::Response,
 };
-use tracing::{debug, warn};
-use warp::http::{HeaderValue, Request, header};
 
+pub use crate::http::slots::Slot;
 use crate::{
     Gateway,
-    http::{filter::everything, write_timeout::WriteTimeout},
+    http::{
+        acceptor::Acceptor,
+        activity::{Activity, Observed},
+        filter::everything,
+        slots::Slots,
+        write_timeout::WriteTimeout,
+    },
+    settings::{Network, forwarded_client},
 };
 
 /// The maximum number of unsent bytes that the kernel buffers for a connection. The kernel's default is up to
 /// 4 MiB.
 const UNSENT_MAX: u32 = 256 << 10;
+/// Beyond the limits, this many connections may send one request, because it may be a health check. A load
+/// balancer would otherwise remove a node that is only busy.
+const SPARE_MAX: usize = 32;
+/// How long a connection beyond the limits may take to begin its request, and then to finish its headers.
+const SPARE_TIMEOUT: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Clone, Copy)]
-pub struct ConnectionLimits {
+#[derive(Debug, Clone)]
+pub struct ConnectionSettings {
     /// The maximum number of open connections.
     pub total_max: usize,
-    /// The maximum number of open connections from one address. If it is `None`, only `total_max` applies.
-    pub per_peer_max: Option<usize>,
-    /// The time limit for receiving a request's headers. On a reused connection, the idle time since the
-    /// previous request counts towards this limit.
+    /// The maximum number of open connections from one address.
+    pub per_peer_max: usize,
+    /// The time limit for receiving a request's headers. It starts when the connection opens or, on a reused
+    /// connection, with the first byte of the request.
     pub header_timeout: Duration,
+    /// How long a connection stays open between two requests.
+    pub idle_timeout: Duration,
     /// How long a client may stall while an answer is being written.
     pub write_timeout: Duration,
-}
-
-impl Default for ConnectionLimits {
-    fn default() -> Self {
-        let (header_timeout, write_timeout) = (Duration::from_secs(5), Duration::from_secs(30));
-        ConnectionLimits { total_max: 1024, per_peer_max: None, header_timeout, write_timeout }
-    }
-}
-
-/// Counts a connection against the limits until the last reference to the slot is dropped.
-pub struct Slot {
-    _permit: OwnedSemaphorePermit,
-    peer: IpAddr,
-    peers: Arc<Mutex<HashMap<IpAddr, usize>>>,
-}
-
-impl Drop for Slot {
-    fn drop(&mut self) {
-        let mut peers = self.peers.lock();
-        if let Some(count) = peers.get_mut(&self.peer) {
-            *count -= 1;
-            if *count == 0 {
-                peers.remove(&self.peer);
-            }
-        }
-    }
-}
-
-struct Slots {
-    limits: ConnectionLimits,
-    total: Arc<Semaphore>,
-    peers: Arc<Mutex<HashMap<IpAddr, usize>>>,
-}
-
-impl Slots {
-    fn new(limits: ConnectionLimits) -> Slots {
-        Slots { limits, total: Arc::new(Semaphore::new(limits.total_max)), peers: Arc::default() }
-    }
-
-    /// Waits until all connections have ended.
-    async fn all_released(&self) {
-        let all = u32::try_from(self.limits.total_max).unwrap_or(u32::MAX);
-        // Acquiring cannot fail, because the semaphore is never closed.
-        let _ = self.total.acquire_many(all).await;
-    }
-
-    fn take(&self, peer: IpAddr) -> Option<Arc<Slot>> {
-        let permit = self.total.clone().try_acquire_owned().ok()?;
-        let mut peers = self.peers.lock();
-        let count = peers.entry(peer).or_default();
-        *count += 1;
-        let fits = self.limits.per_peer_max.is_none_or(|most| *count <= most);
-        drop(peers);
-        let slot = Arc::new(Slot { _permit: permit, peer, peers: self.peers.clone() });
-        fits.then_some(slot)
-    }
+    /// For these peers, `per_peer_max` applies to the address in `X-Forwarded-For`.
+    pub trusted_proxies: Vec<Network>,
 }
 
 /// Accepts connections until the gateway closes, then waits until the open connections have ended. That wait
 /// is unbounded, so the caller must apply a timeout.
-pub async fn serve(socket: TcpListener, gateway: Arc<Gateway>, limits: ConnectionLimits) {
-    let slots = Slots::new(limits);
-    let service = warp::service(everything(gateway.clone()));
-    let mut closing = std::pin::pin!(gateway.closed());
+pub async fn run(socket: TcpListener, gateway: Arc<Gateway>, settings: ConnectionSettings) {
+    let slots = Slots::new(settings.total_max, settings.per_peer_max);
+    let spare = Slots::new(SPARE_MAX, SPARE_MAX / 2);
+    let service = TowerToHyperService::new(warp::service(everything(gateway.clone())));
+    let (settings, mut acceptor) = (Arc::new(settings), Acceptor::default());
+    let mut closing = pin!(gateway.closed());
     loop {
-        let accepted = tokio::select! {
-            accepted = socket.accept() => accepted,
+        let (stream, peer) = tokio::select! {
+            accepted = acceptor.next(&socket) => accepted,
             () = &mut closing => break,
         };
-        let (stream, peer) = match accepted {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                // The process has most likely run out of file descriptors. Pause to give other connections
-                // time to close.
-                warn!(%error, "a connection cannot be accepted");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
-            }
-        };
-        let Some(slot) = slots.take(peer.ip()) else {
+        let address = peer.ip().to_canonical();
+        let is_proxy = settings.trusted_proxies.iter().any(|network| network.contains(address));
+        let slot = slots.take((!is_proxy).then_some(address)).or_else(|| {
             debug!(%peer, "too many connections");
+            spare.take(Some(address)).inspect(|slot| slot.mark_over_limit())
+        });
+        let Some(slot) = slot else {
             tokio::spawn(refuse_connection(stream));
             continue;
         };
-        let service = TowerToHyperService::new(service.clone());
-        let closed = gateway.closed();
-        tokio::spawn(async move {
-            let _ = stream.set_nodelay(true);
-            let handler = service_fn(move |mut request| {
-                follow_target(&mut request);
-                request.extensions_mut().insert(slot.clone());
-                hyper::service::Service::call(&service, request)
-            });
-            let connection = http1::Builder::new()
-                .timer(TokioTimer::new())
-                .header_read_timeout(limits.header_timeout)
-                .max_buf_size(64 * 1024)
-                .max_headers(64)
-                .serve_connection(TokioIo::new(WriteTimeout::new(stream, limits.write_timeout)), handler)
-                .with_upgrades();
-            let mut connection = std::pin::pin!(connection);
-            let served = tokio::select! {
+        let connection = Connection { stream, peer, slot, settings: settings.clone() };
+        tokio::spawn(connection.serve(service.clone(), gateway.closed()));
+    }
+    drop(socket);
+    slots.all_released().await;
+}
+
+struct Connection {
+    stream: TcpStream,
+    peer: SocketAddr,
+    slot: Arc<Slot>,
+    settings: Arc<ConnectionSettings>,
+}
+
+impl Connection {
+    /// Answers requests. Once `closed` completes, the connection ends after its current answer.
+    async fn serve<S>(self, service: S, closed: impl Future<Output = ()>)
+    where
+        S: Service<Request<Incoming>, Response = Response, Error = Infallible>,
+    {
+        let Connection { mut stream, peer, slot, settings } = self;
+        let is_spare = slot.is_over_limit();
+        if is_spare && is_silent(&mut stream).await {
+            return refuse_connection(stream).await;
+        }
+        let _ = stream.set_nodelay(true);
+        let header_timeout = if is_spare { SPARE_TIMEOUT } else { settings.header_timeout };
+        let idle_timeout = settings.idle_timeout;
+        let keep_alive = HeaderValue::try_from(format!("timeout={}", idle_timeout.as_secs()));
+        let keep_alive = keep_alive.ok().filter(|_| !is_spare);
+        let activity = Activity::new(slot.clone());
+        let stream = WriteTimeout::new(stream, settings.write_timeout);
+        let stream = TokioIo::new(Observed { stream, activity: activity.clone() });
+        let requests = activity.clone();
+        let handler = service_fn(move |mut request: Request<Incoming>| {
+            let (pending, keep_alive) = (requests.begin_answer(), keep_alive.clone());
+            if slot.is_of_proxy() {
+                slot.forward_for(forwarded_client(request.headers(), &settings.trusted_proxies));
+            }
+            follow_target(&mut request);
+            request.extensions_mut().insert(slot.clone());
+            service.call(request).map_ok(move |mut response: Response| {
+                if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+                    pending.upgrade();
+                } else if let Some(value) = keep_alive {
+                    response.headers_mut().insert(HeaderName::from_static("keep-alive"), value);
+                }
+                // The closure keeps the answer pending until hyper has taken the whole body.
+                let keep_pending = move |error: warp::Error| {
+                    let _held = &pending;
+                    error
+                };
+                response.map(|body| BodyExt::map_err(body, keep_pending))
+            })
+        });
+        let connection = http1::Builder::new()
+            .header_read_timeout(None)
+            .keep_alive(!is_spare)
+            .max_buf_size(64 * 1024)
+            .max_headers(64)
+            .serve_connection(stream, handler)
+            .with_upgrades();
+        let served = async move {
+            let mut connection = pin!(connection);
+            tokio::select! {
                 served = connection.as_mut() => served,
                 () = closed => {
                     connection.as_mut().graceful_shutdown();
                     connection.await
                 }
-            };
-            if let Err(error) = served {
-                debug!(%peer, %error, "a connection broke");
             }
-        });
+        };
+        match activity.supervise(served, header_timeout, idle_timeout).await {
+            Some(Ok(())) => {}
+            Some(Err(error)) => debug!(%peer, %error, "a connection broke"),
+            None => debug!(%peer, "a connection without a complete request was closed"),
+        }
     }
-    drop(socket);
-    slots.all_released().await;
+}
+
+async fn is_silent(stream: &mut TcpStream) -> bool {
+    timeout(SPARE_TIMEOUT, stream.peek(&mut [0])).await.is_err()
 }
 
 /// If the request target is an absolute URL, its host replaces the `Host` header (RFC 9112, section 3.2.2).
@@ -180,7 +186,7 @@ async fn refuse_connection(mut stream: TcpStream) {
         stream.write_all(TOO_MANY_CONNECTIONS.as_bytes()).await?;
         stream.shutdown().await
     };
-    let _ = tokio::time::timeout(Duration::from_secs(1), answer).await;
+    let _ = timeout(Duration::from_secs(1), answer).await;
 }
 
 /// Binds the HTTP address.
@@ -191,23 +197,6 @@ pub async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn slots(total_max: usize, per_peer_max: Option<usize>) -> Slots {
-        let limits = ConnectionLimits { total_max, per_peer_max, ..ConnectionLimits::default() };
-        Slots::new(limits)
-    }
-
-    #[test]
-    fn connection_slots_are_limited_and_released() {
-        let (one, other) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
-        let slots = slots(2, Some(1));
-        let first = slots.take(one).expect("a slot is free");
-        assert!(slots.take(one).is_none(), "one address has used its share");
-        let second = slots.take(other).expect("a slot is free for another address");
-        assert!(slots.take(other).is_none(), "all slots are used");
-        drop((first, second));
-        assert!(slots.take(one).is_some() && slots.peers.lock().is_empty());
-    }
 
     #[test]
     fn a_refused_connection_gets_a_valid_answer() {
@@ -224,8 +213,7 @@ mod tests {
         let (mut stream, _) = listener.accept().await.expect("a connection");
         let piece = [0; 64 << 10];
         let mut taken = 0;
-        while let Ok(Ok(count)) = tokio::time::timeout(Duration::from_millis(500), stream.write(&piece)).await
-        {
+        while let Ok(Ok(count)) = timeout(Duration::from_millis(500), stream.write(&piece)).await {
             taken += count;
             assert!(taken < 2 << 20, "{taken} bytes");
         }

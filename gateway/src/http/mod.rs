@@ -1,7 +1,9 @@
 //! The HTTP infrastructure that handlers build on: connections, limits, routing, requests, answers, streams
 //! and lists.
 
+pub mod acceptor;
 pub mod access;
+pub mod activity;
 pub mod body;
 pub mod budget;
 pub mod call;
@@ -18,6 +20,7 @@ pub mod reply;
 pub mod routes;
 pub mod search;
 pub mod searchable;
+pub mod slots;
 pub mod sse;
 pub mod starting;
 pub mod stream_buffer;

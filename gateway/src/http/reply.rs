@@ -103,7 +103,7 @@ impl Reply {
         if let Body::Bytes { bytes, .. } = &mut self.body
             && bytes.len() > SHORT
         {
-            let share = budget.take(bytes.len()).ok_or_else(budget::refusal)?;
+            let share = budget.take(bytes.len().min(budget::ANSWER_SHARE_MAX)).ok_or_else(budget::refusal)?;
             *bytes = share.with(std::mem::take(bytes));
         }
         Ok(self)

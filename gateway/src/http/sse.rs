@@ -11,13 +11,31 @@ use futures::stream;
 use orc_api::{self, STREAM_EVENT_RESET, StreamReset, headers};
 use warp::{
     Reply as _,
-    http::{HeaderValue, header},
+    http::{HeaderMap, HeaderValue, header},
 };
 
 use crate::http::reply::Reply;
 
 /// Tells clients to reconnect 2 s after a disconnect.
 pub const RETRY: &str = "retry: 2000\n\n";
+
+/// Whether the request comes from a standard `EventSource`, which reconnects after every 200 and after no
+/// other status. Other programs also accept event streams, but they act on the status themselves.
+pub fn is_event_source(request: &HeaderMap) -> bool {
+    let has = |name: &str, start: &str| {
+        request.get(name).is_some_and(|value| value.as_bytes().starts_with(start.as_bytes()))
+    };
+    // Browsers omit `Sec-Fetch-Mode` in plain HTTP requests to other machines.
+    has("accept", headers::EVENT_STREAM)
+        && has("cache-control", "no-cache")
+        && (has("sec-fetch-mode", "cors") || has("user-agent", "Mozilla/"))
+}
+
+/// An empty stream. It replaces a temporary refusal, after which an `EventSource` would never reconnect.
+pub fn retry_later() -> Reply {
+    Reply::bytes(headers::EVENT_STREAM, Bytes::from_static(RETRY.as_bytes()))
+        .header(header::CACHE_CONTROL, "no-store")
+}
 
 /// Appends a server-sent event to `text`. The event's id is its sequence number, which is the same on all
 /// nodes, so a client can resume on any node.
@@ -29,9 +47,9 @@ pub fn event(text: &mut String, event: &orc_api::Event) {
 
 /// Renders a page of log lines. The page's id records a position in each node's log, so a client can resume
 /// on any node.
-pub fn log_page(page: &orc_api::LogPage) -> String {
+pub fn log_page(page: &orc_api::LogPage, id_suffix: &str) -> String {
     let data = serde_json::to_string(page).expect("a page has string keys, so it serializes");
-    format!("id: {}\ndata: {data}\n\n", page.next)
+    format!("id: {}{id_suffix}\ndata: {data}\n\n", page.next)
 }
 
 /// Renders a heartbeat. It carries the sequence number of the last event that was sent or filtered out.
@@ -39,7 +57,7 @@ pub fn heartbeat(upto: u64) -> String {
     format!(": heartbeat\nid: {upto}\n\n")
 }
 
-/// Tells the client that events were deleted before they could be sent.
+/// Tells the client that the stream cannot continue at its position, and continues at `first_seq` instead.
 pub fn reset(first_seq: u64) -> String {
     let data = serde_json::to_string(&StreamReset { first_seq }).expect("numbers have a JSON form");
     format!("event: {STREAM_EVENT_RESET}\ndata: {data}\n\n")

@@ -144,14 +144,34 @@ impl StreamWriter {
     }
 
     /// Reserves room for a short piece, if the buffer is empty.
-    pub fn reserve_if_empty(&self, bytes: usize) -> Option<Reservation> {
+    fn reserve_if_empty(&self, bytes: usize) -> Option<Reservation> {
         let is_empty = self.shared.waiting.lock().events == 0;
         if is_empty { self.try_reserve(bytes, 1) } else { None }
     }
 
+    /// Waits for room. Even an empty buffer may have to wait, because all streams share one memory budget.
+    /// The reader then receives a heartbeat after each `interval`.
+    pub async fn reserve(
+        &self,
+        bytes: usize,
+        events: usize,
+        interval: Duration,
+        heartbeat: impl Fn() -> String,
+    ) -> Result<Reservation, StreamEnd> {
+        loop {
+            if let Some(room) = self.room(bytes, events, Instant::now() + interval).await? {
+                return Ok(room);
+            }
+            let text = heartbeat();
+            if let Some(room) = self.reserve_if_empty(text.len()) {
+                self.send(room, text)?;
+            }
+        }
+    }
+
     /// Waits until [`StreamWriter::try_reserve`] succeeds. Returns `None` if there is still no room by the
     /// deadline `until`.
-    pub async fn room(
+    async fn room(
         &self,
         bytes: usize,
         events: usize,
@@ -279,6 +299,18 @@ mod tests {
         assert!((32 << 20..64 << 20).contains(&held), "{held} bytes");
         let (writer, _inlet) = stream(budget);
         assert_eq!(sent(&writer, 64 << 10, 10), Some(Ok(())), "a stream without buffered data gets room");
+    }
+
+    #[tokio::test]
+    async fn a_stream_that_waits_for_other_readers_sends_heartbeats() {
+        let budget = Budget::new(1_000);
+        let _others = budget.take(500).expect("the budget is free");
+        let (writer, mut inlet) = stream(budget);
+        tokio::select! {
+            _ = writer.reserve(400, 1, Duration::from_millis(10), || "beat".to_owned()) => panic!("there is no room"),
+            bytes = taken(&mut inlet) => assert_eq!(bytes, 4),
+            () = sleep(STALL_TIMEOUT) => panic!("no heartbeat arrived"),
+        }
     }
 
     #[tokio::test]

@@ -8,13 +8,14 @@ use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered}
 use orc_api::{LogsQuery, headers};
 use orc_domain::NodeId;
 use tokio::time::{Instant, interval_at, sleep, timeout_at};
+use warp::http::header;
 
 use crate::{
     Gateway,
     http::{
         call::Call,
         problem::Refusal,
-        reply::Answered,
+        reply::{Answered, Reply},
         sse,
         stream_buffer::{self, StreamWriter},
     },
@@ -23,6 +24,10 @@ use crate::{
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
+const HEARTBEAT_TEXT: &str = ": heartbeat\n\n";
+/// Ends the id of the last page for an `EventSource`, which reconnects until it gets 204. The id remains a
+/// valid cursor, because cursors ignore empty entries.
+const END_MARK: &str = "~";
 /// How long a node waits for new lines before it sends an empty answer.
 const WAIT: Duration = Duration::from_secs(5);
 /// After one node answers, the stream waits this long for other nodes, so that their lines can be merged in
@@ -58,11 +63,15 @@ fn refuse_pages(call: &Call) -> Result<(), Refusal> {
 
 fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
     let LogRequest { log, mut wanted, mut cursor } = request;
+    let is_event_source = sse::is_event_source(&call.headers);
     // The `Last-Event-ID` header overrides the cursor in the query, because a reconnecting client sends its
     // latest position in that header.
     if let Some(last) = call.text_header(headers::LAST_EVENT_ID)?.filter(|last| !last.is_empty()) {
         let wrong = |()| Refusal::bad_request("Last-Event-ID must be the id of an event of this stream");
         cursor = last.parse().map_err(wrong)?;
+        if is_event_source && last.ends_with(END_MARK) {
+            return Ok(Reply::nothing().header(header::CACHE_CONTROL, "no-store"));
+        }
         wanted.tail = false;
     }
     if !wanted.tail {
@@ -76,6 +85,7 @@ fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
         wanted,
         cursor,
         pieces,
+        is_event_source,
         missing: BTreeSet::new(),
         asked: BTreeSet::new(),
         answers: FuturesUnordered::new(),
@@ -97,6 +107,7 @@ struct Follower {
     /// The position up to which each node's lines have been sent.
     cursor: LogCursor,
     pieces: StreamWriter,
+    is_event_source: bool,
     /// Nodes that did not answer the last request.
     missing: BTreeSet<NodeId>,
     /// Nodes with a pending request.
@@ -133,7 +144,7 @@ impl Follower {
                 let sent = tokio::select! {
                     () = &mut end => break,
                     Some(first) = self.answers.next() => self.send_merged(first).await,
-                    _ = heartbeat.tick() => self.send(": heartbeat\n\n".to_owned()).await,
+                    _ = heartbeat.tick() => self.send(HEARTBEAT_TEXT.to_owned()).await,
                 };
                 if let Err(over) = sent {
                     return over;
@@ -211,20 +222,17 @@ impl Follower {
             return Err(StreamEnd);
         }
         let page = self.log.show(&gathered, &self.cursor, ended);
-        self.send(sse::log_page(&page)).await
+        let id_suffix = if page.ended && self.is_event_source { END_MARK } else { "" };
+        self.send(sse::log_page(&page, id_suffix)).await
     }
 
     async fn send(&mut self, text: String) -> Result<(), StreamEnd> {
-        loop {
-            match self.pieces.room(text.len(), 1, Instant::now() + HEARTBEAT).await {
-                Ok(Some(room)) => return self.pieces.send(room, text).map_err(|_| StreamEnd),
-                Ok(None) => {}
-                Err(stream_buffer::StreamEnd::Slow) => {
-                    tracing::warn!("the reader of a log stream is too slow: closing the stream");
-                    return Err(StreamEnd);
-                }
-                Err(stream_buffer::StreamEnd::Gone) => return Err(StreamEnd),
+        let room = self.pieces.reserve(text.len(), 1, HEARTBEAT, || HEARTBEAT_TEXT.to_owned()).await;
+        room.and_then(|room| self.pieces.send(room, text)).map_err(|end| {
+            if end == stream_buffer::StreamEnd::Slow {
+                tracing::warn!("the reader of a log stream is too slow: closing the stream");
             }
-        }
+            StreamEnd
+        })
     }
 }

@@ -1,8 +1,9 @@
-//! The settings that the gateway serves or enforces: the cluster configuration, browser access, and the
-//! node's secrets.
+//! The settings that the gateway serves or enforces: the cluster configuration, browser access, trusted
+//! proxies, and the node's secrets.
 
 mod browsers;
 mod cluster;
+mod proxies;
 mod redaction;
 mod secrets;
 
@@ -14,6 +15,8 @@ pub use crate::settings::cluster::SettingError;
 pub use crate::settings::cluster::cluster_config_to_json;
 pub use crate::settings::cluster::merge_cluster_config;
 pub use crate::settings::cluster::switched_off;
+pub use crate::settings::proxies::Network;
+pub(crate) use crate::settings::proxies::forwarded_client;
 pub use crate::settings::secrets::Secrets;
 
 /// All errors of a configuration, one line each.

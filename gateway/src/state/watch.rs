@@ -32,7 +32,7 @@ pub async fn watch(gateway: Arc<Gateway>, call: Call) -> Answered {
         (None, Some(rev)) => last_seq_of(&gateway, rev).await?,
         (None, None) => gateway.cluster.last_seq(),
     };
-    gateway.feed(wanted, after).await
+    gateway.feed(&call, wanted, after).await
 }
 
 /// Returns the sequence number of the last event at or before `rev`. Fails if later events have been deleted.

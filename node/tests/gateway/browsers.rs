@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Serves an empty page until the test ends; returns its port.
-async fn serve_page() -> u16 {
+pub async fn serve_page() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let port = listener.local_addr().expect("an address").port();
     tokio::spawn(async move {

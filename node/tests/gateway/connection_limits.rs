@@ -1,7 +1,7 @@
 //! Tests of connection limits. A client is refused or disconnected if it opens too many connections or is too
 //! slow.
 
-use std::time::Duration;
+use std::{process::Command, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::{
@@ -10,10 +10,13 @@ use tokio::{
     time::{Instant, interval, timeout},
 };
 
-use crate::node::{Node, NodeClient, WAIT_TIMEOUT, server, shared, start, until};
+use crate::{
+    node::{Node, NodeClient, WAIT_TIMEOUT, server, shared, start, until},
+    proxies::ask,
+};
 
 /// Starts a node with these settings.
-async fn with(settings: &[&str]) -> Node {
+pub async fn with(settings: &[&str]) -> Node {
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]);
     command.args(settings.iter().map(|setting| format!("--set={setting}")));
@@ -21,7 +24,7 @@ async fn with(settings: &[&str]) -> Node {
 }
 
 /// Connects from a loopback address that no other test uses.
-async fn connect(node: &NodeClient) -> TcpStream {
+pub async fn connect(node: &NodeClient) -> TcpStream {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind("127.0.0.2:0".parse().expect("an address")).expect("every address of 127.0.0.0/8 is local");
     let address = node.base.trim_start_matches("http://").parse().expect("an address");
@@ -29,14 +32,14 @@ async fn connect(node: &NodeClient) -> TcpStream {
 }
 
 /// Reads until the node closes the connection.
-async fn rest(stream: &mut TcpStream) -> String {
+pub async fn rest(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     // A connection reset also counts as closing.
     let _ = timeout(WAIT_TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the connection ends");
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-async fn answered(node: &NodeClient, request: &str) -> String {
+pub async fn answered(node: &NodeClient, request: &str) -> String {
     let mut stream = connect(node).await;
     // The write can fail, because the node may refuse the request and close the connection early.
     let _ = stream.write_all(request.as_bytes()).await;
@@ -61,7 +64,7 @@ async fn connections_are_limited_per_address_and_closed_when_they_stall() {
     assert!(response.starts_with("HTTP/1.1 503") && response.contains("too many connections"), "{response}");
     node.read("/state/keys/long").await.ok(200);
     // The test never reads from these connections, so only the write timeout can end them.
-    let request = "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    let request = "GET /api/v1/info HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     until(|| async { answered(&node, request).await.starts_with("HTTP/1.1 200").then_some(()) }).await;
     drop(greedy);
 }
@@ -128,4 +131,56 @@ async fn incomplete_bodies_use_limited_memory() {
     let body = format!("{{\"value\":\"{}\"}}", "v".repeat(500_000));
     node.put("/state/keys/whole", &body).await.ok(200);
     node.read("/state/keys/whole").await.ok(200);
+}
+
+#[tokio::test]
+async fn a_request_without_a_path_gets_an_answer() {
+    let node = shared().await;
+    for line in ["CONNECT localhost:443", "OPTIONS *"] {
+        let request = format!("{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        let response = answered(&node, &request).await;
+        assert!(response.starts_with("HTTP/1.1 40"), "{line}: {response}");
+    }
+}
+
+#[tokio::test]
+async fn slow_readers_of_exports_hold_few_threads() {
+    let process = with(&[]).await;
+    let node = process.client();
+    let long = format!("{{\"value\":\"{}\"}}", "a".repeat(200_000));
+    for number in 0..20 {
+        node.put(&format!("/state/keys/k{number}"), &long).await.ok(200);
+    }
+    let mut readers = Vec::new();
+    for number in 0..17 {
+        let mut stream = connect(&node).await;
+        let status = ask(&mut stream, "GET /api/v1/state/export", "").await;
+        assert_eq!(status, if number < 16 { 200 } else { 429 });
+        readers.push(stream);
+    }
+    drop(readers);
+    until(|| async { (node.read("/state/export").await.text.lines().count() == 20).then_some(()) }).await;
+}
+
+#[tokio::test]
+async fn a_shortage_of_file_descriptors_is_logged_when_it_begins_and_ends() {
+    let log = tempfile::NamedTempFile::new().expect("a file");
+    let mut command = server(1, None);
+    command.args(["--bootstrap", "--preset", "testing"]).env("RUST_LOG", "warn");
+    command.stderr(log.reopen().expect("the file"));
+    let process = start(command).await;
+    let allow_files = |count: usize| {
+        let flags = [format!("--pid={}", process.child.id()), format!("--nofile={count}:")];
+        assert!(Command::new("prlimit").args(flags).status().expect("prlimit runs").success());
+    };
+    let lines = |text: &str| std::fs::read_to_string(log.path()).expect("the log").matches(text).count();
+    allow_files(3);
+    let mut stream = connect(&process.client()).await;
+    until(|| async { (lines("cannot be accepted") > 0).then_some(()) }).await;
+    // The node tries several more times during this pause.
+    tokio::time::sleep(Duration::from_millis(400)).await;
+    allow_files(1_000);
+    assert_eq!(ask(&mut stream, "GET /healthz", "").await, 200);
+    assert_eq!(lines("cannot be accepted"), 1);
+    until(|| async { (lines("are accepted again") == 1).then_some(()) }).await;
 }

@@ -1,0 +1,217 @@
+//! Counts open connections, in total and by client address. At a limit, the connection that has been idle for
+//! the longest time makes room for a new one.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
+
+/// A connection is not evicted before it has been idle for this long. Its next request is probably on the
+/// way, and the client could not tell whether that request was executed.
+const IDLE_MIN: Duration = Duration::from_secs(1);
+
+pub struct Slots {
+    total_max: usize,
+    per_client_max: usize,
+    table: Mutex<Table>,
+    /// Each slot holds a receiver.
+    in_use: watch::Sender<()>,
+}
+
+impl Slots {
+    pub fn new(total_max: usize, per_client_max: usize) -> Arc<Slots> {
+        Arc::new(Slots { total_max, per_client_max, table: Mutex::default(), in_use: watch::Sender::new(()) })
+    }
+
+    /// Takes a slot for a new connection. A connection of a trusted proxy has no `client`.
+    pub fn take(self: &Arc<Self>, client: Option<IpAddr>) -> Option<Arc<Slot>> {
+        let mut table = self.table.lock();
+        if table.count(client) >= self.per_client_max {
+            table.evict(client)?;
+        } else if table.open.len() >= self.total_max {
+            table.evict(None)?;
+        }
+        table.last_id += 1;
+        let (id, evicted) = (table.last_id, Arc::new(Notify::new()));
+        table.insert(id, Entry { client, idle_since: None, evicted: evicted.clone() });
+        Some(Arc::new(Slot {
+            id,
+            of_proxy: client.is_none(),
+            over_limit: AtomicBool::new(false),
+            evicted,
+            slots: self.clone(),
+            _in_use: self.in_use.subscribe(),
+        }))
+    }
+
+    /// Waits until all connections have ended.
+    pub async fn all_released(&self) {
+        self.in_use.closed().await;
+    }
+}
+
+/// Counts a connection against the limits until the last reference to the slot is dropped.
+pub struct Slot {
+    id: u64,
+    of_proxy: bool,
+    over_limit: AtomicBool,
+    evicted: Arc<Notify>,
+    slots: Arc<Slots>,
+    _in_use: watch::Receiver<()>,
+}
+
+impl Slot {
+    /// Whether the current request exceeds a connection limit. Only health checks are answered then.
+    pub fn is_over_limit(&self) -> bool {
+        self.over_limit.load(Ordering::Relaxed)
+    }
+
+    pub fn mark_over_limit(&self) {
+        self.over_limit.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_of_proxy(&self) -> bool {
+        self.of_proxy
+    }
+
+    /// Counts a proxy's connection for the client of its current request.
+    pub fn forward_for(&self, client: Option<IpAddr>) {
+        let mut table = self.slots.table.lock();
+        let Some(entry) = table.remove(self.id) else { return };
+        let fits = table.count(client) < self.slots.per_client_max;
+        table.insert(self.id, Entry { client: client.filter(|_| fits), ..entry });
+        self.over_limit.store(!fits, Ordering::Relaxed);
+    }
+
+    /// Allows the eviction of the connection.
+    pub fn set_idle(&self, since: Instant) {
+        let mut table = self.slots.table.lock();
+        let Some(entry) = table.remove(self.id) else { return };
+        let client = entry.client.filter(|_| !self.of_proxy);
+        table.insert(self.id, Entry { client, idle_since: Some(since), ..entry });
+    }
+
+    /// Protects the connection from eviction. Returns false if it has been evicted already.
+    pub fn set_busy(&self) -> bool {
+        let mut table = self.slots.table.lock();
+        let Some(entry) = table.remove(self.id) else { return false };
+        table.insert(self.id, Entry { idle_since: None, ..entry });
+        true
+    }
+
+    /// Completes when the connection must close, because its slot went to a new connection.
+    pub async fn evicted(&self) {
+        self.evicted.notified().await;
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.slots.table.lock().remove(self.id);
+    }
+}
+
+#[derive(Default)]
+struct Table {
+    last_id: u64,
+    open: BTreeMap<u64, Entry>,
+    counts: BTreeMap<IpAddr, usize>,
+    /// The idle connections of each client, oldest first. All of them are also listed under `None`.
+    idle: BTreeSet<(Option<IpAddr>, Option<Instant>, u64)>,
+}
+
+struct Entry {
+    client: Option<IpAddr>,
+    idle_since: Option<Instant>,
+    evicted: Arc<Notify>,
+}
+
+impl Table {
+    fn count(&self, client: Option<IpAddr>) -> usize {
+        client.and_then(|client| self.counts.get(&client).copied()).unwrap_or(0)
+    }
+
+    /// Evicts the oldest idle connection of a client, or of all clients. Returns `None` if there is none.
+    fn evict(&mut self, client: Option<IpAddr>) -> Option<()> {
+        let &(found, since, id) = self.idle.range((client, None, 0)..).next()?;
+        if found != client || since?.elapsed() < IDLE_MIN {
+            return None;
+        }
+        self.remove(id)?.evicted.notify_one();
+        Some(())
+    }
+
+    fn insert(&mut self, id: u64, entry: Entry) {
+        if let Some(client) = entry.client {
+            *self.counts.entry(client).or_default() += 1;
+        }
+        if entry.idle_since.is_some() {
+            self.idle.extend([(None, entry.idle_since, id), (entry.client, entry.idle_since, id)]);
+        }
+        self.open.insert(id, entry);
+    }
+
+    fn remove(&mut self, id: u64) -> Option<Entry> {
+        let entry = self.open.remove(&id)?;
+        if let Some(client) = entry.client
+            && let Some(count @ 2..) = self.counts.remove(&client)
+        {
+            self.counts.insert(client, count - 1);
+        }
+        if entry.idle_since.is_some() {
+            self.idle.remove(&(None, entry.idle_since, id));
+            self.idle.remove(&(entry.client, entry.idle_since, id));
+        }
+        Some(entry)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn client(number: u8) -> Option<IpAddr> {
+        Some(IpAddr::from([10, 0, 0, number]))
+    }
+
+    #[test]
+    fn connection_slots_are_limited_and_released() {
+        let slots = Slots::new(2, 1);
+        let first = slots.take(client(1)).expect("a slot is free");
+        assert!(slots.take(client(1)).is_none(), "one address has used its share");
+        let second = slots.take(client(2)).expect("a slot is free for another address");
+        assert!(slots.take(client(3)).is_none(), "all slots are used");
+        first.set_idle(Instant::now());
+        drop((first, second));
+        assert!(slots.take(client(1)).is_some());
+        let table = slots.table.lock();
+        assert!(table.open.is_empty() && table.counts.is_empty() && table.idle.is_empty());
+    }
+
+    #[test]
+    fn the_oldest_idle_connection_makes_room() {
+        let slots = Slots::new(4, 1);
+        let open = [1, 2, 3, 4].map(|number| slots.take(client(number)).expect("a slot is free"));
+        let now = Instant::now();
+        open[1].set_idle(now + 600 * IDLE_MIN);
+        assert!(slots.take(client(5)).is_none(), "a connection that was just used stays");
+        for (slot, age) in open[1..].iter().zip([2, 3, 4]) {
+            slot.set_idle(now - age * IDLE_MIN);
+        }
+        assert!(slots.take(client(1)).is_none(), "a client at its own limit evicts no other client");
+        let _new = [2, 5].map(|number| slots.take(client(number)).expect("an idle connection makes room"));
+        assert_eq!(open.each_ref().map(|slot| slot.set_busy()), [true, false, true, false]);
+        assert!(slots.take(client(6)).is_none(), "all connections are busy");
+    }
+}

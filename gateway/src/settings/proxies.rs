@@ -1,0 +1,89 @@
+//! Trusted proxies: their networks, and the client address that they report.
+
+use std::net::{IpAddr, SocketAddr};
+
+use warp::http::HeaderMap;
+
+/// A range of IP addresses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Network {
+    address: IpAddr,
+    /// The number of bits at the end of an address that may differ.
+    host_bits: u32,
+}
+
+impl Network {
+    /// Parses one address (`10.0.0.7`) or a network (`10.0.0.0/8`, `fd00::/8`).
+    pub fn parse(text: &str) -> Option<Network> {
+        let (address, prefix) = text.split_once('/').map_or((text, None), |(one, other)| (one, Some(other)));
+        let address: IpAddr = address.parse().ok()?;
+        let bits: u32 = if address.is_ipv4() { 32 } else { 128 };
+        let prefix = prefix.map_or(Ok(bits), str::parse).ok()?;
+        Some(Network { address: address.to_canonical(), host_bits: bits.checked_sub(prefix)? })
+    }
+
+    pub fn contains(&self, address: IpAddr) -> bool {
+        let difference = match (self.address, address.to_canonical()) {
+            (IpAddr::V4(own), IpAddr::V4(other)) => u128::from(own.to_bits() ^ other.to_bits()),
+            (IpAddr::V6(own), IpAddr::V6(other)) => own.to_bits() ^ other.to_bits(),
+            _ => return false,
+        };
+        difference.unbounded_shr(self.host_bits) == 0
+    }
+}
+
+/// The last address in `X-Forwarded-For` that is not a trusted proxy. Each proxy appends the address of its
+/// peer, so the client itself may have written all earlier entries.
+pub fn forwarded_client(headers: &HeaderMap, proxies: &[Network]) -> Option<IpAddr> {
+    let lines = headers.get_all("x-forwarded-for").iter().rev();
+    for entry in lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')) {
+        let entry = std::str::from_utf8(entry).ok()?.trim();
+        let with_port = |_| entry.parse::<SocketAddr>().map(|address| address.ip());
+        let address = entry.parse::<IpAddr>().or_else(with_port).ok()?;
+        if !proxies.iter().any(|network| network.contains(address)) {
+            return Some(address.to_canonical());
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_network_contains_the_addresses_with_its_prefix() {
+        for (text, inside, outside) in [
+            ("10.0.0.7", "10.0.0.7", "10.0.0.6"),
+            ("10.0.0.0/8", "::ffff:10.255.0.1", "11.0.0.0"),
+            ("fd00::/8", "fdff::1", "fc00::1"),
+            ("::/0", "ffff::1", "10.0.0.1"),
+        ] {
+            let network = Network::parse(text).expect("a network");
+            let found =
+                [inside, outside].map(|address| network.contains(address.parse().expect("an address")));
+            assert_eq!(found, [true, false], "{text}");
+        }
+        for text in ["", "proxy", "10.0.0.0/33", "10.0.0.0/", "10.0.0.1:80"] {
+            assert_eq!(Network::parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_client_cannot_choose_its_forwarded_address() {
+        let proxies = [Network::parse("10.0.0.0/8").expect("a network")];
+        for (lines, client) in [
+            ("192.0.2.1", "192.0.2.1"),
+            ("192.0.2.9, 192.0.2.1:4711, 10.0.0.2", "192.0.2.1"),
+            ("192.0.2.9|ä, [2001:db8::1]:80|10.0.0.2", "2001:db8::1"),
+            ("192.0.2.9, unknown", "none"),
+            ("10.0.0.2", "none"),
+        ] {
+            let mut headers = HeaderMap::new();
+            for line in lines.split('|') {
+                headers.append("x-forwarded-for", line.as_bytes().try_into().expect("a value"));
+            }
+            assert_eq!(forwarded_client(&headers, &proxies), client.parse().ok(), "{lines}");
+        }
+    }
+}
