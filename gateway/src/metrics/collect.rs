@@ -159,6 +159,7 @@ fn show<S: Ord + AsRef<str> + std::fmt::Debug, const LABELS: usize>(
 impl Metrics {
     /// All metrics in the text format of Prometheus.
     pub async fn render(&self, gateway: &Gateway) -> String {
+        let _turn = self.scrape.lock().await;
         self.update_gauges(gateway).await;
         let mut text = String::new();
         if let Err(error) = TextEncoder::new().encode_utf8(&self.registry.gather(), &mut text) {

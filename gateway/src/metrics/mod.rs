@@ -23,7 +23,7 @@ use std::{
 use orc_domain::ComponentId;
 use orc_raft::replica::Leadership;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, Registry};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use warp::http::Method;
 
 use crate::metrics::{
@@ -42,6 +42,8 @@ pub struct Metrics {
     leader_changes: IntCounter,
     event_counters: EventCounters,
     gauges: Gauges,
+    /// Scrapes take turns, because each one empties and refills the gauges that have labels.
+    scrape: Mutex<()>,
     storage: Storage,
     actions: LabelValues,
     components: LabelValues,
@@ -92,6 +94,7 @@ impl Metrics {
             leader_changes,
             event_counters,
             gauges,
+            scrape: Mutex::new(()),
             storage: Storage::new(data_dir),
             actions,
             components: LabelValues::default(),

@@ -137,3 +137,22 @@ fn every_metric_is_documented(metrics: &Exposition) {
         metrics.0.iter().map(|(name, family)| (name.as_str(), family.kind.as_str())).collect();
     assert_eq!(metrics, documented);
 }
+
+#[tokio::test]
+async fn concurrent_scrapes_miss_no_series() {
+    let process = crate::connection_limits::with(&[]).await;
+    let node = process.client();
+    for number in 0..40 {
+        node.post("/tasks", &json!({"name": "waits", "action": format!("a{number}")}).to_string())
+            .await
+            .ok(201);
+    }
+    let series = || async {
+        let text = node.get("/metrics").await.text().await.expect("a text");
+        text.lines().filter(|line| line.starts_with("orc_tasks_queued{") && line.ends_with(" 1")).count()
+    };
+    until(|| async { (series().await == 40).then_some(()) }).await;
+    for _ in 0..25 {
+        assert_eq!(futures::future::join_all((0..16).map(|_| series())).await, [40; 16]);
+    }
+}
