@@ -4,14 +4,18 @@
 mod background_thread;
 pub mod fail_point;
 pub mod net;
+mod permissions;
 mod proc;
 mod reads;
 pub mod simulation;
+mod uptime;
 
 pub use background_thread::BackgroundThread;
 pub use fail_point::fail_point;
+pub use permissions::exclude_other_users;
 pub use proc::proc_bytes;
 pub use reads::reading;
+pub use uptime::uptime;
 
 /// Whether this program is a simulation.
 pub const SIMULATED: bool = cfg!(feature = "simulation");
