@@ -4,11 +4,14 @@
 //! the median of their wall clocks. It then advances with the leader's monotonic clock, ignoring sudden
 //! leaps. If a wall clock jumps ahead, the cluster time catches up only slowly, so the jump fires no timers.
 
+mod correction;
+
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use orc_domain::Timestamp;
 use parking_lot::Mutex;
 
+pub(crate) use self::correction::Correction;
 use crate::{store::StateReader, ticker::Ticks};
 
 /// Sets how fast the cluster time catches up with a wall clock that is ahead. The cluster time gains one
@@ -22,6 +25,8 @@ const CLOCK_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// This node's view of the cluster time.
 pub struct Clock {
     reader: StateReader,
+    /// Whether this node already had a state when it started.
+    restarted: bool,
     reported: Mutex<ReportedTime>,
 }
 
@@ -44,6 +49,7 @@ impl Clock {
     pub fn new(reader: StateReader) -> Clock {
         let at = reader.ticks().counted;
         Clock {
+            restarted: reader.applied().borrow().is_some(),
             reader,
             reported: Mutex::new(ReportedTime {
                 known_at_skipped: None,
@@ -300,6 +306,17 @@ mod tests {
         let other = guessed(&clock, wall_clock() - HOUR);
         clock.adopt_median(&[other], clock.ticks());
         assert!(clock.known().unwrap().0 < behind.0 + 60_000, "the earlier of two guesses wins");
+    }
+
+    #[test]
+    fn time_includes_a_sleep_of_the_machine() {
+        let (_folder, clock) = clock();
+        clock.adopt(timestamp(wall_clock() - 8 * HOUR), clock.ticks());
+        clock.reader.suspend(8 * HOUR);
+        assert_eq!(clock.known(), None, "nodes that stayed awake know the time better");
+        clock.adopt_median(&[], clock.ticks());
+        let off = clock.known().unwrap().0.abs_diff(timestamp(wall_clock()).0);
+        assert!(off < 60_000, "{off} ms off the wall clock");
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Measures elapsed time with the monotonic clock, and skips leaps. A leap is an unusually long gap between
 //! two readings of the clock. Either the process was suspended or the clock jumped, and the process cannot
-//! tell which.
+//! tell which. A sleep of the whole machine is a leap too, although the monotonic clock does not show it.
 
 use std::time::{Duration, Instant};
 
+use orc_runtime::uptime;
 use parking_lot::Mutex;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
@@ -23,7 +24,15 @@ pub(crate) fn every(period: Duration) -> Interval {
 /// Measures elapsed time. It must be read at least once per [`CLOCK_READ_INTERVAL`].
 #[derive(Debug)]
 pub(crate) struct Ticker {
-    seen: Mutex<(Instant, Ticks)>,
+    seen: Mutex<Reading>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Reading {
+    at: Instant,
+    /// The uptime of the machine, which includes its sleep.
+    uptime: Duration,
+    ticks: Ticks,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -39,18 +48,21 @@ pub(crate) struct Ticks {
 
 impl Ticker {
     pub fn new() -> Ticker {
-        Ticker { seen: Mutex::new((Instant::now(), Ticks::default())) }
+        Ticker { seen: Mutex::new(Reading { at: Instant::now(), uptime: uptime(), ticks: Ticks::default() }) }
     }
 
     pub fn read(&self) -> Ticks {
-        self.read_at(Instant::now())
+        self.read_at(Instant::now(), uptime())
     }
 
     /// Like [`Ticker::read`], but lets tests supply the current time.
-    pub fn read_at(&self, now: Instant) -> Ticks {
+    pub fn read_at(&self, now: Instant, uptime: Duration) -> Ticks {
         let mut seen = self.seen.lock();
-        let (at, ticks) = &mut *seen;
-        let step = now.saturating_duration_since(*at);
+        let mut ticks = seen.ticks;
+        let awake = now.saturating_duration_since(seen.at);
+        let with_sleep = uptime.saturating_sub(seen.uptime);
+        // The two clocks are not read at the same instant. Always taking the longer step would gain time.
+        let step = if with_sleep > STEP_MAX { awake.max(with_sleep) } else { awake };
         if step > STEP_MAX {
             ticks.skipped += step;
             ticks.since_leap = Duration::ZERO;
@@ -58,8 +70,7 @@ impl Ticker {
             ticks.counted += step;
             ticks.since_leap += step;
         }
-        *at = now.max(*at);
-        let ticks = *ticks;
+        *seen = Reading { at: now.max(seen.at), uptime: uptime.max(seen.uptime), ticks };
         drop(seen);
         if step > STEP_MAX {
             tracing::warn!(?step, "this process was suspended, or its clock jumped");
@@ -75,10 +86,10 @@ mod tests {
     #[test]
     fn counting_skips_a_leap_and_continues_after_it() {
         let ticker = Ticker::new();
-        let (mut now, step) = (ticker.seen.lock().0, Duration::from_millis(400));
+        let (mut now, step) = (ticker.seen.lock().at, Duration::from_millis(400));
         let mut read_after = |after| {
             now += after;
-            ticker.read_at(now)
+            ticker.read_at(now, Duration::ZERO)
         };
         assert_eq!(read_after(step), Ticks { counted: step, since_leap: step, ..Ticks::default() });
         assert_eq!(read_after(STEP_MAX).counted, step + STEP_MAX, "a slow process");
@@ -87,8 +98,8 @@ mod tests {
         assert_eq!(after, Ticks { counted: step + STEP_MAX, skipped: hour, since_leap: Duration::ZERO });
         assert_eq!(read_after(step), Ticks { counted: after.counted + step, since_leap: step, ..after });
         assert_eq!(
-            ticker.read_at(now - step),
-            ticker.read_at(now),
+            ticker.read_at(now - step, Duration::ZERO),
+            ticker.read_at(now, Duration::ZERO),
             "a reading from the past changes nothing"
         );
     }

@@ -8,7 +8,7 @@ use orc_domain::NodeId;
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 use crate::{
-    clock::{Clock, TimeEstimate},
+    clock::{Clock, Correction, TimeEstimate},
     gate::Gate,
     log::LogStore,
     ticker::CLOCK_READ_INTERVAL,
@@ -47,6 +47,9 @@ pub(super) struct Observer {
 
 impl Observer {
     pub(super) async fn run(mut self) {
+        // Dropping the set stops the correction together with the observer.
+        let mut tasks = JoinSet::new();
+        tasks.spawn(self.correction().run());
         let mut server = self.raft.server_metrics();
         let mut gate = self.gate.watch();
         loop {
@@ -76,6 +79,11 @@ impl Observer {
                 return;
             }
         }
+    }
+
+    fn correction(&self) -> Correction {
+        let (raft, peers, clock) = (self.raft.clone(), self.peers.clone(), self.clock.clone());
+        Correction { raft, peers, clock, leadership: self.leadership.subscribe() }
     }
 
     /// Returns the current leadership and whether it is confirmed. It is unconfirmed while this node is a new

@@ -42,7 +42,13 @@ impl StateReader {
     /// Simulates a jump of the monotonic clock.
     #[cfg(test)]
     pub(crate) fn leap(&self, by: Duration) {
-        self.core.published.ticker.read_at(std::time::Instant::now() + by);
+        self.core.published.ticker.read_at(std::time::Instant::now() + by, orc_runtime::uptime());
+    }
+
+    /// Simulates a sleep of the machine, during which the monotonic clock stands still.
+    #[cfg(test)]
+    pub(crate) fn suspend(&self, lasts: Duration) {
+        self.core.published.ticker.read_at(std::time::Instant::now(), orc_runtime::uptime() + lasts);
     }
 
     /// The estimated cluster time, measured from 1970, when the local tick counter reads `at`.
