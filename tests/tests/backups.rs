@@ -2,6 +2,7 @@
 //! continues.
 
 use std::{
+    os::unix::fs::MetadataExt,
     path::Path,
     process::{Command, Output},
     time::Duration,
@@ -93,6 +94,7 @@ async fn a_backup_of_a_follower_under_load_restores_to_a_working_cluster() -> Re
     let nap = start_slow_run(&client).await?;
     let follower = if old.leader().await? == 2 { 3 } else { 2 };
     let written = document(&["--addr", &old.url(follower), "cluster", "backup", &path(&file), "-o", "json"])?;
+    ensure!(file.metadata()?.mode() & 0o777 == 0o600, "only the owner can read the backup");
     sleep(Duration::from_secs(1)).await;
     let report = load.finish().await?;
     ensure!(report.failed.is_empty(), "{:#?}", report.failed);

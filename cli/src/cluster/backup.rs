@@ -14,7 +14,7 @@ use serde::Serialize;
 use tokio::{fs::File, io::AsyncWriteExt};
 
 use crate::{
-    BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder, confirm::confirm, connect::interrupted,
+    BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder, confirm::confirm, interrupted,
     output::note,
 };
 
@@ -106,7 +106,9 @@ async fn write(
     let mut backup = if args.stale { cluster.backup_stale().await? } else { cluster.backup().await? };
     let part = PartialFile::beside(&args.file);
     let file_error = |error: std::io::Error| Failure::file(&part.0, &error);
-    let mut to = File::create_new(&part.0).await.map_err(file_error)?;
+    // A backup contains payloads, so only its owner may read it.
+    let created = File::options().write(true).create_new(true).mode(0o600).open(&part.0).await;
+    let mut to = created.map_err(file_error)?;
     out.hint(&format!("rev {}, {}", backup.rev(), HumanBytes(backup.size())));
     let bar = bar(global, &backup);
     while let Some(piece) = backup.next_piece().await? {

@@ -15,7 +15,7 @@ use crate::{
     codec,
     store::{
         StateCopy, StateReader,
-        files::{create_folder, file_names, sync_folder},
+        files::{FILE_MODE, create_folder, file_names, sync_folder},
     },
 };
 
@@ -36,6 +36,8 @@ pub fn name_prefix(cluster: Uuid) -> String {
 pub async fn remove_unfinished(folder: &Path, node: u64) -> Result<(), BackupError> {
     let (prefix, path) = (unfinished_prefix(node), folder.to_owned());
     let remove = move || {
+        // Backups of older versions are readable by all users.
+        orc_runtime::exclude_other_users(&path);
         let names = if path.exists() { file_names(&path)? } else { Vec::new() };
         let mut left = names.iter().filter(|name| name.starts_with(&prefix) && name.ends_with(UNFINISHED));
         left.try_for_each(|name| std::fs::remove_file(path.join(name)))
@@ -148,7 +150,9 @@ impl Backup {
         let path = folder.join(format!("{own}{:020}.backup", self.manifest.rev()));
         let unfinished = Unfinished::begin(folder, self.manifest.node_id).await?;
         let wrap = || file(&unfinished.path);
-        let mut out = File::create_new(&unfinished.path).await.map_err(wrap())?;
+        let created =
+            File::options().write(true).create_new(true).mode(FILE_MODE).open(&unfinished.path).await;
+        let mut out = created.map_err(wrap())?;
         let mut unsynced = 0;
         while let Some(piece) = self.next_piece().await? {
             out.write_all(&piece).await.map_err(wrap())?;

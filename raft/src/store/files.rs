@@ -2,17 +2,22 @@
 //! the folder is synced as well.
 
 use std::{
-    fs::{self, File},
+    fs::{self, DirBuilder, File},
     io::{self, Read, Write},
+    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
 use crate::error::{SnapshotError, StartError};
 
+/// The data contains payloads, so only its owner has access.
+pub const FILE_MODE: u32 = 0o600;
+const FOLDER_MODE: u32 = 0o700;
+
 /// Replaces a file atomically: after a crash it has either the old or the new content.
 pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let beside = path.with_extension("tmp");
-    let mut file = File::create(&beside)?;
+    let mut file = File::options().write(true).create(true).truncate(true).mode(FILE_MODE).open(&beside)?;
     file.write_all(content)?;
     file.sync_all()?;
     fs::rename(&beside, path)?;
@@ -24,13 +29,13 @@ pub fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Creates a folder and its parents durably.
+/// Creates a folder and its parents durably. Only the owner has access to them.
 pub fn create_folder(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
     create_folder(parent(path))?;
-    match fs::create_dir(path) {
+    match DirBuilder::new().mode(FOLDER_MODE).create(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         Ok(()) | Err(_) => {}
     }
@@ -69,13 +74,22 @@ pub fn link_folder(from: &Path, to: &Path) -> io::Result<()> {
     create_folder(to)?;
     for name in file_names(from)? {
         let (source, target) = (from.join(&name), to.join(&name));
-        let shared = Path::new(&name).extension().is_some_and(|extension| extension == "sst");
-        if !shared || fs::hard_link(&source, &target).is_err() {
+        if !is_table(&source) || fs::hard_link(&source, &target).is_err() {
             fs::copy(&source, &target)?;
         }
         File::open(&target)?.sync_all()?;
     }
     sync_folder(to)
+}
+
+/// Whether two paths are hard links to one table file.
+pub fn is_same_table(one: &Path, other: &Path) -> bool {
+    let id = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino(), file.len()));
+    is_table(one) && id(one).is_some_and(|one| Some(one) == id(other))
+}
+
+fn is_table(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "sst")
 }
 
 /// Length and CRC32C of a file.

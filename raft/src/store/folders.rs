@@ -27,6 +27,7 @@ impl Folders {
         let folders = Folders { group };
         let snapshots = folders.snapshots();
         create_folder(&snapshots).map_err(start_error(snapshots))?;
+        orc_runtime::exclude_other_users(&folders.group);
         Ok(folders)
     }
 
@@ -59,9 +60,14 @@ impl Folders {
         named && folder.parent() == Some(&self.snapshots())
     }
 
-    /// The folder of the current state, or `None` if the node has no state yet.
+    /// The file that names the folder of the current state.
+    pub fn pointer(&self) -> PathBuf {
+        self.group.join(POINTER)
+    }
+
+    /// The folder of the current state, or `None` if the pointer does not exist.
     pub fn current(&self) -> Result<Option<PathBuf>, StartError> {
-        let path = self.group.join(POINTER);
+        let path = self.pointer();
         let name = match fs::read_to_string(&path) {
             Ok(name) => name,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -79,14 +85,18 @@ impl Folders {
 
     /// Returns an unused path for the next state database.
     pub fn next(&self) -> io::Result<PathBuf> {
-        let numbers = names(&self.group)?.into_iter().filter_map(|name| number_of(&name));
-        Ok(self.group.join(format!("{STATE}{}", numbers.max().map_or(0, |number| number + 1))))
+        Ok(self.group.join(format!("{STATE}{}", self.last_number()?.map_or(0, |number| number + 1))))
+    }
+
+    /// The highest number of a state folder. The first state has number 0, and later ones are from snapshots.
+    pub fn last_number(&self) -> io::Result<Option<u64>> {
+        Ok(names(&self.group)?.iter().filter_map(|name| number_of(name)).max())
     }
 
     /// Makes `folder` the current state. After a crash, either the old or the new one is current.
     pub fn switch(&self, folder: &Path) -> io::Result<()> {
         let name = folder.file_name().expect("a state's folder has a name").to_string_lossy().into_owned();
-        replace(&self.group.join(POINTER), format!("{name}\n").as_bytes())
+        replace(&self.pointer(), format!("{name}\n").as_bytes())
     }
 
     /// Deletes the leftovers of interrupted work.

@@ -3,6 +3,7 @@
 
 use std::{
     fs,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 
@@ -225,4 +226,25 @@ async fn a_data_folder_with_anything_in_it_is_left_alone() {
     // a rename cannot replace.
     fs::create_dir(folder.path().join("new")).unwrap();
     restore(&path, &folder.path().join("new"), 1).unwrap();
+}
+
+#[tokio::test]
+async fn other_users_cannot_read_data_or_backups() {
+    let folder = tempfile::tempdir().unwrap();
+    let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    let file = file_in(folder.path()).await;
+    assert_eq!(mode(&file), 0o600);
+    let restored = folder.path().join("restored");
+    restore(&file, &restored, 1).unwrap();
+    for name in ["data", "data/group-0", "backups", "restored", "restored/group-0"] {
+        assert_eq!(mode(&folder.path().join(name)), 0o700, "{name}");
+    }
+
+    let existing = [restored.clone(), restored.join("group-0"), folder.path().join("backups")];
+    for path in &existing {
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    Node::open(&restored).await;
+    remove_unfinished(&existing[2], 1).await.unwrap();
+    assert_eq!(existing.map(|path| mode(&path)), [0o755, 0o750, 0o750], "only the node's own folders change");
 }
