@@ -7,10 +7,16 @@ use orc_domain::{Applied, Effect, Entry, Outcome, Recorded, State};
 use orc_runtime::{BackgroundThread, simulation};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{encoder::Changes, guard::PanicGuard, published::Published};
+use super::{
+    disk::StateDisk,
+    encoder::{Changes, Encoder},
+    guard::PanicGuard,
+    load::Loaded,
+    published::Published,
+};
 use crate::{
     codec::{Gone, Unpacked},
-    error::FatalHandler,
+    error::{FatalHandler, ReadError},
     types::{BatchOutcome, LogId, Membership, StoredMembership},
 };
 
@@ -56,15 +62,8 @@ pub enum Job {
     ReportPosition(oneshot::Sender<AppliedPosition>),
     /// Return the changes made since they were last taken.
     TakeChanges(oneshot::Sender<Changes>),
-    /// Switch to the state of an installed snapshot.
-    Replace(Box<Replacement>, oneshot::Sender<()>),
-}
-
-pub struct Replacement {
-    pub state: State,
-    pub applied_position: AppliedPosition,
-    /// The sequence number of the first event that can still be read.
-    pub events_first: u64,
+    /// Switch to the state of an installed snapshot, and return the encoder for its database.
+    Replace(Arc<StateDisk>, oneshot::Sender<Result<Encoder, ReadError>>),
 }
 
 /// The results of one log entry.
@@ -121,9 +120,13 @@ impl Applier {
                 Job::TakeChanges(answer) => {
                     let _ = answer.send(Changes::take(&mut self.state, self.applied_position.clone()));
                 }
-                Job::Replace(replacement, done) => {
-                    self.replace(*replacement);
-                    let _ = done.send(());
+                Job::Replace(disk, done) => {
+                    let replaced = self.replace(&disk);
+                    let has_state = replaced.is_ok();
+                    let _ = done.send(replaced);
+                    if !has_state {
+                        return;
+                    }
                 }
             }
         }
@@ -141,12 +144,16 @@ impl Applier {
         BatchOutcome(outcomes)
     }
 
-    fn replace(&mut self, replacement: Replacement) {
-        let Replacement { state, applied_position, events_first } = replacement;
+    /// Loads the state on this thread, so that no job sees the empty state in between.
+    fn replace(&mut self, disk: &StateDisk) -> Result<Encoder, ReadError> {
+        // Only the view keeps the old rows from here on, so each row is freed when it is replaced.
+        self.state = State::default();
+        let Loaded { state, encoder } = disk.load_over(&self.published.view)?;
         self.state = state;
-        self.applied_position = applied_position;
+        self.applied_position = encoder.applied_position();
         if let Some(applied) = self.applied_position.applied {
-            self.published.replace(&self.state, applied, events_first);
+            self.published.replace(&self.state, applied, encoder.events_first());
         }
+        Ok(encoder)
     }
 }

@@ -1,23 +1,18 @@
-//! Opens, loads and reads the state database. All calls block, so async code makes them on a blocking thread.
+//! Opens and reads the state database. All calls block, so async code makes them on a blocking thread.
 
-use std::{
-    collections::HashMap,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use orc_domain::{Meta, Rules, State, Table, Timestamp};
+use orc_domain::{Meta, Rules, Timestamp};
 use rocksdb::{DB, DBPinnableSlice, Direction, IteratorMode, ReadOptions};
 
 use super::{
-    encoder::Encoder,
     hash::row_hash,
-    index,
     keys::{self, RowKey, Rows},
     rocks::{open_error, settle, state_options},
     view::Span,
 };
 use crate::{
-    codec::{self, AnswerRow, Corrupt, EventRow, Gone, Position, Stored},
+    codec::{self, Corrupt, EventRow, Position, Stored},
     error::{ReadError, StartError},
 };
 
@@ -29,9 +24,11 @@ pub struct StateDisk {
     pub path: PathBuf,
 }
 
-pub struct Loaded {
-    pub state: State,
-    pub encoder: Encoder,
+/// The facts about a database that are known without loading its rows.
+pub struct Head {
+    pub position: Position,
+    /// The sequence number of the first stored event.
+    pub events_first: u64,
 }
 
 impl StateDisk {
@@ -59,57 +56,16 @@ impl StateDisk {
         }
     }
 
-    /// Reads every live row into memory.
-    pub fn load(&self) -> Result<Loaded, ReadError> {
-        index::ensure(self)?;
-        let mut state = State::default();
-        let mut hashes = HashMap::new();
+    /// Reads the position of the database. Fails if the state needs rules that this program does not know.
+    pub fn head(&self) -> Result<Head, ReadError> {
         let position = self.stored::<Position>(&keys::POSITION)?.unwrap_or_default();
-        let gone = self.stored::<Gone>(&keys::GONE)?.unwrap_or_default();
-        if let Some(bytes) = self.db.get_pinned(keys::META)? {
-            state.meta = codec::decode::<Meta>(&bytes)?;
-            let version = state.meta.version;
+        let meta = self.stored::<Meta>(&keys::META)?;
+        if let Some(Meta { version, .. }) = meta {
             Rules::numbered(version)
                 .ok_or(Corrupt { what: codec::Kind::Meta, why: codec::Why::Rules(version) })?;
-            hashes.insert(keys::META.to_vec(), row_hash(&keys::META, &bytes));
         }
-        self.restore(&mut state.runs, keys::RUNS, &mut hashes)?;
-        self.restore(&mut state.tasks, keys::TASKS, &mut hashes)?;
-        self.restore(&mut state.components, keys::COMPONENTS, &mut hashes)?;
-        self.restore(&mut state.keys, keys::KEYS, &mut hashes)?;
-        self.restore(&mut state.definitions, keys::DEFINITIONS, &mut hashes)?;
-        self.restore(&mut state.foreach_items, keys::FOREACH_ITEMS, &mut hashes)?;
-        self.restore(&mut state.dead, keys::DEAD, &mut hashes)?;
-        self.restore(&mut state.workflows, keys::WORKFLOWS, &mut hashes)?;
-        self.restore(&mut state.schedules, keys::SCHEDULES, &mut hashes)?;
-        self.restore(&mut state.outputs, keys::OUTPUTS, &mut hashes)?;
-        self.restore(&mut state.snapshots, keys::SNAPSHOTS, &mut hashes)?;
-        self.restore(&mut state.saved, keys::SAVED, &mut hashes)?;
-        self.restore(&mut state.messages, keys::MESSAGES, &mut hashes)?;
-        self.restore(&mut state.dead_messages, keys::DEAD_MESSAGES, &mut hashes)?;
-        self.restore(&mut state.run_labels, keys::RUN_LABELS, &mut hashes)?;
-        self.each(keys::ANSWERS, |_, value| {
-            let AnswerRow(records) = codec::decode(value)?;
-            records.into_iter().for_each(|record| state.restore_answer(record));
-            Ok(())
-        })?;
-        state.restore_indexes();
-        let events_first = self.events_first(0)?.unwrap_or(state.meta.seq + 1);
-        Ok(Loaded { state, encoder: Encoder::new(position, gone, hashes, events_first) })
-    }
-
-    fn restore<K: RowKey, V: Stored + Clone>(
-        &self,
-        table: &mut Table<K, V>,
-        rows: Rows,
-        hashes: &mut HashMap<Vec<u8>, u64>,
-    ) -> Result<(), ReadError> {
-        self.each(rows.live, |key, value| {
-            let row = codec::decode::<V>(value)?;
-            hashes.insert(key.to_vec(), row_hash(key, value));
-            table.restore(key_of(key, V::KIND)?, row);
-            Ok(())
-        })
+        let events_first = self.events_first(0)?.unwrap_or(meta.map_or(0, |meta| meta.seq) + 1);
+        Ok(Head { position, events_first })
     }
 
     /// Recomputes the hash of the state from its rows.
@@ -208,11 +164,11 @@ impl StateDisk {
         Ok(found)
     }
 
-    fn stored<T: Stored>(&self, key: &[u8]) -> Result<Option<T>, ReadError> {
+    pub(super) fn stored<T: Stored>(&self, key: &[u8]) -> Result<Option<T>, ReadError> {
         Ok(self.db.get_pinned(key)?.map(|bytes| codec::decode(&bytes)).transpose()?)
     }
 }
 
-fn key_of<K: RowKey>(key: &[u8], what: codec::Kind) -> Result<K, Corrupt> {
+pub(super) fn key_of<K: RowKey>(key: &[u8], what: codec::Kind) -> Result<K, Corrupt> {
     K::read(&key[1..]).ok_or(Corrupt { what, why: codec::Why::Parts })
 }

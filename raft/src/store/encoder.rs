@@ -133,9 +133,9 @@ impl Encoder {
         AppliedPosition { applied, membership, gone: self.gone.clone() }
     }
 
-    /// Records that the current content of the database was installed from a snapshot.
-    pub fn mark_installed(&mut self) {
-        self.position.installed = self.position.applied().map(|id| id.index);
+    /// Frees the hashes of the rows. The encoder must be replaced before the next write.
+    pub fn release(&mut self) {
+        self.hashes = HashMap::new();
     }
 
     /// The sequence number of the first retained event.

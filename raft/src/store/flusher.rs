@@ -13,8 +13,8 @@ use tokio::{
 };
 
 use super::{
-    apply::{Job, Replacement},
-    disk::{Loaded, StateDisk},
+    apply::Job,
+    disk::{Head, StateDisk},
     encoder::{Changes, Encoder},
     enqueue,
     files::remove_folder,
@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     codec::Position,
-    error::{Fatal, FatalHandler},
+    error::{Fatal, FatalHandler, ReadError},
     types::LogId,
 };
 
@@ -39,7 +39,7 @@ pub enum Request {
     /// Write all changes and copy the database into a new folder. The caller handles a failed copy.
     Checkpoint(PathBuf, oneshot::Sender<Result<Position, rocksdb::Error>>),
     /// Switch to the database and state of an installed snapshot.
-    Replace(Box<(Arc<StateDisk>, Loaded)>, oneshot::Sender<()>),
+    Replace(Box<(Arc<StateDisk>, Head)>, oneshot::Sender<()>),
 }
 
 /// The state of the flusher thread.
@@ -113,8 +113,8 @@ impl Flusher {
                 }
             }
             Request::Replace(other, done) => {
-                let (disk, loaded) = *other;
-                self.replace(disk, loaded).await?;
+                let (disk, head) = *other;
+                self.replace(disk, head).await?;
                 let _ = done.send(());
             }
         }
@@ -127,15 +127,10 @@ impl Flusher {
         }
         let changes = self.take().await?;
         let disk = self.disk.read().clone();
-        let batch = match self.encoder.encode(&disk, &changes, self.event_retention) {
-            Ok(batch) => batch,
-            Err(error) => {
-                if let Some(fatal) = Fatal::of(error) {
-                    (self.fatal)(&fatal);
-                }
-                return Err(Stop);
-            }
-        };
+        let batch = self
+            .encoder
+            .encode(&disk, &changes, self.event_retention)
+            .map_err(|error| self.unreadable(error))?;
         let published = self.published.clone();
         // Publish the number of the first retained event before deleting older ones. A reader that fails to
         // find an event can then tell that the event has expired.
@@ -153,6 +148,13 @@ impl Flusher {
         let (answer, changes) = oneshot::channel();
         self.jobs.send(Job::TakeChanges(answer)).await.map_err(|_| Stop)?;
         changes.await.map_err(|_| Stop)
+    }
+
+    fn unreadable(&self, error: ReadError) -> Stop {
+        if let Some(fatal) = Fatal::of(error) {
+            (self.fatal)(&fatal);
+        }
+        Stop
     }
 
     fn written(&self, result: Result<(), rocksdb::Error>) -> Result<(), Stop> {
@@ -183,18 +185,16 @@ impl Flusher {
         self.published.ring.write().stored(changes.meta.seq + 1);
     }
 
-    async fn replace(&mut self, disk: Arc<StateDisk>, loaded: Loaded) -> Result<(), Stop> {
-        let Loaded { state, encoder } = loaded;
-        let applied_position = encoder.applied_position();
-        let replacement = Replacement { state, applied_position, events_first: encoder.events_first() };
-        self.published.announce(replacement.applied_position.applied, replacement.events_first);
+    async fn replace(&mut self, disk: Arc<StateDisk>, head: Head) -> Result<(), Stop> {
+        self.published.announce(head.position.applied(), head.events_first);
         // Replace the database first, and then the rows in memory. Rows that disappear from memory may exist
         // only in the new database, so a reader that started on the old database repeats its read.
-        *self.disk.write() = disk;
-        self.encoder = encoder;
+        *self.disk.write() = disk.clone();
+        self.encoder.release();
         let (done, replaced) = oneshot::channel();
-        self.jobs.send(Job::Replace(Box::new(replacement), done)).await.map_err(|_| Stop)?;
-        replaced.await.map_err(|_| Stop)
+        self.jobs.send(Job::Replace(disk, done)).await.map_err(|_| Stop)?;
+        self.encoder = replaced.await.map_err(|_| Stop)?.map_err(|error| self.unreadable(error))?;
+        Ok(())
     }
 }
 

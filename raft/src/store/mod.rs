@@ -15,6 +15,7 @@ mod hash;
 mod index;
 mod keys;
 mod lists;
+mod load;
 mod machine;
 mod open;
 mod published;

@@ -2,6 +2,7 @@
 //! are not, the [`StartError`] says what to do.
 
 use std::{
+    fs::{self, File, TryLockError},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -15,10 +16,11 @@ use super::{
     Core, GROUP, StateMachine, StateReader,
     apply::Applier,
     copy::COPIES_MAX,
-    disk::{Loaded, StateDisk},
-    files::{create_folder, start_error},
+    disk::StateDisk,
+    files::{create_folder, file_names, start_error},
     flusher::{Flusher, FlusherHandle},
     folders::Folders,
+    load::Loaded,
     published::Published,
     snapshot::Snapshots,
 };
@@ -80,12 +82,11 @@ pub struct Opened {
 
 /// Opens or creates a data folder. This call blocks. After an error, no thread is left running.
 pub fn open(data: &Path, options: OpenOptions) -> Result<Opened, StartError> {
+    let _opening = lock(data)?;
     let identity = Identity::open(data, options.node_id, options.cluster_id)?;
     let folders = Folders::new(data.join(GROUP))?;
     let current = folders.current()?;
-    let log_folder = folders.log();
-    create_folder(&log_folder).map_err(start_error(&log_folder))?;
-    let log = OpenedLog::open(&log_folder, identity.incarnation, current.is_none())?;
+    let log = open_log(&folders, &identity, current.is_some())?;
     // Delete leftovers only after opening the log. The log's lock ensures that no other process is using the
     // data folder.
     folders.clean(current.as_deref()).map_err(start_error(data))?;
@@ -105,12 +106,48 @@ pub fn open(data: &Path, options: OpenOptions) -> Result<Opened, StartError> {
     Ok(Opened { identity, log, machine, reader: StateReader { core, snapshots } })
 }
 
+/// Keeps other processes from opening the folder at the same time. Once the log is open, its lock takes over.
+fn lock(data: &Path) -> Result<File, StartError> {
+    let folder = create_folder(data).and_then(|()| File::open(data)).map_err(start_error(data))?;
+    match folder.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(StartError::InUse { path: data.to_owned() }),
+        // Some file systems cannot lock a folder. The lock of the log still protects existing data there.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(folder),
+    }
+}
+
+fn open_log(folders: &Folders, identity: &Identity, has_pointer: bool) -> Result<OpenedLog, StartError> {
+    let folder = folders.log();
+    create_folder(&folder).map_err(start_error(&folder))?;
+    let last_state = folders.last_number().map_err(start_error("the state's folder"))?;
+    // The log is created before the first state, so a folder with a state must have a log.
+    if last_state.is_some() {
+        check_database(&folder)?;
+    }
+    let log = OpenedLog::open(&folder, identity.incarnation, last_state.is_none())?;
+    // Without a pointer, all states count as leftovers. They may be deleted only if the log can rebuild them.
+    if !has_pointer && (last_state > Some(0) || log.check(None, None).is_err()) {
+        return Err(StartError::Pointer { path: folders.pointer() });
+    }
+    Ok(log)
+}
+
+/// Fails if a database has lost its file `CURRENT`. RocksDB would start a new database and delete the tables.
+fn check_database(folder: &Path) -> Result<(), StartError> {
+    if !file_names(folder).map_err(start_error(folder))?.is_empty() {
+        let path = folder.join("CURRENT");
+        fs::metadata(&path).map_err(start_error(path))?;
+    }
+    Ok(())
+}
+
 fn open_state(folders: &Folders, current: Option<PathBuf>) -> Result<(StateDisk, Loaded), StartError> {
     let folder = match &current {
         Some(folder) => folder.clone(),
         None => folders.next().map_err(start_error("the state's folder"))?,
     };
     create_folder(&folder).map_err(start_error(&folder))?;
+    check_database(&folder)?;
     let wrap = StateDisk::start_error(&folder);
     let disk = StateDisk::open(&folder).map_err(|error| wrap(ReadError::Disk(error)))?;
     let loaded = disk.load().map_err(wrap)?;

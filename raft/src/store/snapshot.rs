@@ -2,6 +2,7 @@
 //! plus a manifest. After a crash at any point, either the old or the new state is current.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     path::{Path, PathBuf},
     sync::Arc,
@@ -13,10 +14,10 @@ use rocksdb::WriteOptions;
 use uuid::Uuid;
 
 use super::{
-    disk::{Loaded, StateDisk},
+    disk::{Head, StateDisk},
     files::{self, file_names, link_folder, measure, remove_folder, snapshot_error, sync_folder},
     folders::Folders,
-    keys,
+    index, keys,
 };
 use crate::{
     codec::{self, Manifest, ManifestFile, Position},
@@ -89,8 +90,12 @@ impl Snapshots {
         let (term, index) = place.map_or((0, 0), |id| (id.leader_id.term, id.index));
         let id = format!("{NAME}{index:020}-{term}-{}", Uuid::new_v4().simple());
         let wrap = |name: &str| snapshot_error(checkpoint.join(name));
-        let mut listed = Vec::new();
+        let (mut listed, mut unchanged) = (Vec::new(), self.unchanged_files(checkpoint));
         for name in file_names(checkpoint).map_err(wrap(""))? {
+            if let Some(file) = unchanged.remove(&name) {
+                listed.push(file);
+                continue;
+            }
             let path = checkpoint.join(&name);
             File::open(&path).and_then(|file| file.sync_all()).map_err(wrap(&name))?;
             let (size, checksum) = measure(&path).map_err(wrap(&name))?;
@@ -100,6 +105,17 @@ impl Snapshots {
         let manifest = Manifest::new(id, position, listed);
         files::replace(&checkpoint.join(MANIFEST), &codec::encode(&manifest)).map_err(wrap(MANIFEST))?;
         self.keep(checkpoint, &manifest)
+    }
+
+    /// Finds the table files that a checkpoint shares with the newest snapshot. They never change, so they
+    /// need not be read or synced again. Equal names are not enough, because databases reuse them.
+    fn unchanged_files(&self, checkpoint: &Path) -> BTreeMap<String, ManifestFile> {
+        let Some((_, newest)) = self.current.lock().clone() else { return BTreeMap::new() };
+        let known = read_manifest(&newest).map(|manifest| manifest.files).unwrap_or_default();
+        let is_shared = |file: &ManifestFile| {
+            files::is_same_table(&checkpoint.join(&file.name), &newest.join(&file.name))
+        };
+        known.into_iter().filter(is_shared).map(|file| (file.name.clone(), file)).collect()
     }
 
     /// Gives a synced folder its final name, and deletes old snapshots.
@@ -132,13 +148,13 @@ impl Snapshots {
     }
 
     /// Verifies and stores a received snapshot. A copy of the snapshot becomes the current state database.
-    /// The caller must then switch to the returned state.
+    /// The caller must then load the state from the returned database.
     pub fn install(
         &self,
         meta: &SnapshotMeta,
         folder: &Path,
         applied: Option<LogId>,
-    ) -> Result<(Arc<StateDisk>, Loaded), SnapshotError> {
+    ) -> Result<(Arc<StateDisk>, Head), SnapshotError> {
         let manifest = verify_snapshot(folder)?;
         if manifest.meta() != *meta {
             return Err(SnapshotError::Mismatch { name: MANIFEST.to_owned() });
@@ -154,32 +170,33 @@ impl Snapshots {
         let next = self.folders.next().map_err(snapshot_error(&kept))?;
         link_folder(&kept, &next).map_err(snapshot_error(&next))?;
         fs::remove_file(next.join(MANIFEST)).map_err(snapshot_error(&next))?;
-        let (disk, loaded) = open_installed(&next)?;
-        if loaded.encoder.position().applied() != meta.last_log_id {
+        let (disk, head) = open_installed(&next)?;
+        if head.position.applied() != meta.last_log_id {
             return Err(SnapshotError::Mismatch { name: MANIFEST.to_owned() });
         }
         fail_point("install.opened");
         self.folders.switch(&next).map_err(snapshot_error(&next))?;
         fail_point("install.switched");
-        Ok((Arc::new(disk), loaded))
+        Ok((Arc::new(disk), head))
     }
 }
 
-fn open_installed(folder: &Path) -> Result<(StateDisk, Loaded), SnapshotError> {
+fn open_installed(folder: &Path) -> Result<(StateDisk, Head), SnapshotError> {
     let disk = StateDisk::open(folder).map_err(SnapshotError::Database)?;
     let failed = |error| match error {
         ReadError::Disk(source) => SnapshotError::Database(source),
         ReadError::Corrupt(source) => SnapshotError::Corrupt(source),
         ReadError::Stopped => SnapshotError::Stopped,
     };
-    let mut loaded = disk.load().map_err(failed)?;
-    loaded.encoder.mark_installed();
+    let mut head = disk.head().map_err(failed)?;
+    index::ensure(&disk).map_err(failed)?;
+    head.position.installed = head.position.applied().map(|id| id.index);
     let mut options = WriteOptions::default();
     options.set_sync(true);
-    let position = codec::encode(loaded.encoder.position());
+    let position = codec::encode(&head.position);
     disk.db.put_opt(keys::POSITION, position, &options).map_err(SnapshotError::Database)?;
     sync_folder(folder).map_err(snapshot_error(folder))?;
-    Ok((disk, loaded))
+    Ok((disk, head))
 }
 
 /// A snapshot from the leader must be newer than the applied state. openraft 0.9 does not check this (#1892).

@@ -138,6 +138,16 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
         rows
     }
 
+    pub(super) fn keys(&self) -> BTreeSet<K> {
+        self.shards.iter().flat_map(|shard| shard.read().keys().cloned().collect::<Vec<_>>()).collect()
+    }
+
+    /// Blocks writes to the shard of a key until the result is dropped.
+    #[cfg(test)]
+    pub(super) fn hold<'a>(&'a self, key: &K) -> impl Sized + use<'a, K, V> {
+        Box::new(self.shard(key).read())
+    }
+
     pub(super) fn set(&self, fresh: Vec<(K, Row<V>)>) {
         for (key, row) in fresh {
             self.put(key, row);
@@ -145,7 +155,7 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
     }
 
     /// Sets the row for a key, and returns the row that it replaces.
-    fn put(&self, key: K, row: Row<V>) -> Row<V> {
+    pub(super) fn put(&self, key: K, row: Row<V>) -> Row<V> {
         let mut shard = self.shard(&key).write();
         match row {
             Some(row) => shard.insert(key, row),

@@ -236,6 +236,65 @@ async fn a_bad_pointer_is_refused_and_leftovers_are_deleted() {
 }
 
 #[tokio::test]
+async fn a_missing_file_does_not_make_a_node_delete_its_state() {
+    let cases: [&[&str]; 4] =
+        [&["CURRENT-STATE"], &["CURRENT-STATE", "log"], &["state-0/CURRENT"], &["log/CURRENT"]];
+    for missing in cases {
+        let folder = tempfile::tempdir().unwrap();
+        let mut node = Node::open(folder.path()).await;
+        node.add_history(0, 3).await;
+        node.log.purge(place(5)).await.unwrap();
+        let expected = node.reader.state_hash().await.unwrap();
+        drop(node);
+        let path = |name: &str| folder.path().join("group-0").join(name);
+        let aside = |name: &str| folder.path().join(name.replace('/', "-"));
+        missing.iter().for_each(|name| fs::rename(path(name), aside(name)).unwrap());
+        // A supervisor starts a failed node again.
+        for _ in 0..2 {
+            assert_eq!(refused(folder.path()).exit_code(), 74, "{missing:?}");
+        }
+        for name in missing {
+            fs::remove_dir_all(path(name)).ok();
+            fs::rename(aside(name), path(name)).unwrap();
+        }
+        assert_eq!(
+            Node::open(folder.path()).await.reader.state_hash().await.unwrap(),
+            expected,
+            "{missing:?}"
+        );
+    }
+}
+
+#[test]
+fn a_first_start_that_ended_before_writing_the_pointer_is_repeated() {
+    let folder = tempfile::tempdir().unwrap();
+    drop(open(folder.path(), options(1)).unwrap());
+    fs::remove_file(folder.path().join("group-0/CURRENT-STATE")).unwrap();
+    open(folder.path(), options(1)).unwrap();
+}
+
+#[test]
+fn two_first_starts_at_once_leave_a_usable_folder() {
+    for _ in 0..20 {
+        let (folder, together) = (tempfile::tempdir().unwrap(), std::sync::Barrier::new(2));
+        let start = || {
+            together.wait();
+            open(folder.path(), options(1))
+        };
+        let results = std::thread::scope(|scope| {
+            [scope.spawn(start), scope.spawn(start)].map(|start| start.join().unwrap())
+        });
+        let identity = match results.map(|result| result.map(|opened| opened.identity)) {
+            [Ok(identity), Err(StartError::InUse { .. })] | [Err(StartError::InUse { .. }), Ok(identity)] => {
+                identity
+            }
+            results => panic!("exactly one start succeeds: {results:?}"),
+        };
+        assert_eq!(open(folder.path(), options(1)).unwrap().identity, identity);
+    }
+}
+
+#[tokio::test]
 async fn a_folder_is_used_by_one_process() {
     let folder = tempfile::tempdir().unwrap();
     let _node = Node::open(folder.path()).await;

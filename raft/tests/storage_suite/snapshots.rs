@@ -273,3 +273,22 @@ async fn the_two_newest_snapshots_are_kept() {
     let mut node = Node::open(folder.path()).await;
     assert_eq!(node.machine.get_current_snapshot().await.unwrap().unwrap().meta, metas[3]);
 }
+
+#[tokio::test]
+async fn a_snapshot_does_not_read_unchanged_tables_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = Node::open(folder.path()).await;
+    node.add_history(0, 3).await;
+    let first = build(&mut node).await.snapshot.path;
+    let table = verify_snapshot(&first).unwrap().files.into_iter().find(|file| file.name.ends_with(".sst"));
+    let table = first.join(table.unwrap().name);
+    node.add_history(3, 1).await;
+    node.reader.flush().await.unwrap();
+    // If the next snapshot read the table, it would record the checksum of the wrong content.
+    let content = fs::read(&table).unwrap();
+    fs::write(&table, vec![0; content.len()]).unwrap();
+    let second = build(&mut node).await.snapshot.path;
+    assert!(verify_snapshot(&second).is_err(), "the snapshots share the table");
+    fs::write(&table, content).unwrap();
+    verify_snapshot(&second).unwrap();
+}

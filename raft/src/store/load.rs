@@ -1,0 +1,207 @@
+//! Reads the live rows of the state database into memory. All calls block.
+//!
+//! A node may not have the memory for two states. When it installs a snapshot, each new row therefore
+//! replaces the old one in the readers' view as soon as it is read. Readers see either the old or the new
+//! form of each row meanwhile.
+
+use std::{collections::HashMap, sync::Arc};
+
+use orc_domain::{State, Table};
+
+use super::{
+    disk::{StateDisk, key_of},
+    encoder::Encoder,
+    hash::row_hash,
+    index,
+    keys::{self, RowKey, Rows},
+    view::{Shards, View},
+};
+use crate::{
+    codec::{self, AnswerRow, Gone, Stored},
+    error::ReadError,
+};
+
+pub struct Loaded {
+    pub state: State,
+    pub encoder: Encoder,
+}
+
+impl StateDisk {
+    /// Reads every live row into memory.
+    pub fn load(&self) -> Result<Loaded, ReadError> {
+        index::ensure(self)?;
+        self.load_rows(None)
+    }
+
+    /// Like [`StateDisk::load`], but also replaces the rows of an older state in `view`. Rows that free
+    /// memory go first, so the view never needs more memory than the larger of the two states.
+    pub(super) fn load_over(&self, view: &View) -> Result<Loaded, ReadError> {
+        Pass { disk: self, step: Step::Shrink }.tables(&mut State::default(), Some(view))?;
+        self.load_rows(Some(view))
+    }
+
+    fn load_rows(&self, view: Option<&View>) -> Result<Loaded, ReadError> {
+        let head = self.head()?;
+        let gone = self.stored::<Gone>(&keys::GONE)?.unwrap_or_default();
+        let (mut state, mut hashes) = (State::default(), HashMap::new());
+        if let Some(bytes) = self.bytes(&keys::META)? {
+            state.meta = codec::decode(&bytes)?;
+            hashes.insert(keys::META.to_vec(), row_hash(&keys::META, &bytes));
+        }
+        Pass { disk: self, step: Step::Restore(&mut hashes) }.tables(&mut state, view)?;
+        self.each(keys::ANSWERS, |_, value| {
+            let AnswerRow(records) = codec::decode(value)?;
+            records.into_iter().for_each(|record| state.restore_answer(record));
+            Ok(())
+        })?;
+        state.restore_indexes();
+        Ok(Loaded { state, encoder: Encoder::new(head.position, gone, hashes, head.events_first) })
+    }
+}
+
+/// One pass over the live rows of all tables.
+struct Pass<'a> {
+    disk: &'a StateDisk,
+    step: Step<'a>,
+}
+
+enum Step<'a> {
+    /// Update only those rows of the view that are gone or have become smaller.
+    Shrink,
+    /// Put every row into the state and the view, and collect its hash.
+    Restore(&'a mut HashMap<Vec<u8>, u64>),
+}
+
+impl Pass<'_> {
+    /// Visits a table before the tables that refer to it, so that readers can follow the references.
+    fn tables(&mut self, state: &mut State, view: Option<&View>) -> Result<(), ReadError> {
+        self.table(keys::DEFINITIONS, &mut state.definitions, view.map(|view| &view.definitions))?;
+        self.table(keys::FOREACH_ITEMS, &mut state.foreach_items, view.map(|view| &view.foreach_items))?;
+        self.table(keys::RUNS, &mut state.runs, view.map(|view| &view.runs))?;
+        self.table(keys::TASKS, &mut state.tasks, view.map(|view| &view.tasks))?;
+        // A component must never be newer than the tasks. The coordinator compares a new session with them,
+        // and would cancel attempts that are still valid.
+        if matches!(self.step, Step::Restore(_)) {
+            self.table(keys::COMPONENTS, &mut state.components, view.map(|view| &view.components))?;
+        }
+        self.table(keys::KEYS, &mut state.keys, view.map(|view| &view.keys))?;
+        self.table(keys::DEAD, &mut state.dead, view.map(|view| &view.dead))?;
+        self.table(keys::WORKFLOWS, &mut state.workflows, view.map(|view| &view.workflows))?;
+        self.table(keys::SCHEDULES, &mut state.schedules, view.map(|view| &view.schedules))?;
+        self.table(keys::OUTPUTS, &mut state.outputs, view.map(|view| &view.outputs))?;
+        self.table(keys::SNAPSHOTS, &mut state.snapshots, view.map(|view| &view.snapshots))?;
+        self.table(keys::SAVED, &mut state.saved, None)?;
+        self.table(keys::MESSAGES, &mut state.messages, view.map(|view| &view.messages))?;
+        self.table(keys::DEAD_MESSAGES, &mut state.dead_messages, view.map(|view| &view.dead_messages))?;
+        self.table(keys::RUN_LABELS, &mut state.run_labels, None)
+    }
+
+    fn table<K: RowKey, V: Stored + Clone>(
+        &mut self,
+        rows: Rows,
+        table: &mut Table<K, V>,
+        shown: Option<&Shards<K, V>>,
+    ) -> Result<(), ReadError> {
+        let disk = self.disk;
+        match &mut self.step {
+            Step::Shrink => shown.map_or(Ok(()), |shown| shrink(disk, rows, shown)),
+            Step::Restore(hashes) => disk.each(rows.live, |key, value| {
+                hashes.insert(key.to_vec(), row_hash(key, value));
+                let (key, row) = disk.row::<K, V>(key, value)?;
+                table.restore(key.clone(), row);
+                if let Some(shown) = shown {
+                    let row = table.share(&key);
+                    shown.put(key, row);
+                }
+                Ok(())
+            }),
+        }
+    }
+}
+
+fn shrink<K: RowKey, V: Stored + Clone>(
+    disk: &StateDisk,
+    rows: Rows,
+    shown: &Shards<K, V>,
+) -> Result<(), ReadError> {
+    let (mut gone, mut encoded) = (shown.keys(), Vec::new());
+    if gone.is_empty() {
+        return Ok(());
+    }
+    disk.each(rows.live, |key, value| {
+        let key: K = key_of(key, V::KIND)?;
+        gone.remove(&key);
+        if let Some(old) = shown.get(&key) {
+            codec::encode_into(&*old, &mut encoded);
+            if value.len() < encoded.len() {
+                shown.put(key, Some(Arc::new(codec::decode(value)?)));
+            }
+        }
+        Ok(())
+    })?;
+    for key in gone {
+        shown.put(key, None);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{path::Path, time::Duration};
+
+    use openraft::{RaftSnapshotBuilder, storage::RaftStateMachine};
+    use orc_domain::{Command, Expect, Json, StateKey, Timestamp};
+
+    use super::*;
+    use crate::{
+        store::{OpenOptions, Opened, open},
+        types::{Batch, LeaderId, LogEntry, LogId, Payload},
+    };
+
+    fn key(name: &str) -> StateKey {
+        name.parse().unwrap()
+    }
+
+    async fn node_with(data: &Path, index: u64, values: &[(&str, &str)]) -> Opened {
+        let set = |(name, value): &(&str, &str)| {
+            let set =
+                Command::SetState { key: key(name), value: Some(Json::from(*value)), expect: Expect::Any };
+            codec::encode_proposal(&set.into())
+        };
+        let batch = Batch::pack(Timestamp(1), &values.iter().map(set).collect::<Vec<_>>()).unwrap();
+        let entry =
+            LogEntry { log_id: LogId::new(LeaderId::new(1, 1), index), payload: Payload::Normal(batch) };
+        let mut node = open(data, OpenOptions::new(1)).unwrap();
+        node.machine.apply([entry]).await.unwrap();
+        node
+    }
+
+    #[tokio::test]
+    async fn installing_a_snapshot_does_not_keep_two_states_in_memory() {
+        let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let old = [("changed", "1"), ("unchanged", "1"), ("shrunk", "1000000"), ("vanished", "1")];
+        let new = [("changed", "2"), ("created", "1"), ("unchanged", "1"), ("shrunk", "1")];
+        let Opened { mut machine, reader, .. } = node_with(folders[0].path(), 1, &old).await;
+        let mut leader = node_with(folders[1].path(), 2, &new).await.machine;
+        let snapshot = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
+        let freed =
+            ["changed", "shrunk", "vanished"].map(|name| Arc::downgrade(&reader.key(&key(name)).unwrap()));
+
+        // Rows are loaded in key order, so the lock stops the installation halfway. The other keys are in
+        // later shards, so the final replacement of the view cannot free them either.
+        let halfway = reader.core.published.view.keys.hold(&key("created"));
+        let installed =
+            tokio::spawn(async move { machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await });
+        let released = async {
+            while freed.iter().any(|row| row.strong_count() > 0) {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), released).await.expect("the old rows are freed");
+        assert!(reader.key(&key("unchanged")).is_some(), "a row of both states is always readable");
+        assert_eq!((reader.applied().borrow().unwrap().index, reader.newest()), (1, 2));
+        drop(halfway);
+        installed.await.unwrap().unwrap();
+        assert_eq!(reader.keys("", None, 10, |_| true).len(), new.len());
+    }
+}
