@@ -23,7 +23,7 @@ use orc_domain::{
 use serde::{Serialize, de::DeserializeOwned};
 
 pub use backup::{BackupEnd, BackupManifest, BackupPart};
-pub use batch::{BATCH_BYTES_MAX, BATCH_COUNT_MAX, BatchError, Unpacked};
+pub use batch::{BATCH_BYTES_MAX, BATCH_COUNT_MAX, BatchError, PROPOSAL_BYTES_MAX, Unpacked};
 pub use mirror::{
     AnswerRow, EventRow, Gone, LogRecord, Manifest, ManifestFile, Owner, Place, Position, VoteRow,
 };

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use orc_domain::{Outcome, Proposal, Unavailable};
+use orc_domain::{Outcome, Proposal, Rejection, Unavailable};
 use tokio::{
     sync::oneshot,
     time::{Instant, timeout_at},
@@ -13,7 +13,7 @@ use tokio::{
 use super::core::{Core, LeaderRoute};
 use crate::{
     batcher::{JobResult, split},
-    codec::encode_proposal,
+    codec::{PROPOSAL_BYTES_MAX, encode_proposal},
     transport::{
         Answer, BoxFuture, CallError,
         message::{Request, Response, join_proposals, split_proposals},
@@ -25,6 +25,10 @@ enum Sent {
     Here(oneshot::Receiver<JobResult>),
     There(Answer),
     Failed(Unavailable),
+    /// The job is one proposal that fits into no log entry.
+    TooLarge {
+        bytes: usize,
+    },
 }
 
 /// Submits the proposals in order. They are already queued when this function returns. The returned future
@@ -55,6 +59,11 @@ pub(super) fn submit(
 }
 
 fn send(core: &Core, job: Vec<Bytes>) -> Sent {
+    if let [proposal] = job.as_slice()
+        && proposal.len() > PROPOSAL_BYTES_MAX
+    {
+        return Sent::TooLarge { bytes: proposal.len() };
+    }
     if core.is_stopping() {
         return Sent::Failed(Unavailable::ShuttingDown);
     }
@@ -85,6 +94,14 @@ async fn conclude(core: &Core, job: Vec<Bytes>, mut sent: Sent, until: Instant) 
 async fn answer(core: &Core, sent: Sent, until: Instant) -> JobResult {
     match sent {
         Sent::Failed(why) => Err(why),
+        // This is a rejection, because callers would retry an `Unavailable` forever.
+        Sent::TooLarge { bytes } => {
+            let why = format!(
+                "this change is too large: it has {bytes} bytes, and the limit is {PROPOSAL_BYTES_MAX}"
+            );
+            let rev = core.reader.applied().borrow().map_or(0, |id| id.index);
+            Ok(vec![Outcome { rev, replayed: false, result: Err(Rejection::Invalid(why)) }])
+        }
         Sent::Here(result) => match timeout_at(until, result).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) | Err(_) => Err(Unavailable::Unknown),
