@@ -1,7 +1,14 @@
 //! Decides when this node starts an election, replacing openraft's timer (`docs/internals/decisions/006`).
 //! The node first asks the voters in a pre-vote, so a node that cannot win never raises the term.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use openraft::{EffectiveMembership, ServerState};
 use parking_lot::Mutex;
@@ -107,6 +114,7 @@ pub struct Elections {
     stand_soon: Arc<Notify>,
     election_backoff: Arc<Mutex<ElectionBackoff>>,
     leader_silent: watch::Sender<bool>,
+    is_yielding: Arc<AtomicBool>,
 }
 
 impl Elections {
@@ -123,6 +131,7 @@ impl Elections {
             stand_soon,
             election_backoff,
             leader_silent,
+            is_yielding: Arc::default(),
         }
     }
 
@@ -130,7 +139,7 @@ impl Elections {
     pub async fn would_vote(&self, pre_vote: &PreVote) -> bool {
         let Some(view) = self.view().await else { return false };
         let has_leader = if view.leads {
-            !self.gate.is_closed()
+            !self.gate.is_closed() && !self.is_yielding.load(Ordering::Relaxed)
         } else {
             view.follows && view.silence < self.timings.election_min
         };
@@ -143,6 +152,11 @@ impl Elections {
         }
         self.postpone();
         true
+    }
+
+    /// While a leader yields, it grants pre-votes. Another voter can then take over if the successor stalls.
+    pub fn set_yielding(&self, is_yielding: bool) {
+        self.is_yielding.store(is_yielding, Ordering::Relaxed);
     }
 
     /// How long this node will still refuse to vote for another node.

@@ -116,6 +116,7 @@ pub(super) async fn transfer(core: &Core, to: Option<u64>) -> Result<NodeId, Tra
     if voters.len() > SMALL_CLUSTER_VOTERS_MAX {
         wait_out_leases(core, &voters).await;
     }
+    core.elections.set_yielding(true);
     let elected = elect(core, successor).await;
     drop(handing_off);
     match elected {
@@ -131,6 +132,7 @@ struct HandoverGuard<'a>(&'a Core);
 
 impl Drop for HandoverGuard<'_> {
     fn drop(&mut self) {
+        self.0.elections.set_yielding(false);
         self.0.raft.runtime_config().heartbeat(true);
         self.0.handing_off.store(false, Ordering::Relaxed);
     }

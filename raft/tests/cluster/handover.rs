@@ -1,13 +1,25 @@
 //! Tests leadership transfers while callers keep writing.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
 };
 
+use openraft::raft::AppendEntriesResponse;
 use orc_domain::NodeId;
-use orc_raft::replica::{Replica, TransferError};
-use tokio::task::JoinHandle;
+use orc_raft::{
+    election::PreVote,
+    replica::{Replica, TransferError},
+    transport::{
+        BoxFuture, Hello, Local, Refusal, Server, Service, ask_once,
+        message::{Joiner, Request, Response},
+    },
+    types::{LeaderId, LogId, Member},
+};
+use tokio::{net::TcpListener, task::JoinHandle};
 
 use super::harness::{Cluster, eventually, one, set};
 
@@ -107,4 +119,45 @@ async fn a_leader_stays_if_its_successor_cannot_lead() {
     assert_eq!(cluster.leader().await, leader, "the leader does not change");
     one(asked, set("led.on", "1")).await.expect("the leader accepts writes");
     assert_eq!(asked.transfer_leadership(None).await, Ok(asked.node()), "the running follower is chosen");
+}
+
+/// Acknowledges heartbeats, but never starts the election that it is asked for.
+struct Stalled;
+
+impl Service for Stalled {
+    fn admit(&self, _hello: &Hello) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    fn serve(&self, _from: &Hello, request: Request) -> BoxFuture<Response> {
+        match request {
+            Request::Append(_) => Box::pin(async { Response::Append(AppendEntriesResponse::Success) }),
+            _ => Box::pin(std::future::pending()),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_successor_stalls_lets_another_voter_stand() {
+    // With this timeout, the quorum gate never closes during the test.
+    let cluster = Cluster::tuned(1, |options| options.timings.election_max = Duration::from_secs(60)).await;
+    let leader = cluster.places[cluster.leader().await].node();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let member = Member { peer_addr: listener.local_addr().unwrap().to_string(), ..Member::default() };
+    let local = Local { node: 2, incarnation: member.incarnation, cluster: Some(leader.cluster()) };
+    let _server = Server::start(listener, local, Arc::new(Stalled));
+    leader.add(Joiner { node: 2, member }).await.unwrap();
+    eventually("the successor votes", async || leader.promote(NodeId(2)).await.ok()).await;
+
+    let request = Request::PreVote(PreVote { last_log: Some(LogId::new(LeaderId::new(99, 3), 99)) });
+    let granted = async || {
+        let answer = ask_once(leader.advertised(), local, &request, Duration::from_secs(5)).await;
+        matches!(answer, Ok(Response::PreVote(true))).then_some(())
+    };
+    assert_eq!(granted().await, None);
+    tokio::select! {
+        ended = leader.transfer_leadership(None) => panic!("no pre-vote was granted before {ended:?}"),
+        () = eventually("a pre-vote is granted", &granted) => {}
+    }
+    assert_eq!(granted().await, None, "the transfer was given up");
 }
