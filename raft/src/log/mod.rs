@@ -147,6 +147,11 @@ impl LogStore {
         self.shared.tail.read().state().last_log_id
     }
 
+    /// The last vote that was synced.
+    pub fn vote(&self) -> Option<Vote> {
+        *self.shared.vote.lock()
+    }
+
     /// The approximate size of the log on disk, in bytes.
     pub fn bytes(&self) -> u64 {
         self.shared.disk.bytes().unwrap_or(0)
@@ -319,6 +324,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let purge = if follows { None } else { self.purge_before(first).await? };
         for entry in &entries {
             if let Payload::Membership(membership) = &entry.payload {
+                // An outdated report may have named a truncated membership again.
+                self.shared.quorum_of_one.truncate(entry.log_id.index);
                 self.observe_membership(Some(entry.log_id.index), membership);
             }
         }
@@ -345,6 +352,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let last = self.id_before(log_id.index).await?;
         self.write(|done| Job::Truncate(log_id.index, last, done)).await?;
         self.shared.tail.write().truncate(log_id.index, last);
+        self.shared.quorum_of_one.truncate(log_id.index);
         self.shared.synced.send_replace(log_id.index.checked_sub(1));
         Ok(())
     }

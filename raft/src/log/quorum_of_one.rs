@@ -31,6 +31,14 @@ impl QuorumOfOne {
         }
     }
 
+    /// Forgets a membership at or after the index `since`.
+    pub fn truncate(&self, since: u64) {
+        let mut seen = self.seen.lock();
+        if seen.index >= Some(since) {
+            *seen = Seen { index: None, is_alone: true };
+        }
+    }
+
     /// Whether this node is the only voter.
     pub fn is_alone(&self) -> bool {
         self.seen.lock().is_alone
@@ -63,6 +71,18 @@ mod tests {
             quorum_of_one.observe(None, &membership(configs));
             assert_eq!(quorum_of_one.is_alone(), alone, "{configs:?}");
         }
+    }
+
+    #[test]
+    fn a_truncated_membership_is_forgotten() {
+        let quorum_of_one = QuorumOfOne::new(1);
+        quorum_of_one.observe(Some(7), &membership(&[&[1, 2]]));
+        quorum_of_one.truncate(8);
+        assert!(!quorum_of_one.is_alone());
+        quorum_of_one.truncate(7);
+        assert!(quorum_of_one.is_alone());
+        quorum_of_one.observe(Some(3), &membership(&[&[1, 2, 3]]));
+        assert!(!quorum_of_one.is_alone());
     }
 
     #[test]
