@@ -11,6 +11,8 @@ use crate::codec::Corrupt;
 pub const EXIT_DATA: i32 = 74;
 /// Exit code of a node whose data folder is in use by another process (`EX_TEMPFAIL`).
 pub const EXIT_IN_USE: i32 = 75;
+/// Exit code of a node that the cluster does not accept (`EX_NOPERM`).
+pub const EXIT_REFUSED: i32 = 77;
 
 /// An error after which this node must stop; the other nodes continue.
 #[derive(Debug, thiserror::Error)]
@@ -132,7 +134,7 @@ impl From<Corrupt> for ReadError {
 }
 
 /// Advice for a node whose data cannot be trusted.
-const REJOIN: &str = "to go on without this data, run `orc cluster remove node-N` on a healthy node, then start this one under \
+pub(crate) const REJOIN: &str = "to go on without this data, run `orc cluster remove node-N` on a healthy node, then start this one under \
                       an id never used before, with an empty data folder: `orc server --node-id NEW --join HOST:PORT`, its other settings as before";
 
 /// Why a data folder cannot be opened.
@@ -219,7 +221,10 @@ pub enum StartError {
         #[source]
         source: Corrupt,
     },
-    #[error("{path} does not name a state folder; {REJOIN}")]
+    #[error(
+        "{path} is missing or does not name a state folder: restore the file, or write the name of the `state-N` folder \
+         beside it into the file; {REJOIN}"
+    )]
     Pointer { path: PathBuf },
 }
 

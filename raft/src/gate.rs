@@ -6,7 +6,7 @@
 //! gate therefore reopens for a trial period once a majority answers pings again.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -15,6 +15,7 @@ use std::{
 };
 
 use openraft::ServerState;
+use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
 use crate::{membership::is_quorum, ticker, transport::Peers, types::Raft};
@@ -34,6 +35,9 @@ struct Sample {
     stuck_for: Duration,
     /// Whether a majority of the voters answers pings.
     quorum_reachable: bool,
+    /// Whether a majority answers and one of its voters is receiving a snapshot. That voter acknowledges no
+    /// appends, and another leader would have to start the transfer again.
+    awaits_snapshot: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,7 +54,7 @@ enum Position {
 
 impl Position {
     fn next(self, limit: Duration, sample: &Sample) -> Position {
-        let lost = sample.unheard_for > limit || sample.stuck_for > limit;
+        let lost = (sample.unheard_for > limit && !sample.awaits_snapshot) || sample.stuck_for > limit;
         if !sample.is_leader || !lost {
             return Position::Open;
         }
@@ -73,12 +77,14 @@ impl Position {
 #[derive(Clone)]
 pub struct Gate {
     closed: Arc<watch::Sender<bool>>,
+    /// When each node was last known to be receiving or installing a snapshot from this node.
+    transfers: Arc<Mutex<BTreeMap<u64, Instant>>>,
 }
 
 impl Gate {
     /// The gate starts open.
     pub fn new() -> Gate {
-        Gate { closed: Arc::new(watch::Sender::new(false)) }
+        Gate { closed: Arc::new(watch::Sender::new(false)), transfers: Arc::default() }
     }
 
     /// While the gate is closed, the leader must not send appends or snapshots, or accept proposals or reads.
@@ -91,6 +97,11 @@ impl Gate {
         self.closed.subscribe()
     }
 
+    /// Records that a snapshot transfer to a node is in progress.
+    pub fn note_transfer(&self, node: u64) {
+        self.transfers.lock().insert(node, Instant::now());
+    }
+
     /// Opens and closes the gate until the future is dropped. `limit` is twice the longest election timeout.
     pub async fn run(self, raft: Raft, peers: Peers, limit: Duration) {
         let mut sampler = Sampler::new(raft, peers);
@@ -99,7 +110,8 @@ impl Gate {
         loop {
             tick.tick().await;
             let probe = matches!(position, Position::Closed { .. });
-            let sample = sampler.sample(probe).await;
+            let mut sample = sampler.sample(probe).await;
+            sample.awaits_snapshot = sampler.awaits_snapshot(&self.transfers.lock(), limit);
             let next = position.next(limit, &sample);
             if next != position {
                 let (unheard_for, stuck_for) = (sample.unheard_for, sample.stuck_for);
@@ -150,7 +162,18 @@ impl Sampler {
         let unheard_for = acknowledged.map_or(leads_for, Duration::from_millis).min(leads_for);
         let stuck_for = self.stuck_for(at);
         let quorum_reachable = probe && self.quorum_reachable().await;
-        Sample { at, is_leader, unheard_for, stuck_for, quorum_reachable }
+        Sample { at, is_leader, unheard_for, stuck_for, quorum_reachable, awaits_snapshot: false }
+    }
+
+    fn awaits_snapshot(&self, transfers: &BTreeMap<u64, Instant>, limit: Duration) -> bool {
+        let stored = self.raft.server_metrics().borrow().membership_config.clone();
+        let answers = |node: &u64| {
+            *node == self.peers.local().node
+                || self.peers.silent_for(*node).is_some_and(|silent| silent <= limit)
+        };
+        let answering: BTreeSet<u64> = stored.voter_ids().filter(answers).collect();
+        transfers.iter().any(|(node, at)| at.elapsed() <= limit && answering.contains(node))
+            && is_quorum(stored.membership(), &answering)
     }
 
     fn stuck_for(&mut self, at: Duration) -> Duration {

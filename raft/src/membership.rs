@@ -14,7 +14,7 @@ use openraft::{
 use serde::{Deserialize, Serialize};
 use tokio::{
     sync::{Mutex, watch},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
 use crate::{
@@ -29,6 +29,10 @@ use crate::{
 const LAG_MAX: u64 = 1_000;
 /// A node that has sent nothing for this long counts as down.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
+/// How long a removal waits for the remaining voters to acknowledge the whole log.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a learner may be silent before the leader logs its address.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 const PROMOTE_EVERY: Duration = Duration::from_millis(200);
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -103,6 +107,15 @@ impl Members {
     /// Whether this id was ever admitted, as far as this node knows.
     pub async fn was_ever_member(&self, node: u64) -> bool {
         self.get(node).is_some() || self.is_gone(node).await.unwrap_or(false)
+    }
+
+    /// Whether this node has applied the removal of `node`, which is therefore final.
+    pub async fn was_removed(&self, node: u64) -> bool {
+        self.get(node).is_none()
+            && self.reader.applied_position().await.is_some_and(|position| {
+                // A restored node may have an id that the original cluster had removed.
+                position.gone.0.contains(&node) && position.membership.membership().get_node(&node).is_none()
+            })
     }
 
     /// All members except `me`.
@@ -205,12 +218,34 @@ impl Members {
         if voters.contains(&node) && rest.iter().copied().filter(is_up).count() * 2 <= rest.len() {
             return Err(MembershipError::Needed { node });
         }
+        // A voter that is down acknowledges nothing, so its removal cannot delay writes.
+        if voters.contains(&node) && is_up(&node) {
+            self.wait_for_majority(&rest).await?;
+        }
         tracing::info!(node, "member removed");
         if voters.contains(&node) {
             self.apply(ChangeMembers::RemoveVoters(BTreeSet::from([node])), false).await
         } else {
             self.apply(ChangeMembers::RemoveNodes(BTreeSet::from([node])), false).await
         }
+    }
+
+    /// Waits until a majority of these voters has every entry that is in the log now. A new membership counts
+    /// as soon as it is appended, so writes would stop until that majority had caught up.
+    async fn wait_for_majority(&self, voters: &BTreeSet<u64>) -> Result<(), MembershipError> {
+        let mut metrics = self.raft.metrics();
+        let (me, last) = (self.peers.local().node, metrics.borrow().last_log_index);
+        let mut behind: Vec<u64> = voters.iter().copied().filter(|node| *node != me).collect();
+        let caught_up = metrics.wait_for(|now| {
+            behind.retain(|node| matched(now, *node) < last || !self.answered_recently(*node));
+            behind.len() * 2 < voters.len()
+        });
+        if matches!(timeout(CATCH_UP_TIMEOUT, caught_up).await, Ok(Ok(_))) {
+            return Ok(());
+        }
+        self.is_leader()?;
+        let node = behind.into_iter().max_by_key(|node| self.answered_recently(*node));
+        Err(node.map_or(MembershipError::Busy, |node| MembershipError::Behind { node }))
     }
 
     fn is_leader(&self) -> Result<(), MembershipError> {
@@ -243,11 +278,14 @@ impl Members {
     /// unfinished. Never returns.
     pub async fn maintain(self, leadership: watch::Receiver<Leadership>) {
         let mut tick = ticker::every(PROMOTE_EVERY);
+        let mut silent_learners = BTreeMap::new();
         loop {
             tick.tick().await;
             if !leadership.borrow().is_leader {
+                silent_learners.clear();
                 continue;
             }
+            self.log_unreachable(&mut silent_learners);
             let Ok(change_lock) = self.change_lock.try_lock() else { continue };
             let metrics = self.raft.metrics().borrow().clone();
             let configs = metrics.membership_config.membership().get_joint_config();
@@ -261,6 +299,24 @@ impl Members {
             drop(change_lock);
             if let Err(error) = done {
                 tracing::debug!(%error, "a check of the membership failed; it will be repeated");
+            }
+        }
+    }
+
+    /// Logs each unreachable learner once. `silent` holds the start of each silence until it is logged.
+    fn log_unreachable(&self, silent: &mut BTreeMap<u64, Option<Instant>>) {
+        let stored = self.raft.server_metrics().borrow().membership_config.clone();
+        let learners = stored.membership().learner_ids();
+        let learners: BTreeSet<u64> = learners.filter(|node| !self.answered_recently(*node)).collect();
+        silent.retain(|node, _| learners.contains(node));
+        for (node, member) in stored.nodes().filter(|(node, _)| learners.contains(node)) {
+            let since = silent.entry(*node).or_insert_with(|| Some(Instant::now()));
+            if since.take_if(|since| since.elapsed() >= UNREACHABLE_AFTER).is_some() {
+                tracing::warn!(
+                    node,
+                    address = %member,
+                    "an admitted node cannot be reached: check that it runs, its --advertise and the firewall"
+                );
             }
         }
     }
@@ -284,6 +340,10 @@ impl Members {
 
 /// The number of log entries that a node lacks; `None` if it has not acknowledged any.
 fn lag(metrics: &RaftMetrics, node: u64) -> Option<u64> {
-    let matched = metrics.replication.as_ref()?.get(&node)?.as_ref()?;
-    Some(metrics.last_log_index?.saturating_sub(matched.index))
+    Some(metrics.last_log_index?.saturating_sub(matched(metrics, node)?))
+}
+
+/// The index of the last entry that a node has acknowledged.
+fn matched(metrics: &RaftMetrics, node: u64) -> Option<u64> {
+    metrics.replication.as_ref()?.get(&node)?.map(|id| id.index)
 }

@@ -1,7 +1,11 @@
 //! Implements openraft's network interface by sending appends, votes and snapshots over the transport.
-//! Appends and snapshots are held back while the quorum gate is closed.
+//! Appends and snapshots are held back while the quorum gate is closed, and after this node has stepped down.
 
-use std::{future::Future, time::Duration};
+use std::{
+    convert::Infallible,
+    future::{Future, poll_fn},
+    time::Duration,
+};
 
 use openraft::{
     OptionalSend,
@@ -16,11 +20,13 @@ use openraft::{
 use orc_runtime::blocking;
 use parking_lot::Mutex;
 use tokio::time::sleep;
+use uuid::Uuid;
 
 use crate::{
     error::{self, FatalHandler},
     gate::Gate,
     log::LogStore,
+    promises::{Promise, Promises},
     store::snapshot_damage,
     transport::{
         BoxFuture, CallError, Peers,
@@ -31,6 +37,8 @@ use crate::{
 };
 
 const BACK_OFF: Duration = Duration::from_millis(100);
+/// The pause before a declined snapshot is offered again.
+const OFFER_PAUSE: Duration = Duration::from_secs(1);
 /// How long to wait for a response, even if the connection is alive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -42,12 +50,21 @@ pub struct Network {
     gate: Gate,
     log: LogStore,
     fatal: FatalHandler,
+    promises: Promises,
+    heartbeat: Duration,
 }
 
 impl Network {
     /// `fatal` is called if this node's own snapshot is damaged.
-    pub fn new(peers: Peers, gate: Gate, log: LogStore, fatal: FatalHandler) -> Network {
-        Network { peers, gate, log, fatal }
+    pub fn new(
+        peers: Peers,
+        gate: Gate,
+        log: LogStore,
+        fatal: FatalHandler,
+        promises: Promises,
+        heartbeat: Duration,
+    ) -> Network {
+        Network { peers, gate, log, fatal, promises, heartbeat }
     }
 }
 
@@ -58,11 +75,15 @@ impl RaftNetworkFactory<TypeConfig> for Network {
         self.peers.set_address(target, &node.peer_addr);
         Route {
             node: target,
+            incarnation: node.incarnation,
             peers: self.peers.clone(),
             gate: self.gate.clone(),
             log: self.log.clone(),
             fatal: self.fatal.clone(),
+            promises: self.promises.clone(),
+            heartbeat: self.heartbeat,
             sent: None,
+            was_declined: false,
         }
     }
 }
@@ -70,11 +91,16 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 /// openraft's connection to one node.
 pub struct Route {
     node: u64,
+    incarnation: Uuid,
     peers: Peers,
     gate: Gate,
     log: LogStore,
     fatal: FatalHandler,
+    promises: Promises,
+    heartbeat: Duration,
     sent: Option<Sent>,
+    /// Whether the node declined the last snapshot.
+    was_declined: bool,
 }
 
 /// An append whose response is pending. openraft times out an append after one heartbeat interval and then
@@ -84,25 +110,76 @@ struct Sent {
     vote: Vote,
     after: Option<LogId>,
     last: LogId,
-    /// The mutex is never locked. It only makes [`Route`] `Sync`.
+    /// The mutex is never contended. It makes [`Route`] `Sync`.
     answer: Mutex<BoxFuture<Appended>>,
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("not sent: no majority has answered for too long")]
-struct QuorumGateClosed;
+enum HeldBack {
+    #[error("not sent: no majority has answered for too long")]
+    QuorumGateClosed,
+    #[error("not sent: this node has stepped down")]
+    SteppedDown,
+    #[error("not sent: the log changed while it was read")]
+    LogChanged,
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error("the other node cannot do this: {0}")]
 struct Unable(String);
 
-/// The index of a follower's last entry once it has accepted the request.
-pub fn last_index(rpc: &AppendRequest) -> u64 {
-    let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
-    last.map_or(0, |id| id.index)
+/// The id of a follower's last entry once it has accepted the request.
+pub fn last_id(rpc: &AppendRequest) -> Option<LogId> {
+    rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
+}
+
+/// Whether the entries follow `prev_log_id` without a gap, and none is from a later leader than the sender.
+pub fn is_consistent(rpc: &AppendRequest) -> bool {
+    let first = rpc.prev_log_id.map_or(0, |id| id.index + 1);
+    let mut ids = rpc.entries.iter().map(|entry| entry.log_id).zip(first..);
+    ids.all(|(id, index)| id.index == index && id.leader_id <= rpc.vote.leader_id)
 }
 
 impl Route {
+    /// openraft keeps replicating after a leader has stepped down, from a log that the next leader may have
+    /// changed. The new vote is stored before any such change, so a check after the read is enough.
+    fn check_leads(&self, vote: Vote) -> Result<(), Unreachable> {
+        if self.gate.is_closed() {
+            return Err(Unreachable::new(&HeldBack::QuorumGateClosed));
+        }
+        if self.log.vote().is_some_and(|stored| stored.leader_id > vote.leader_id) {
+            return Err(Unreachable::new(&HeldBack::SteppedDown));
+        }
+        Ok(())
+    }
+
+    /// Sends heartbeats during a snapshot transfer, because openraft does not. Returns if the receiver has a
+    /// higher vote.
+    async fn send_heartbeats(&self, vote: Vote) -> Vote {
+        loop {
+            sleep(self.heartbeat).await;
+            let beat = AppendRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+            if self.check_leads(vote).is_ok()
+                && let Ok(Response::Append(AppendEntriesResponse::HigherVote(higher))) =
+                    self.ask(&Request::Append(beat), RESPONSE_TIMEOUT).await
+            {
+                return higher;
+            }
+        }
+    }
+
+    /// Keeps the gate open during a snapshot transfer. Uses pings, because a node answers no heartbeats while
+    /// it installs a snapshot.
+    async fn hold_gate(&self) -> Infallible {
+        loop {
+            sleep(self.heartbeat).await;
+            self.peers.ping(self.node, self.heartbeat).await;
+            // A leader whose own disk hangs must still be replaced.
+            self.log.synced(self.log.last().map_or(0, |id| id.index)).await;
+            self.gate.note_transfer(self.node);
+        }
+    }
+
     async fn ask(&self, request: &Request, time_limit: Duration) -> Result<Response, CallFailed> {
         receive(self.peers.call(self.node, request, time_limit)).await
     }
@@ -114,30 +191,41 @@ impl Route {
             (self.fatal)(&error::Fatal::Snapshot(damage));
         }
     }
-}
 
-/// Sends the request immediately. The returned future waits for the answer.
-fn send(node: u64, peers: &Peers, log: &LogStore, rpc: AppendRequest) -> BoxFuture<Appended> {
-    let (records, last_index) = (rpc.entries.len() as u64, last_index(&rpc));
-    let (sent, log) = (peers.send(node, &Request::Append(rpc)), log.clone());
-    Box::pin(async move {
-        let answer = match sent {
-            Err(CallError::TooLong { .. }) if records > 1 => {
-                return Err(PayloadTooLarge::new_entries_hint(records / 2).into());
+    /// Sends the request immediately. The returned future waits for the answer.
+    fn send(&self, rpc: AppendRequest) -> BoxFuture<Appended> {
+        let (node, incarnation, promises) = (self.node, self.incarnation, self.promises.clone());
+        let (promised, asked) = (promises.of(incarnation), Promise::new(rpc.vote, last_id(&rpc)));
+        let has_previous = promised.leader == asked.leader && promised.entry >= rpc.prev_log_id;
+        let (records, last_index) = (rpc.entries.len() as u64, last_id(&rpc).map_or(0, |id| id.index));
+        let (sent, log) = (self.peers.send(node, &Request::Append(rpc)), self.log.clone());
+        Box::pin(async move {
+            let answer = match sent {
+                Err(CallError::TooLong { .. }) if records > 1 => {
+                    return Err(PayloadTooLarge::new_entries_hint(records / 2).into());
+                }
+                Err(error) => return Err(Unreachable::new(&error).into()),
+                Ok(answer) => answer,
+            };
+            let Response::Append(response) = receive(answer.within(RESPONSE_TIMEOUT)).await? else {
+                return Err(garbled(node));
+            };
+            // openraft cannot handle a follower that has lost acknowledged entries.
+            if response.is_conflict() && has_previous {
+                if promises.mark_broken(incarnation) {
+                    tracing::error!(node, "a node has lost log entries that it had acknowledged: replace it");
+                }
+                return Err(Unreachable::new(&Unable("its data folder was set back".into())).into());
             }
-            Err(error) => return Err(Unreachable::new(&error).into()),
-            Ok(answer) => answer,
-        };
-        let Response::Append(response) = receive(answer.within(RESPONSE_TIMEOUT)).await? else {
-            return Err(garbled(node));
-        };
-        // The follower's disk may be faster than the leader's. An entry counts towards the quorum only once
-        // the leader has synced it too.
-        if response.is_success() {
-            log.synced(last_index).await;
-        }
-        Ok(response)
-    })
+            // The follower's disk may be faster than the leader's. An entry counts towards the quorum only
+            // once the leader has synced it too.
+            if response.is_success() {
+                promises.record(incarnation, asked);
+                log.synced(last_index).await;
+            }
+            Ok(response)
+        })
+    }
 }
 
 async fn receive(answer: impl Future<Output = Result<Response, CallError>>) -> Result<Response, CallFailed> {
@@ -157,25 +245,27 @@ impl RaftNetwork<TypeConfig> for Route {
     /// openraft drops this future after one heartbeat interval, and sends no heartbeats while entries are
     /// pending. This function therefore sends its own heartbeats while it waits.
     async fn append_entries(&mut self, rpc: AppendRequest, option: RPCOption) -> Appended {
-        if self.gate.is_closed() {
-            return Err(Unreachable::new(&QuorumGateClosed).into());
+        self.check_leads(rpc.vote)?;
+        if !is_consistent(&rpc) {
+            return Err(Unreachable::new(&HeldBack::LogChanged).into());
         }
         let (vote, after, leader_commit) = (rpc.vote, rpc.prev_log_id, rpc.leader_commit);
-        let send = |rpc| send(self.node, &self.peers, &self.log, rpc);
         // Always send a heartbeat as a new request. Linearizable reads use heartbeats to prove that this node
         // is still the leader, and the response to an earlier append cannot prove that.
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
-            return send(rpc).await;
+            return self.send(rpc).await;
         };
         let sent = match self.sent.take_if(|sent| (sent.vote, sent.after) == (vote, after)) {
             Some(sent) => sent,
-            None => Sent { vote, after, last, answer: Mutex::new(send(rpc)) },
+            None => Sent { vote, after, last, answer: Mutex::new(self.send(rpc)) },
         };
-        let sent = self.sent.insert(sent);
+        self.sent = Some(sent);
+        let sent = self.sent.as_ref().expect("the field was just set");
+        let answer = poll_fn(|context| sent.answer.lock().as_mut().poll(context));
         let heartbeat = async {
             sleep(option.hard_ttl() / 2).await;
             let beat = AppendRequest { vote, prev_log_id: after, entries: Vec::new(), leader_commit };
-            let response = send(beat).await?;
+            let response = self.send(beat).await?;
             if response.is_success() {
                 // Hold back the heartbeat's response until the pending entries are on the leader's own disk.
                 // Otherwise heartbeats would keep confirming a leader whose disk hangs.
@@ -185,7 +275,7 @@ impl RaftNetwork<TypeConfig> for Route {
         };
         let (response, reached) = tokio::select! {
             biased; // the entries were sent first, so their rejection comes before an accepted heartbeat
-            response = sent.answer.get_mut() => {
+            response = answer => {
                 let reached = sent.last;
                 self.sent = None;
                 (response?, Some(reached))
@@ -222,21 +312,26 @@ impl RaftNetwork<TypeConfig> for Route {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<TypeConfig, Fatal<u64>>> {
-        if self.gate.is_closed() {
-            return Err(Unreachable::new(&QuorumGateClosed).into());
-        }
-        tokio::select! {
-            closed = cancel => Err(closed.into()),
-            sent = snapshot::send(&self.peers, self.node, vote, &snapshot) => match sent {
-                Ok(vote) => Ok(SnapshotResponse::new(vote)),
-                Err(error) => {
-                    if matches!(error, SendError::Read(_) | SendError::Unable(_)) {
-                        self.check_own(&snapshot).await;
-                    }
-                    Err(Unreachable::new(&error).into())
+        self.check_leads(vote)?;
+        let sent = tokio::select! {
+            closed = cancel => return Err(closed.into()),
+            sent = snapshot::send(&self.peers, self.node, vote, &snapshot) => sent,
+            higher = self.send_heartbeats(vote) => Ok(higher),
+            never = self.hold_gate() => match never {},
+        };
+        let was_declined =
+            std::mem::replace(&mut self.was_declined, matches!(sent, Err(SendError::Declined(_))));
+        match &sent {
+            Err(SendError::Read(_) | SendError::Unable(_)) => self.check_own(&snapshot).await,
+            Err(SendError::Declined(why)) => {
+                if !was_declined {
+                    tracing::warn!(node = self.node, why, "a node declines the snapshot that it needs");
                 }
-            },
+                sleep(OFFER_PAUSE).await;
+            }
+            Ok(_) | Err(SendError::Call(_)) => {}
         }
+        sent.map(SnapshotResponse::new).map_err(|error| Unreachable::new(&error).into())
     }
 
     fn backoff(&self) -> Backoff {
@@ -251,9 +346,8 @@ mod tests {
         atomic::{AtomicUsize, Ordering},
     };
 
-    use openraft::storage::RaftLogStorageExt;
+    use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
     use tokio::{net::TcpListener, sync::Semaphore};
-    use uuid::Uuid;
 
     use super::*;
     use crate::{
@@ -286,23 +380,53 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn entries_with_a_pending_answer_are_not_sent_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut opened = open(folder.path(), OpenOptions::new(1)).unwrap();
-        let id = |index| LogId::new(LeaderId::new(1, 1), index);
-        let entries: Vec<LogEntry> =
-            (0..4).map(|index| LogEntry { log_id: id(index), payload: Payload::Blank }).collect();
-        opened.log.blocking_append(entries.clone()).await.unwrap();
+    fn id(index: u64) -> LogId {
+        LogId::new(LeaderId::new(1, 1), index)
+    }
+
+    fn blank(log_id: LogId) -> LogEntry {
+        LogEntry { log_id, payload: Payload::Blank }
+    }
+
+    /// Returns a route to a slow follower, from a log with four entries.
+    async fn route(folder: &std::path::Path) -> (Route, Arc<Slow>, Server) {
+        let mut log = open(folder, OpenOptions::new(1)).unwrap().log;
+        log.blocking_append([0, 1, 2, 3].map(id).map(blank)).await.unwrap();
         let local = |node| Local { node, incarnation: Uuid::nil(), cluster: Some(Uuid::nil()) };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let member = Member { peer_addr: listener.local_addr().unwrap().to_string(), ..Member::default() };
         let slow = Arc::new(Slow { taken: AtomicUsize::new(0), answers: Arc::new(Semaphore::new(0)) });
-        let _server = Server::start(listener, local(2), slow.clone());
+        let server = Server::start(listener, local(2), slow.clone());
         let fatal: FatalHandler = Arc::new(|fatal| panic!("{fatal}"));
-        let mut network = Network::new(Peers::new(local(1)), Gate::new(), opened.log.clone(), fatal);
-        let mut route = network.new_client(2, &member).await;
+        let mut network =
+            Network::new(Peers::new(local(1)), Gate::new(), log, fatal, Promises::default(), BACK_OFF);
+        (network.new_client(2, &member).await, slow, server)
+    }
 
+    #[tokio::test]
+    async fn a_former_leader_sends_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut route, slow, _server) = route(folder.path()).await;
+        slow.answers.add_permits(4);
+        let mut log = route.log.clone();
+        let mut is_sent = async |entry: LogId| {
+            let (vote, prev_log_id) = (Vote::new_committed(1, 1), Some(id(0)));
+            let rpc = AppendRequest { vote, prev_log_id, entries: vec![blank(entry)], leader_commit: None };
+            route.append_entries(rpc, RPCOption::new(RESPONSE_TIMEOUT)).await.is_ok()
+        };
+        assert!(is_sent(id(1)).await);
+        assert!(!is_sent(id(2)).await, "a purge has left a gap");
+        assert!(!is_sent(LogId::new(LeaderId::new(2, 3), 1)).await, "the entry is from a later leader");
+        log.save_vote(&Vote::new_committed(2, 3)).await.unwrap();
+        assert!(!is_sent(id(1)).await);
+        assert_eq!(slow.taken.load(Ordering::Relaxed), 1);
+    }
+
+    #[tokio::test]
+    async fn entries_with_a_pending_answer_are_not_sent_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut route, slow, _server) = route(folder.path()).await;
+        let entries = [0, 1, 2, 3].map(id).map(blank);
         let mut append = async |end: usize| {
             let (vote, prev_log_id) = (Vote::new_committed(1, 1), Some(id(0)));
             let entries = entries[1..end].to_vec();

@@ -100,7 +100,10 @@ impl From<MembershipError> for Refusal {
             MembershipError::IdInUse { .. }
             | MembershipError::LastVoter { .. }
             | MembershipError::Needed { .. } => Refusal::new(codes::INVALID_TRANSITION, detail),
-            MembershipError::Behind { .. } | MembershipError::Busy => {
+            MembershipError::Behind { .. } => Refusal::new(codes::INVALID_TRANSITION, detail)
+                .hint("the majority would need this node, so wait for it: GET /api/v1/cluster shows its lag")
+                .retry_after(Duration::from_secs(1)),
+            MembershipError::Busy => {
                 Refusal::new(codes::INVALID_TRANSITION, detail).retry_after(Duration::from_secs(1))
             }
             MembershipError::Unknown => Refusal::new(codes::OUTCOME_UNKNOWN, detail)

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, path::PathBuf};
 
 use orc_domain::Rejection;
-use orc_raft::replica::StartFailure;
+use orc_raft::replica::{Exclusion, StartFailure};
 
 use orc_gateway::health::DiskSpace;
 
@@ -37,12 +37,15 @@ pub enum ServerError {
     /// The first configuration of a new cluster is invalid.
     #[error("the cluster refuses its first configuration: {0}")]
     Settings(Rejection),
+    #[error("this node cannot go on")]
+    Excluded(#[source] Exclusion),
 }
 
 impl ServerError {
     pub fn exit_code(&self) -> u8 {
         match self {
             ServerError::Replica(failure) => u8::try_from(failure.exit_code()).unwrap_or(1),
+            ServerError::Excluded(exclusion) => u8::try_from(exclusion.exit_code()).unwrap_or(1),
             ServerError::Listen { .. } => 69,
             ServerError::Logs { .. } | ServerError::DiskFull { .. } => 74,
             ServerError::Actors(_) => 71,

@@ -1,6 +1,7 @@
 //! The state that all parts of a running node share.
 
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -14,8 +15,9 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep},
 };
+use uuid::Uuid;
 
-use super::{Leadership, Timings};
+use super::{DiskRoom, Exclusion, Leadership, Timings};
 use crate::{
     batcher::{BatchLimits, Batcher},
     clock::Clock,
@@ -23,6 +25,7 @@ use crate::{
     gate::Gate,
     log::LogStore,
     membership::{Members, is_quorum},
+    promises::Promises,
     reads::{ReadIndex, prove_leadership},
     store::StateReader,
     transport::{
@@ -65,6 +68,17 @@ pub(super) struct Core {
     pub handing_over: tokio::sync::Mutex<()>,
     /// Whether this node has applied all entries that were committed before it started.
     pub caught_up: AtomicBool,
+    /// A random id of this start of the node.
+    pub process: Uuid,
+    pub promises: Promises,
+    /// The addresses that other members have advertised in surveys.
+    pub advertised: Mutex<BTreeMap<u64, String>>,
+    /// Whether this node has rejected an append since its last survey, because it lacked the preceding entry.
+    pub lacked_entry: AtomicBool,
+    /// Whether the checks at the start have found no reason to exclude this node.
+    pub checked: AtomicBool,
+    pub exclusion: watch::Sender<Option<Exclusion>>,
+    pub disk_room: DiskRoom,
 }
 
 /// Where to send a request for the leader.
@@ -104,6 +118,11 @@ impl Core {
         };
         let responding = stored.voter_ids().filter(responds).collect();
         self.leadership.borrow().is_leader && !is_quorum(stored.membership(), &responding)
+    }
+
+    /// Whether this node may vote and accept log entries.
+    pub(super) fn participates(&self) -> bool {
+        self.checked.load(Ordering::Relaxed) && self.exclusion.borrow().is_none()
     }
 
     pub(super) fn is_stopping(&self) -> bool {

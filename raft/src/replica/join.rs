@@ -1,6 +1,6 @@
 //! Joins a new node to a cluster, and announces the addresses of a node to the other members.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
@@ -20,6 +20,9 @@ use crate::{
 const TRY_EVERY: Duration = Duration::from_millis(250);
 const JOIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
+/// Nodes that start together need a moment to find each other, which is not worth a warning.
+const LOG_AFTER: Duration = Duration::from_secs(1);
+const LOG_EVERY: Duration = Duration::from_secs(15);
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
 
 /// Asks the nodes at these addresses for their cluster id. Fails at once if the cluster already knows this
@@ -30,8 +33,7 @@ pub(super) async fn discover(
     time_limit: Duration,
 ) -> Result<Uuid, StartFailure> {
     let unjoined = Local { node, incarnation: Uuid::nil(), cluster: None };
-    let until = Instant::now() + time_limit;
-    let mut last = String::from("no address was given");
+    let mut attempts = Attempts::new(time_limit);
     loop {
         for address in addresses {
             match ask_once(address, unjoined, &Request::Cluster { node }, JOIN_REQUEST_TIMEOUT).await {
@@ -39,14 +41,11 @@ pub(super) async fn discover(
                     return Err(StartFailure::Refused(MembershipError::IdInUse { node }));
                 }
                 Ok(Response::Cluster { cluster, known: false }) => return Ok(cluster),
-                Ok(_) => last = format!("{address} sent an unexpected answer"),
-                Err(error) => last = format!("{address}: {}", reason(error)),
+                Ok(_) => attempts.failed(address, "it sent an unexpected answer"),
+                Err(error) => attempts.failed(address, &reason(address, error)),
             }
         }
-        if Instant::now() >= until {
-            return Err(StartFailure::NotJoined(last));
-        }
-        sleep(TRY_EVERY).await;
+        attempts.pause().await?;
     }
 }
 
@@ -60,8 +59,7 @@ pub(super) async fn join(
 ) -> Result<(), StartFailure> {
     let node = core.node.0;
     let request = Request::Join(Joiner { node, member: core.me.clone() });
-    let until = Instant::now() + time_limit;
-    let mut last = String::from("no address was given");
+    let mut attempts = Attempts::new(time_limit);
     loop {
         for address in addresses {
             if core.members.has_applied(node, &core.me) {
@@ -72,24 +70,67 @@ pub(super) async fn join(
                 Ok(Response::Changed(Err(error @ MembershipError::IdInUse { .. }))) => {
                     return Err(StartFailure::Refused(error));
                 }
-                Ok(Response::Changed(Err(error))) => last = format!("{address}: {error}"),
-                Ok(_) => last = format!("{address} sent an unexpected answer"),
+                Ok(Response::Changed(Err(error))) => attempts.failed(address, &error.to_string()),
+                Ok(_) => attempts.failed(address, "it sent an unexpected answer"),
                 Err(CallError::Refused { refusal: Refusal::WrongIncarnation, .. }) => {
                     return Err(StartFailure::Refused(MembershipError::IdInUse { node }));
                 }
-                Err(error) => last = format!("{address}: {}", reason(error)),
+                Err(error) => attempts.failed(address, &reason(address, error)),
             }
         }
-        if Instant::now() >= until {
-            return Err(StartFailure::NotJoined(last));
-        }
-        sleep(TRY_EVERY).await;
+        attempts.pause().await?;
     }
 }
 
-fn reason(error: CallError) -> String {
+/// Limits the attempts to join, and logs why they fail.
+struct Attempts {
+    started: Instant,
+    time_limit: Duration,
+    last: String,
+    /// When the next failure of each address is logged.
+    log_at: BTreeMap<String, Instant>,
+}
+
+impl Attempts {
+    fn new(time_limit: Duration) -> Attempts {
+        Attempts {
+            started: Instant::now(),
+            time_limit,
+            last: "no address was given".into(),
+            log_at: BTreeMap::new(),
+        }
+    }
+
+    fn failed(&mut self, address: &str, reason: &str) {
+        self.last = format!("{address}: {reason}");
+        let log_at = self.log_at.entry(address.to_owned()).or_insert(self.started + LOG_AFTER);
+        if Instant::now() >= *log_at {
+            *log_at = Instant::now() + LOG_EVERY;
+            let seconds_left = self.time_limit.saturating_sub(self.started.elapsed()).as_secs();
+            tracing::warn!(
+                %address,
+                reason,
+                seconds_left,
+                "this node cannot join yet: --join needs the peer address of a running member"
+            );
+        }
+    }
+
+    async fn pause(&self) -> Result<(), StartFailure> {
+        if self.started.elapsed() >= self.time_limit {
+            return Err(StartFailure::NotJoined(self.last.clone()));
+        }
+        sleep(TRY_EVERY).await;
+        Ok(())
+    }
+}
+
+fn reason(address: &str, error: CallError) -> String {
     match error {
-        CallError::Unreachable { reason, .. } => reason,
+        CallError::Unreachable { reason, .. } => {
+            reason.trim_start_matches(&format!("{address}: ")).to_owned()
+        }
+        CallError::Lost { .. } => "it does not answer".to_owned(),
         CallError::Refused { refusal, .. } => refusal.to_string(),
         error => error.to_string(),
     }
@@ -103,11 +144,14 @@ pub(super) async fn announce(core: Arc<Core>, joins: Vec<String>) {
     let request = Request::Join(joiner.clone());
     while !core.members.has_applied(node, &core.me) {
         sleep(ANNOUNCE_EVERY).await;
+        if !core.participates() {
+            return;
+        }
         if core.leader_route() == LeaderRoute::Here {
             let _ = core.members.change(Change::Add(joiner.clone())).await;
             continue;
         }
-        let others = core.members.others(node).into_values().map(|member| member.peer_addr);
+        let others = core.members.others(node).into_keys().filter_map(|other| core.peers.address(other));
         for address in others.chain(joins.iter().cloned()) {
             match ask_once(&address, core.peers.local(), &request, ADMISSION_TIMEOUT).await {
                 Ok(Response::Changed(Ok(()))) => break,

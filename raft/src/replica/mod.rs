@@ -1,6 +1,7 @@
 //! [`Replica`] is the main interface of this crate. It starts, operates and stops one node of the cluster.
 
 mod core;
+mod exclusion;
 mod handover;
 mod join;
 mod leadership;
@@ -9,6 +10,7 @@ mod service;
 mod start;
 mod status;
 mod submit;
+mod survey;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -27,9 +29,11 @@ use self::{
     service::NodeService,
 };
 pub use self::{
+    exclusion::Exclusion,
     handover::TransferError,
     leadership::Leadership,
-    options::{Limits, Mode, ReplicaOptions, StartFailure, Timings},
+    options::{DiskRoom, Limits, Mode, ReplicaOptions, StartFailure, Timings},
+    survey::{Report, Standing},
 };
 use crate::{
     backup::{Backup, BackupError},
@@ -68,7 +72,7 @@ struct Inner {
 /// Owns the background tasks. Dropping this value stops them.
 struct BackgroundTasks {
     _server: Server,
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -217,6 +221,16 @@ impl Replica {
         }
         let caught_up = core.caught_up.load(std::sync::atomic::Ordering::Relaxed);
         if caught_up { Ok(()) } else { Err(NotReady::CatchingUp) }
+    }
+
+    /// Completes when this node finds that it must leave the cluster. The caller should then stop the node.
+    pub fn excluded(&self) -> BoxFuture<Exclusion> {
+        let mut exclusion = self.inner.core.exclusion.subscribe();
+        Box::pin(async move {
+            let found = exclusion.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
+            let Some(found) = found else { return std::future::pending().await };
+            found
+        })
     }
 
     /// Admits a node as a learner. It becomes a voter automatically when it has caught up.

@@ -5,12 +5,16 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use openraft::{Config, SnapshotPolicy};
 use orc_domain::NodeId;
 
+use super::Exclusion;
 use crate::{
     batcher::BatchLimits,
-    error::{EXIT_DATA, FatalHandler, StartError, exit_when_fatal},
+    error::{EXIT_DATA, EXIT_REFUSED, FatalHandler, StartError, exit_when_fatal},
     membership::MembershipError,
     store::EventRetention,
 };
+
+/// Returns how many more bytes the node may write to its disk, if that is known.
+pub type DiskRoom = Arc<dyn Fn() -> Option<u64> + Send + Sync>;
 
 #[derive(Clone)]
 pub struct ReplicaOptions {
@@ -23,12 +27,13 @@ pub struct ReplicaOptions {
     pub peer_advertise: Option<String>,
     /// The base URL at which clients reach this node. Other nodes show it in the cluster status.
     pub http_addr: String,
-    /// What to do if the data folder is empty. Ignored if the folder has data.
+    /// What to do if the data folder is empty. A node with data uses join addresses to find members.
     pub mode: Mode,
     pub timings: Timings,
     pub limits: Limits,
     /// Called with the error that stops this node.
     pub fatal: FatalHandler,
+    pub disk_room: DiskRoom,
 }
 
 impl ReplicaOptions {
@@ -44,6 +49,7 @@ impl ReplicaOptions {
             timings: Timings::default(),
             limits: Limits::default(),
             fatal: exit_when_fatal(),
+            disk_room: Arc::new(|| None),
         }
     }
 }
@@ -57,6 +63,15 @@ pub enum Mode {
     Join(Vec<String>),
     /// Fail, because the node expects existing data.
     Restart,
+}
+
+impl Mode {
+    pub(super) fn joins(&self) -> &[String] {
+        match self {
+            Mode::Join(addresses) => addresses,
+            Mode::Bootstrap | Mode::Restart => &[],
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -155,6 +170,8 @@ pub enum StartFailure {
     Refused(MembershipError),
     #[error("consensus did not start: {0}")]
     Raft(String),
+    #[error(transparent)]
+    Excluded(#[from] Exclusion),
 }
 
 impl StartFailure {
@@ -162,7 +179,8 @@ impl StartFailure {
         match self {
             StartFailure::Data(error) => error.exit_code(),
             StartFailure::Raft(_) => EXIT_DATA,
-            StartFailure::Refused(_) => 77,
+            StartFailure::Refused(_) => EXIT_REFUSED,
+            StartFailure::Excluded(exclusion) => exclusion.exit_code(),
             StartFailure::Config(_) | StartFailure::NoData(_) => 64,
             StartFailure::Listen { .. } | StartFailure::NotJoined(_) => 69,
         }

@@ -1,27 +1,35 @@
 //! Serves the requests of other nodes. Proposals and application requests are queued in the order of their
 //! arrival.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use orc_domain::{NodeId, Unavailable};
 use orc_runtime::simulation;
 use parking_lot::RwLock;
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, time::sleep};
 use uuid::Uuid;
 
 use super::{
     AskHandler,
     core::{Core, LeaderRoute},
-    handover, status, submit,
+    handover, status, submit, survey,
 };
 use crate::{
     membership::{Change, MembershipError},
-    network::last_index,
+    network::{is_consistent, last_id},
+    promises::Promise,
     reads::SharedRead,
     store::verify_snapshot,
     transport::{
-        BoxFuture, Hello, Refusal, Service,
+        BoxFuture, Class, Hello, Refusal, Service,
         message::{Joiner, Request, Response},
         snapshot::{Chunk, Offer, Receiving},
     },
@@ -36,11 +44,19 @@ pub(super) struct NodeService {
     pub proofs: SharedRead,
     pub ask: RwLock<Option<AskHandler>>,
     pub receiving: Mutex<Option<Receiving>>,
+    /// Whether the last offered snapshot did not fit on the disk.
+    lacked_room: AtomicBool,
 }
 
 impl NodeService {
     pub(super) fn new(core: Arc<Core>, proofs: SharedRead) -> Arc<NodeService> {
-        Arc::new(NodeService { core, proofs, ask: RwLock::default(), receiving: Mutex::default() })
+        Arc::new(NodeService {
+            core,
+            proofs,
+            ask: RwLock::default(),
+            receiving: Mutex::default(),
+            lacked_room: AtomicBool::new(false),
+        })
     }
 
     pub(super) fn handle_ask(&self, from: NodeId, request: Bytes) -> Option<BoxFuture<Vec<u8>>> {
@@ -63,9 +79,19 @@ impl Service for PeerService {
     }
 
     fn serve(&self, from: &Hello, request: Request) -> BoxFuture<Response> {
+        if let Some(response) = self.0.core.clock.answer(&request) {
+            return Box::pin(async { response });
+        }
         let service = self.0.clone();
-        let from = from.node;
+        let (hello, from) = (*from, from.node);
+        if let Request::Append(rpc) = &request {
+            // A leader commits only entries that are on its own disk.
+            service.core.promises.record(hello.incarnation, Promise::new(rpc.vote, rpc.leader_commit));
+        }
         match request {
+            Request::Survey { address } => Box::pin(async move {
+                Response::Survey(Box::new(survey::answer(&service.core, &hello, address).await))
+            }),
             Request::Propose(joined) => {
                 let result = submit::serve(&service.core, joined);
                 Box::pin(async { Response::Propose(result.await) })
@@ -84,15 +110,27 @@ impl Service for PeerService {
 impl NodeService {
     async fn work(&self, from: u64, request: Request) -> io::Result<Response> {
         let raft = &self.core.raft;
+        let is_consensus =
+            matches!(request.class(), Class::Raft | Class::Snapshot) || matches!(request, Request::Elect);
+        if is_consensus && !self.core.participates() {
+            return Err(io::Error::other("this node is starting or leaving"));
+        }
         Ok(match request {
+            Request::Append(rpc) if !is_consistent(&rpc) => {
+                return Err(io::Error::other("the entries are not from the sender's log"));
+            }
             Request::Append(rpc) => {
-                let last_index = last_index(&rpc);
+                let last = last_id(&rpc);
                 let response = raft.append_entries(rpc).await.map_err(io::Error::other)?;
-                if response.is_success() {
+                if response.is_success()
+                    && let Some(last) = last
+                {
                     // Wait for the disk before acknowledging. If this node was recently the leader, its log
                     // may contain entries that are not synced yet.
-                    self.core.log.synced(last_index).await;
+                    self.core.log.synced(last.index).await;
                     orc_runtime::fail_point("append.answered");
+                } else if response.is_conflict() {
+                    self.core.lacked_entry.store(true, Ordering::Relaxed);
                 }
                 Response::Append(response)
             }
@@ -134,8 +172,8 @@ impl NodeService {
             Request::SnapshotBegin(offer) => Response::Snapshot(self.begin_snapshot(*offer).await?),
             Request::SnapshotChunk(chunk) => Response::Snapshot(self.take_chunk(&chunk).await?),
             Request::SnapshotEnd { transfer } => Response::Snapshot(self.end_snapshot(transfer).await?),
-            Request::Propose(_) | Request::Ask(_) => {
-                unreachable!("`serve` handles these in order")
+            Request::Propose(_) | Request::Ask(_) | Request::Survey { .. } => {
+                unreachable!("`serve` handles these")
             }
         })
     }
@@ -194,10 +232,36 @@ impl NodeService {
         if let Some(interrupted) = receiving.take() {
             interrupted.discard().await;
         }
+        self.check_room(&offer)?;
         let folder = self.core.raft.begin_receiving_snapshot().await.map_err(io::Error::other)?;
         tracing::info!(snapshot = %offer.meta.snapshot_id, files = offer.files.len(), "a snapshot arrives");
         *receiving = Some(Receiving::begin(offer, *folder).await?);
         Ok(vote)
+    }
+
+    /// The installation links the received tables instead of copying them, so they need room only once.
+    fn check_room(&self, offer: &Offer) -> io::Result<()> {
+        let needed = offer.files.values().copied().fold(0, u64::saturating_add);
+        let too_little = (self.core.disk_room)().filter(|room| *room < needed);
+        let is_logged = self.lacked_room.swap(too_little.is_some(), Ordering::Relaxed);
+        let Some(room) = too_little else { return Ok(()) };
+        let why = format!("the snapshot has {needed} bytes, and the disk has room for {room}");
+        if !is_logged {
+            tracing::error!(why, "this node cannot catch up until its disk has more room");
+        }
+        Err(io::Error::new(io::ErrorKind::StorageFull, why))
+    }
+
+    /// Deletes the files of any transfer that has been idle for the duration `after`. Never returns.
+    pub(super) async fn discard_abandoned(self: Arc<Self>, after: Duration) {
+        loop {
+            sleep(after / 10).await;
+            let abandoned = self.receiving.lock().await.take_if(|receiving| receiving.idle_for() >= after);
+            if let Some(abandoned) = abandoned {
+                tracing::info!("the sender of a snapshot has stopped: deleting the received part");
+                abandoned.discard().await;
+            }
+        }
     }
 
     async fn take_chunk(&self, chunk: &Chunk) -> io::Result<Vote> {
@@ -228,6 +292,27 @@ async fn verified(folder: &std::path::Path, meta: &SnapshotMeta) -> io::Result<(
 mod tests {
     use super::*;
     use crate::replica::{Mode, Replica, ReplicaOptions};
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_files_of_an_abandoned_transfer_are_deleted() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut options = ReplicaOptions::new(NodeId(1), folder.path().to_owned(), Mode::Bootstrap);
+        options.peer_listen = ([127, 0, 0, 1], 0).into();
+        let replica = Replica::start(options).await.unwrap();
+        let service = &replica.inner.service;
+        let (vote, files) = (Vote::new_committed(1_000, 2), [("table".to_owned(), 10)].into());
+        let offer = Offer { transfer: Uuid::new_v4(), vote, meta: SnapshotMeta::default(), files };
+        service.begin_snapshot(offer).await.unwrap();
+        let folders = || folder.path().join("group-0/snapshots").read_dir().unwrap().count();
+        assert_eq!(folders(), 1);
+        tokio::spawn(service.clone().discard_abandoned(Duration::from_millis(100)));
+        let deleted = async {
+            while folders() > 0 {
+                sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(20), deleted).await.expect("the folder is deleted");
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_snapshot_being_installed_at_shutdown_is_not_deleted() {

@@ -22,6 +22,7 @@ use uuid::Uuid;
 use super::{
     BackgroundTasks, Inner, Leadership, Mode, Replica, ReplicaOptions, StartFailure,
     core::{Core, LeaderRoute},
+    exclusion::{Checks, check_marker},
     join,
     leadership::{Observer, TIME_REQUEST_TIMEOUT},
     options::{Limits, raft_config},
@@ -36,12 +37,14 @@ use crate::{
     identity::Identity,
     membership::Members,
     network::Network,
+    promises::Promises,
     reads::{SharedRead, prove_leadership},
     store::{self, OpenOptions, Opened},
     ticker::{self, CLOCK_READ_INTERVAL},
     transport::{
         Local, Peers, Server,
         message::{Request, Response},
+        snapshot::ABANDONED_AFTER,
     },
     types::{LogId, Member, Raft},
 };
@@ -53,20 +56,32 @@ const SNAPSHOT_DELAY_LOG_BYTES_MAX: u64 = 4 << 30;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailure> {
+    check_marker(&options.data_dir)?;
+    let is_new = Identity::read(&options.data_dir)?.is_none();
+    let replica = assemble(&options).await?;
+    if let Err(failure) = take_part(&replica.inner, &options, is_new).await {
+        replica.shutdown().await;
+        return Err(failure);
+    }
+    Ok(replica)
+}
+
+/// Returns a node that answers surveys, but does not vote or accept log entries yet.
+async fn assemble(options: &ReplicaOptions) -> Result<Replica, StartFailure> {
     let config = raft_config(&options.timings, &options.limits)?;
     let address = options.peer_listen;
     let listen = |source| StartFailure::Listen { address, source };
     let listener = TcpListener::bind(address).await.map_err(listen)?;
     let address = listener.local_addr().map_err(listen)?;
-    let opened = open(&options).await?;
+    let opened = open(options).await?;
     let Identity { cluster_id, node_id, incarnation, .. } = opened.identity;
     let local = Local { node: node_id, incarnation, cluster: Some(cluster_id) };
     let peer_addr = options.peer_advertise.clone().unwrap_or_else(|| address.to_string());
     let me = Member { peer_addr, http_addr: options.http_addr.clone(), incarnation };
 
-    let (peers, gate) = (Peers::new(local), Gate::new());
-    let log = opened.log.clone();
-    let network = Network::new(peers.clone(), gate.clone(), log.clone(), options.fatal.clone());
+    let (peers, gate, promises) = (Peers::new(local), Gate::new(), Promises::default());
+    let (log, fatal, heartbeat) = (opened.log.clone(), options.fatal.clone(), options.timings.heartbeat);
+    let network = Network::new(peers.clone(), gate.clone(), log.clone(), fatal, promises.clone(), heartbeat);
     let raft = Raft::new(node_id, config, network, opened.log, opened.machine).await;
     let raft = raft.map_err(|error| StartFailure::Raft(error.to_string()))?;
     let mut tasks = JoinSet::new();
@@ -96,6 +111,13 @@ pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailu
         handing_off: AtomicBool::new(false),
         handing_over: Default::default(),
         caught_up: AtomicBool::new(false),
+        process: Uuid::new_v4(),
+        promises,
+        advertised: Mutex::default(),
+        lacked_entry: AtomicBool::new(false),
+        checked: AtomicBool::new(false),
+        exclusion: watch::Sender::new(None),
+        disk_room: options.disk_room.clone(),
     });
     let (log, applied) = (core.log.clone(), core.reader.applied());
     let leader_silent = core.elections.leader_silent();
@@ -103,14 +125,34 @@ pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailu
     tasks.spawn(observer.run());
     let (service, barrier) = spawn_shared_reads(&core, &mut tasks);
     let server = Server::start(listener, local, Arc::new(PeerService(service.clone())));
-    spawn_background_tasks(&core, &options, &mut tasks);
-    let alive = Mutex::new(Some(BackgroundTasks { _server: server, _tasks: tasks }));
-    let replica = Replica { inner: Arc::new(Inner { core, barrier, service, address, alive }) };
-    if let Err(failure) = bootstrap_or_join(&replica.inner.core, &options).await {
-        replica.shutdown().await;
-        return Err(failure);
+    tasks.spawn(service.clone().discard_abandoned(ABANDONED_AFTER));
+    let alive = Mutex::new(Some(BackgroundTasks { _server: server, tasks }));
+    Ok(Replica { inner: Arc::new(Inner { core, barrier, service, address, alive }) })
+}
+
+async fn take_part(inner: &Inner, options: &ReplicaOptions, is_new: bool) -> Result<(), StartFailure> {
+    let core = &inner.core;
+    // The checks read the stored membership, which openraft has published by the time that it answers.
+    let is_member =
+        core.raft.is_initialized().await.map_err(|error| StartFailure::Raft(error.to_string()))?;
+    let mut checks = Checks::new(core.clone(), options);
+    if !is_new {
+        checks.at_start().await?;
     }
-    Ok(replica)
+    core.checked.store(true, Ordering::Relaxed);
+    if let Some(BackgroundTasks { tasks, .. }) = &mut *inner.alive.lock() {
+        tasks.spawn(run_elections(core.clone(), checks));
+        spawn_background_tasks(core, options, tasks);
+    }
+    if is_member { Ok(()) } else { bootstrap_or_join(core, options).await }
+}
+
+/// Runs this node's elections until the node is excluded.
+async fn run_elections(core: Arc<Core>, checks: Checks) {
+    tokio::select! {
+        () = core.elections.clone().run() => {}
+        exclusion = checks.repeat() => drop(core.exclusion.send_replace(Some(exclusion))),
+    }
 }
 
 async fn open(options: &ReplicaOptions) -> Result<Opened, StartFailure> {
@@ -150,24 +192,15 @@ fn spawn_shared_reads(core: &Arc<Core>, tasks: &mut JoinSet<()>) -> (Arc<NodeSer
 fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mut JoinSet<()>) {
     let gate_limit = 2 * options.timings.election_max;
     tasks.spawn(core.gate.clone().run(core.raft.clone(), core.peers.clone(), gate_limit));
-    tasks.spawn(core.elections.clone().run());
     tasks.spawn(core.members.clone().maintain(core.leadership.clone()));
     tasks.spawn(watch_consensus(core.clone(), options.fatal.clone()));
     tasks.spawn(make_snapshots(core.clone(), options.limits.clone()));
     tasks.spawn(catch_up(core.clone()));
-    let joins = match &options.mode {
-        Mode::Join(addresses) => addresses.clone(),
-        Mode::Bootstrap | Mode::Restart => Vec::new(),
-    };
-    tasks.spawn(join::announce(core.clone(), joins));
+    tasks.spawn(join::announce(core.clone(), options.mode.joins().to_vec()));
 }
 
-/// Creates or joins a cluster, unless this node is already a member.
 async fn bootstrap_or_join(core: &Core, options: &ReplicaOptions) -> Result<(), StartFailure> {
     let failed = |error: String| StartFailure::Raft(error);
-    if core.raft.is_initialized().await.map_err(|error| failed(error.to_string()))? {
-        return Ok(());
-    }
     match &options.mode {
         Mode::Bootstrap => {
             let members = BTreeMap::from([(core.node.0, core.me.clone())]);

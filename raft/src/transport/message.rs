@@ -15,7 +15,7 @@ use crate::{
     codec,
     election::PreVote,
     membership::{Change, MembershipError},
-    replica::TransferError,
+    replica::{Report, TransferError},
     status::NodeStatus,
     types::{Member, TypeConfig, Vote},
 };
@@ -59,6 +59,11 @@ pub enum Request {
     PostponeElection,
     /// Asks for the cluster time.
     Time,
+    /// Asks what the receiver knows about the sender, which advertises `address`. Older programs close the
+    /// connection instead of answering, so send this request only with [`ask_once`](super::ask_once).
+    Survey {
+        address: String,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +90,7 @@ impl Request {
             | Request::Change(_)
             | Request::Transfer { .. }
             | Request::PostponeElection
+            | Request::Survey { .. }
             | Request::Time => Class::Forward,
         }
     }
@@ -120,6 +126,7 @@ pub enum Response {
     Time(Timestamp),
     /// Answers [`Request::Time`] with an estimate, if the node does not know the cluster time.
     Guess(Timestamp),
+    Survey(Box<Report>),
 }
 
 pub fn encode<T: Serialize>(message: &T) -> Bytes {

@@ -28,6 +28,8 @@ use super::{
 
 /// Raft requests above this size use a separate connection, so that heartbeats and votes can overtake them.
 const SHORT_MAX: usize = 32 << 10;
+/// Keeps a dead address from using up the time of a request that may take long.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The connections to all other nodes. Clones share them.
 #[derive(Clone)]
@@ -44,8 +46,22 @@ struct Inner {
 
 struct Peer {
     target: Arc<Target>,
+    /// The address in the membership. The target has another one while the node is redirected.
+    recorded: Mutex<String>,
     /// The connections, keyed by class and by whether they carry large requests.
     links: Mutex<BTreeMap<(Class, bool), Link>>,
+}
+
+impl Peer {
+    /// Returns whether the address has changed.
+    fn move_to(&self, address: &str) -> bool {
+        let has_moved = *self.target.address.read() != address;
+        if has_moved {
+            address.clone_into(&mut self.target.address.write());
+            self.links.lock().clear();
+        }
+        has_moved
+    }
 }
 
 /// A request that was sent, and whose answer is pending.
@@ -78,7 +94,7 @@ impl Peers {
         self.inner.local
     }
 
-    /// Sets the address of a node. Connections to its previous address are dropped.
+    /// Sets the address that the membership records for a node. Connections to an old address are dropped.
     pub fn set_address(&self, node: u64, address: &str) {
         let known = self.inner.peers.read().get(&node).cloned();
         let Some(peer) = known else {
@@ -88,14 +104,33 @@ impl Peers {
                 last_received: AtomicU64::new(0),
                 epoch: self.inner.epoch,
             };
-            let peer = Peer { target: Arc::new(target), links: Mutex::default() };
+            let peer = Peer {
+                target: Arc::new(target),
+                recorded: Mutex::new(address.to_owned()),
+                links: Mutex::default(),
+            };
             self.inner.peers.write().entry(node).or_insert_with(|| Arc::new(peer));
             return;
         };
-        if *peer.target.address.read() != address {
-            address.clone_into(&mut peer.target.address.write());
-            peer.links.lock().clear();
+        let mut recorded = peer.recorded.lock();
+        if *recorded != address {
+            address.clone_into(&mut recorded);
+            peer.move_to(address);
         }
+    }
+
+    /// Uses this address for a node until the membership records a new one. Returns whether that is a change.
+    pub fn redirect(&self, node: u64, address: &str) -> bool {
+        self.inner.peers.read().get(&node).is_some_and(|peer| peer.move_to(address))
+    }
+
+    pub fn has_redirects(&self) -> bool {
+        self.inner.peers.read().values().any(|peer| *peer.recorded.lock() != *peer.target.address.read())
+    }
+
+    /// The address to which requests for a node are sent.
+    pub fn address(&self, node: u64) -> Option<String> {
+        Some(self.inner.peers.read().get(&node)?.target.address.read().clone())
     }
 
     /// Forgets all nodes except these.
@@ -164,7 +199,7 @@ pub async fn ask_once(
     let unreachable =
         |error: std::io::Error| CallError::Unreachable { node, reason: format!("{address}: {error}") };
     let dialogue = async {
-        let (mut reader, mut writer) = connect(address, time_limit).await.map_err(unreachable)?;
+        let (mut reader, mut writer) = connect(address, CONNECT_TIMEOUT).await.map_err(unreachable)?;
         let hello = Hello::new(local, request.class(), None);
         let greeted = greet(&mut reader, &mut writer, &hello).await.map_err(unreachable)?;
         greeted.map_err(|refusal| CallError::Refused { node, refusal })?;

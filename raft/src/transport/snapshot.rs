@@ -13,6 +13,7 @@ use std::{
 use bytes::Bytes;
 use orc_runtime::blocking;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
@@ -23,6 +24,8 @@ use crate::types::{Snapshot, SnapshotFolder, SnapshotMeta, Vote};
 
 const CHUNK: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(15);
+/// After this long without a chunk, the sender has given up.
+pub const ABANDONED_AFTER: Duration = CHUNK_TIMEOUT.saturating_mul(2);
 /// How long to wait for the receiver to install a snapshot. Installing is slow, because the receiver verifies
 /// all files and opens a database. A dead receiver is detected earlier, by the pings of the connection.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
@@ -54,6 +57,8 @@ pub enum SendError {
     Call(#[from] CallError),
     #[error("the receiver cannot take it: {0}")]
     Unable(String),
+    #[error("the receiver declines the offer: {0}")]
+    Declined(String),
 }
 
 /// Returns the receiver's vote, which is higher than `vote` if the receiver follows another leader.
@@ -65,7 +70,10 @@ pub async fn send(peers: &Peers, node: u64, vote: Vote, snapshot: &Snapshot) -> 
     let sizes = files.iter().map(|(name, (_, size))| (name.clone(), *size)).collect();
     let transfer = Uuid::new_v4();
     let offer = Offer { transfer, vote, meta: snapshot.meta.clone(), files: sizes };
-    let theirs = ask(peers, node, &Request::SnapshotBegin(Box::new(offer)), CHUNK_TIMEOUT).await?;
+    let theirs = match ask(peers, node, &Request::SnapshotBegin(Box::new(offer)), CHUNK_TIMEOUT).await {
+        Err(SendError::Unable(why)) => return Err(SendError::Declined(why)),
+        answer => answer?,
+    };
     if theirs > vote {
         return Ok(theirs);
     }
@@ -119,6 +127,7 @@ pub struct Receiving {
     offer: Offer,
     folder: SnapshotFolder,
     received: BTreeMap<String, u64>,
+    last_received: Instant,
 }
 
 impl Receiving {
@@ -134,7 +143,7 @@ impl Receiving {
             blocking(move || File::create(path)).await.map_err(io::Error::other)??;
             received.insert(name.clone(), 0);
         }
-        Ok(Receiving { offer, folder, received })
+        Ok(Receiving { offer, folder, received, last_received: Instant::now() })
     }
 
     pub fn transfer(&self) -> Uuid {
@@ -144,6 +153,10 @@ impl Receiving {
     /// Deletes the received files. If that fails, they are deleted at the next startup.
     pub async fn discard(self) {
         let _ = blocking(move || std::fs::remove_dir_all(self.folder.path)).await;
+    }
+
+    pub fn idle_for(&self) -> Duration {
+        self.last_received.elapsed()
     }
 
     pub fn is_complete(&self) -> bool {
@@ -163,6 +176,7 @@ impl Receiving {
         let append = move || OpenOptions::new().append(true).open(path)?.write_all(&bytes);
         blocking(append).await.map_err(io::Error::other)??;
         *offset = end;
+        self.last_received = Instant::now();
         Ok(())
     }
 

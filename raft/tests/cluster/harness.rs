@@ -152,6 +152,10 @@ impl Cluster {
             last.windows(2).all(|pair| pair[0] == pair[1]).then_some(())
         };
         eventually("all are at the same index with the same hash", agreed).await;
+        for replica in self.running() {
+            let excluded = tokio::time::timeout(Duration::ZERO, replica.excluded()).await;
+            assert_eq!(excluded.ok(), None, "a healthy node was excluded");
+        }
     }
 }
 

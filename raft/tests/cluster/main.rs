@@ -2,9 +2,12 @@
 //! disks. Tests that involve processes and power cuts are in the workspace's `tests/` folder.
 
 mod backup;
+mod catching_up;
 mod handover;
 mod harness;
 mod reachability;
+mod standing;
+mod warnings;
 
 use std::{
     sync::{
@@ -387,4 +390,16 @@ async fn a_leader_without_a_majority_refuses_and_recovers_with_the_longest_log()
     let _ = hanging.await.unwrap();
     assert_eq!(alone.leadership().borrow().term, term, "a node that cannot win does not start an election");
     cluster.agree().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proposal_that_fits_no_log_entry_is_rejected() {
+    let cluster = Cluster::of(2).await;
+    for replica in cluster.running() {
+        for bytes in [4 << 20, 9 << 20] {
+            let outcome = one(replica, set("large", &"1".repeat(bytes))).await.expect("a retry cannot help");
+            assert!(outcome.result.unwrap_err().to_string().contains("too large"));
+        }
+        assert!(done(replica, set("small", "1")).await.result.is_ok());
+    }
 }

@@ -1,13 +1,16 @@
 //! Tests with nodes that are unreachable or behind a slow link.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use orc_domain::{NodeId, Unavailable};
 use orc_raft::{
     membership::MembershipError,
     replica::{Mode, NotReady, TransferError},
     status::Role,
-    transport::message::Joiner,
+    transport::{
+        BoxFuture, Hello, Local, Refusal, Server, Service,
+        message::{Joiner, Request, Response},
+    },
     types::Member,
 };
 use tokio::{
@@ -46,7 +49,7 @@ async fn a_voter_that_the_quorum_needs_is_not_removed() {
 }
 
 /// Forwards connections to a node, limiting each connection to `pace` bytes per millisecond.
-async fn slow_proxy(listener: TcpListener, to: SocketAddr, pace: usize) {
+pub async fn slow_proxy(listener: TcpListener, to: SocketAddr, pace: usize) {
     while let Ok((near, _)) = listener.accept().await {
         let Ok(far) = TcpStream::connect(to).await else { continue };
         let ((mut asks, mut hears), (mut answers, mut takes)) = (near.into_split(), far.into_split());
@@ -113,4 +116,38 @@ async fn a_follower_without_heartbeats_reports_no_leader() {
     }
     eventually("a leader is known again", async || alone.ready().is_ok().then_some(())).await;
     cluster.agree().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silent_learners_do_not_count_against_the_majority() {
+    let cluster = Cluster::of(1).await;
+    let leader = cluster.places[cluster.leader().await].node();
+    for node in [2, 3] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let member = Member { peer_addr: listener.local_addr().unwrap().to_string(), ..Member::default() };
+        let local = Local { node, incarnation: member.incarnation, cluster: Some(leader.cluster()) };
+        let _server = Server::start(listener, local, Arc::new(NeverCatchesUp));
+        leader.add(Joiner { node, member }).await.unwrap();
+        let answers = async || leader.ask(NodeId(node), Vec::new(), Duration::from_secs(5)).await.ok();
+        eventually("the learner has answered once", answers).await;
+    }
+    // With a limit of zero, every node that has ever answered counts as silent.
+    assert!(!leader.lacks_majority(Duration::ZERO));
+    let pair = Cluster::of(2).await;
+    assert!(pair.places[pair.leader().await].node().lacks_majority(Duration::ZERO), "a silent voter counts");
+}
+
+struct NeverCatchesUp;
+
+impl Service for NeverCatchesUp {
+    fn admit(&self, _hello: &Hello) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    fn serve(&self, _from: &Hello, request: Request) -> BoxFuture<Response> {
+        Box::pin(std::future::ready(match request {
+            Request::Ask(text) => Response::Ask(text),
+            _ => Response::Unable("this learner has no log".into()),
+        }))
+    }
 }

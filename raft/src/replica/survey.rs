@@ -1,0 +1,134 @@
+//! Asks the other members what they know about this node, and finds members at new addresses. A survey needs
+//! no leader. It uses connections of its own, because older programs close a connection on this request.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+use uuid::Uuid;
+
+use super::core::Core;
+use crate::{
+    promises::Promise,
+    transport::{
+        Hello, ask_once,
+        message::{Request, Response},
+    },
+    types::LogId,
+};
+
+/// A member that does not answer delays the start of this node by this long.
+pub(super) const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// One node's answer to a survey.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Report {
+    pub node: u64,
+    pub incarnation: Uuid,
+    /// Distinguishes processes that run on copies of one data folder.
+    pub process: Uuid,
+    /// The address that the node advertises.
+    pub address: String,
+    /// Whether the node has passed its own checks and takes part in consensus.
+    pub participates: bool,
+    /// The addresses that other members have advertised to the node.
+    pub advertised: BTreeMap<u64, String>,
+    pub caller: Standing,
+}
+
+/// What a node knows about a member.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Standing {
+    /// Whether the member's removal is committed.
+    pub is_removed: bool,
+    /// The log id of the latest membership, and the member's address in it.
+    pub recorded: Option<(LogId, String)>,
+    pub promise: Promise,
+}
+
+impl Standing {
+    pub(super) async fn of(core: &Core, node: u64, incarnation: Uuid) -> Standing {
+        let stored = core.raft.server_metrics().borrow().membership_config.clone();
+        let address = stored.membership().get_node(&node).map(|member| member.peer_addr.clone());
+        Standing {
+            is_removed: core.members.was_removed(node).await,
+            recorded: stored.log_id().zip(address),
+            promise: core.promises.of(incarnation),
+        }
+    }
+}
+
+/// The answers to a survey, by the address that was asked.
+pub(super) type Reports = BTreeMap<String, Report>;
+
+/// Answers the survey of a node that advertises `address`.
+pub(super) async fn answer(core: &Core, from: &Hello, address: String) -> Report {
+    if is_other_member(core, from.node, from.incarnation) {
+        core.advertised.lock().insert(from.node, address);
+    }
+    let caller = Standing::of(core, from.node, from.incarnation).await;
+    Report {
+        node: core.node.0,
+        incarnation: core.me.incarnation,
+        process: core.process,
+        address: core.me.peer_addr.clone(),
+        participates: core.participates(),
+        advertised: core.advertised.lock().clone(),
+        caller,
+    }
+}
+
+/// Asks at `joins`, at every known address of the other members, and at the addresses that `earlier` names.
+pub(super) async fn run(core: &Core, joins: &[String], earlier: &Reports) -> Reports {
+    let mut addresses: BTreeSet<String> = joins.iter().cloned().collect();
+    for (node, member) in core.members.others(core.node.0) {
+        addresses.insert(member.peer_addr);
+        addresses.extend(core.advertised.lock().get(&node).cloned());
+        addresses.extend(earlier.values().filter_map(|report| report.advertised.get(&node).cloned()));
+    }
+    let reports: Reports = ask_all(core, addresses).await;
+    follow_moves(core, &reports);
+    reports
+}
+
+pub(super) async fn ask_all(core: &Core, addresses: BTreeSet<String>) -> Reports {
+    let mut calls = JoinSet::new();
+    // A restored node has no address until it has announced one.
+    for address in addresses.into_iter().filter(|address| !address.is_empty()) {
+        let (local, request) = (core.peers.local(), Request::Survey { address: core.me.peer_addr.clone() });
+        calls.spawn(async move {
+            match ask_once(&address, local, &request, SURVEY_TIMEOUT).await {
+                Ok(Response::Survey(report)) => Some((address, *report)),
+                Ok(_) | Err(_) => None,
+            }
+        });
+    }
+    let mut reports = Reports::new();
+    while let Some(answer) = calls.join_next().await {
+        reports.extend(answer.ok().flatten());
+    }
+    reports
+}
+
+/// Redirects the traffic of each member that answers at its advertised address but not at its recorded one.
+fn follow_moves(core: &Core, reports: &Reports) {
+    for report in reports.values().filter(|report| is_other_member(core, report.node, report.incarnation)) {
+        let (node, Some(member)) = (report.node, core.members.get(report.node)) else { continue };
+        core.advertised.lock().insert(node, report.address.clone());
+        let there = |address: &String| reports.get(address).filter(|there| there.node == node);
+        if there(&member.peer_addr).is_some() {
+            core.peers.redirect(node, &member.peer_addr);
+        } else if there(&report.address).is_some_and(|there| there.participates)
+            && core.peers.redirect(node, &report.address)
+        {
+            tracing::info!(node, address = %report.address, "a member answers at a new address");
+        }
+    }
+}
+
+fn is_other_member(core: &Core, node: u64, incarnation: Uuid) -> bool {
+    node != core.node.0 && core.members.get(node).is_some_and(|member| member.incarnation == incarnation)
+}
