@@ -4,12 +4,7 @@ use clap::Args;
 use orc_client::Worker;
 use orc_executors::Workdir;
 
-use crate::{
-    Failure, Global,
-    args::values,
-    connect::{interrupted, retrying_client},
-    output::note,
-};
+use crate::{Failure, Global, args::values, connect::retrying_client, interrupted, output::note};
 
 /// Runs a worker. On SIGTERM or Ctrl-C, the worker stops accepting tasks and exits when its running tasks
 /// have ended.
@@ -58,6 +53,7 @@ pub struct WorkerArgs {
 }
 
 pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure> {
+    supervise_if_first_process().await?;
     // The client keeps retrying, because the worker may start before the cluster does.
     let mut worker =
         Worker::new(retrying_client(global)?).labels(args.label).drain_timeout(args.drain_timeout);
@@ -101,6 +97,7 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     }
     if !global.quiet {
         note(&format!("Worker {id} offers {} · ends on Ctrl-C", actions.join(", ")));
+        worker = worker.on_connected(|address| note(&format!("Connected to {address}")));
     }
     // Spawn the worker on the runtime's threads, where its tasks also run. If the worker ran on the main
     // thread, each task would need a system call to wake that thread.
@@ -108,6 +105,11 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }
+}
+
+pub(crate) async fn supervise_if_first_process() -> Result<(), Failure> {
+    let supervised = orc_executors::supervise_if_first_process().await;
+    supervised.map_err(|error| Failure::Unexpected(format!("cannot run as the init process: {error}")))
 }
 
 fn shell(command: &str) -> Vec<String> {

@@ -9,8 +9,12 @@ use futures::future::BoxFuture;
 use orc_client::wire::{Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 
-use crate::RESULT_BYTES_MAX;
+use crate::cut::Cutter;
 use crate::process::{self, Folder, OutputLog, Program};
+use crate::{RESULT_BYTES_MAX, too_large};
+
+/// Leaves room for white space around a result of the largest size.
+const OUTPUT_BYTES_MAX: usize = RESULT_BYTES_MAX + 1024;
 
 /// Returns a handler that runs `command` (a program and its arguments) for every attempt. The program reads
 /// the payload as JSON from its standard input. It inherits the worker's environment and also gets
@@ -53,14 +57,25 @@ async fn exec(argv: Vec<OsString>, ctx: TaskCtx, payload: Raw) -> Result<Raw, Ta
         env: Vec::new(),
         input: payload.get().as_bytes().to_vec(),
         timeout: None,
-        output_bytes: RESULT_BYTES_MAX,
+        output_bytes: OUTPUT_BYTES_MAX,
         output_log: OutputLog::Nothing,
+        cutter: Cutter::from_json(payload.get()),
     };
     let finished = process::run(program, &ctx, &folder).await?;
-    match finished.failure() {
-        Some(failure) => Err(failure),
-        None => read_output(&finished.stdout.text()),
+    if let Some(failure) = finished.failure() {
+        return Err(failure);
     }
+    let text = finished.stdout.untrimmed(OUTPUT_BYTES_MAX);
+    let is_cut = finished.stdout.is_longer_than(OUTPUT_BYTES_MAX);
+    let output = if is_cut { read_cut_output(&text) } else { read_output(&text) }?;
+    if output.get().len() > RESULT_BYTES_MAX { Err(too_large()) } else { Ok(output) }
+}
+
+/// Reads an output whose beginning is lost. Only a complete last line can be the result.
+fn read_cut_output(text: &str) -> Result<Raw, TaskError> {
+    let (_, last_line) = text.trim_end().rsplit_once('\n').ok_or_else(too_large)?;
+    let ends_document = last_line.ends_with([']', '}']);
+    read_output(last_line).map_err(|error| if ends_document { too_large() } else { error })
 }
 
 fn read_output(text: &str) -> Result<Raw, TaskError> {
@@ -105,5 +120,20 @@ mod tests {
         assert_eq!(outcome(&["false"]).await, Err("EXIT_1".to_owned()));
         assert_eq!(outcome(&["/no/such/program"]).await, Err("SPAWN_FAILED".to_owned()));
         assert_eq!(outcome(&[]).await, Err("SPAWN_FAILED".to_owned()));
+    }
+
+    #[tokio::test]
+    async fn a_result_that_is_too_large_is_reported_as_such() {
+        for (script, expected) in [
+            ("echo [$(seq -s, 99999)]", Err("RESULT_TOO_LARGE")),
+            ("echo [; seq -f %g, 99999; echo 0; echo ]", Err("RESULT_TOO_LARGE")),
+            (r#"printf '"%0262143d"\n' 0"#, Err("RESULT_TOO_LARGE")),
+            (r#"seq 9999; printf '"%0262142d"\n' 0"#, Ok(RESULT_BYTES_MAX)),
+            ("seq 99999; echo {}", Ok(2)),
+            ("seq 99999; echo done", Err("INVALID_OUTPUT")),
+        ] {
+            let bytes = outcome(&["sh", "-c", script]).await.map(|output| output.len());
+            assert_eq!(bytes, expected.map_err(str::to_owned), "{script}");
+        }
     }
 }

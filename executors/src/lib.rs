@@ -3,8 +3,10 @@
 //! `orc_client`.
 
 mod agent;
+mod cut;
 mod exec;
 mod http;
+mod json;
 mod process;
 mod run;
 mod shell;
@@ -20,6 +22,7 @@ use serde_json::Value;
 
 pub use agent::{Agents, agent_handler};
 pub use exec::exec_handler;
+pub use process::supervise_if_first_process;
 pub use workdir::Workdir;
 
 /// The names of the built-in actions.

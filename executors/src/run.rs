@@ -12,8 +12,9 @@ use std::time::Duration;
 use orc_client::wire::{Millis, codes};
 use orc_client::{TaskCtx, TaskError};
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
+use crate::cut::Cutter;
 use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
 use crate::shell::Shell;
 use crate::{RESULT_BYTES_MAX, Workdir, too_large};
@@ -80,6 +81,7 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
     let folder = Folder::new()?;
     let files = Files::write(folder.path(), &run, &shell)?;
     let dir = workdir.resolve(&ctx, run.workdir, &files.work)?;
+    let cutter = Cutter::new(&json!([run.env, run.args, run.input]));
     let mut env: Vec<(OsString, OsString)> =
         run.env.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
     env.push(("ORC_INPUT".into(), files.input.into()));
@@ -90,9 +92,10 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
         scrubbed: true,
         env,
         input: Vec::new(),
-        timeout: run.timeout.map(Duration::from),
+        timeout: process::time_limit(&ctx, run.timeout.map(Duration::from)),
         output_bytes: TAIL_BYTES,
         output_log: OutputLog::Lines,
+        cutter,
     };
     let (finished, failure) = match process::run(program, &ctx, &folder).await {
         Ok(finished) => {
@@ -129,7 +132,8 @@ fn read_output(path: &Path) -> Result<Map<String, Value>, TaskError> {
     }
     let text = fs::read_to_string(path).map_err(unreadable)?;
     if text.trim_start().starts_with('{') {
-        return serde_json::from_str(&text)
+        return crate::json::parse(&text)
+            .and_then(serde_json::from_value)
             .map_err(|error| invalid(&format!("is not a JSON object: {error}")));
     }
     read_lines(&text)
@@ -173,7 +177,7 @@ fn read_value(text: String) -> Value {
         Value::Number(number) => number.to_string() == text.trim(),
         _ => true,
     };
-    serde_json::from_str(&text).ok().filter(is_whole).unwrap_or(Value::String(text))
+    crate::json::parse(&text).ok().filter(is_whole).unwrap_or(Value::String(text))
 }
 
 /// Adds the exit code and the tails of stdout and stderr to the script's output. The tails are shortened if
@@ -198,9 +202,8 @@ fn result(finished: &Finished, output: Map<String, Value>) -> Result<Value, Task
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
+    use std::time::{Instant, UNIX_EPOCH};
 
-    use serde_json::json;
     use tokio::fs::read_to_string;
 
     use super::*;
@@ -475,5 +478,35 @@ mod tests {
         let failure = work.await.expect("no panic").expect_err("cancelled");
         assert_eq!(failure.code, "CANCELLED");
         assert_eq!(fs::read_to_string(cleaned).expect("cleaned up"), "yes\n");
+    }
+
+    #[tokio::test]
+    async fn a_named_pipe_as_output_does_not_block_the_worker() {
+        let failure = outcome(json!({ "run": "rm $ORC_OUTPUT; mkfifo $ORC_OUTPUT" })).await;
+        assert_eq!(failure.expect_err("a pipe").message, "$ORC_OUTPUT is no longer a file");
+    }
+
+    #[tokio::test]
+    async fn a_tail_does_not_begin_inside_a_secret() {
+        let script = "show() { printf %s \"$KEY\"; head -c $1 /dev/zero | tr '\\0' x; }; \
+            show 65526; show 2038 >&2; exit 1";
+        for key in ["the-key-is-pineapple", "first line\npineapple"] {
+            let (ctx, _stop) = context();
+            let failure = outcome_of(ctx.clone(), json!({ "run": script, "env": { "KEY": key } })).await;
+            assert_eq!(failure.expect_err("exit 1").message.trim_end_matches('x'), "exit code 1: ");
+            assert!(ctx.left().expect("an output").get().contains(r#""stdout":"xxx"#));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_script_that_exceeds_its_timeout_keeps_its_output() {
+        let deadline = UNIX_EPOCH.elapsed().expect("a time").as_millis() + 3000;
+        let order = json!({ "taskId": "t", "token": 1, "action": "run", "runId": "r",
+            "attempt": 3, "attemptsMax": 3, "deadline": deadline });
+        let (ctx, _stop) = TaskCtx::detached(serde_json::from_str(&order.to_string()).expect("an order"));
+        assert!(process::time_limit(&ctx, None).expect("a limit") < Duration::from_millis(2750));
+        let payload = json!({ "run": "echo server=s1 >> $ORC_OUTPUT; sleep 60" });
+        assert_eq!(outcome_of(ctx.clone(), payload).await.expect_err("too slow").code, "TASK_TIMEOUT");
+        assert!(ctx.left().expect("an output").get().contains(r#""server":"s1""#));
     }
 }

@@ -6,6 +6,7 @@ use orc_client::wire::codes;
 use serde_json::{Map, Value, json};
 
 use super::stream::ResultMessage;
+use crate::cut::Cutter;
 use crate::process::Finished;
 use crate::{RESULT_BYTES_MAX, too_large};
 
@@ -41,38 +42,34 @@ impl OutputSchema {
     }
 }
 
-/// The answer of an agent that succeeded.
+/// The answer of an agent.
 pub(super) struct Answer {
     text: String,
     /// Whether only the end of the text was kept.
     truncated: bool,
     metadata: Map<String, Value>,
+    cutter: Cutter,
 }
 
 impl Answer {
     /// Extracts the agent's answer from the last `result` message of its `stream-json` output. Without such a
-    /// message, the whole output is the answer. If the agent both reports an error and exits with a non-zero
-    /// status, the reported error is returned because it is more informative.
-    pub(super) fn of(finished: &Finished) -> Result<Self, TaskError> {
-        let output = finished.stdout.text();
-        let result_message = ResultMessage::of(&output);
-        let failure = result_message.as_ref().and_then(ResultMessage::failure).or_else(|| finished.failure());
-        match (failure, result_message) {
-            (Some(failure), _) => Err(failure),
-            (None, Some(result_message)) => Ok(Self {
-                text: result_message.text(),
-                truncated: false,
-                metadata: result_message.metadata(),
-            }),
-            (None, None) => {
-                let text = output.trim_end().to_owned();
-                Ok(Self { text, truncated: finished.stdout.is_longer_than(usize::MAX), metadata: Map::new() })
-            }
+    /// message, the whole output is the answer.
+    pub(super) fn of(finished: &Finished, result: Option<&ResultMessage>, cutter: Cutter) -> Self {
+        let text = result.map_or_else(|| finished.stdout.text().trim_end().to_owned(), ResultMessage::text);
+        let truncated = result.is_none() && finished.stdout.is_longer_than(usize::MAX);
+        Self { text, truncated, metadata: result.map(ResultMessage::metadata).unwrap_or_default(), cutter }
+    }
+
+    /// Adds the cost to an error. The cluster records the error of every attempt, but only the last output.
+    pub(super) fn with_cost(&self, mut error: TaskError) -> TaskError {
+        if let Some(cost) = self.metadata.get("costUsd").and_then(Value::as_f64).filter(|cost| *cost > 0.0) {
+            error.message += &format!(" (this attempt cost {cost:.4} USD)");
         }
+        error
     }
 
     /// Builds the task's output from the text of the answer. If the text is too long, only its end is kept.
-    pub(super) fn into_text_output(self) -> Result<Value, TaskError> {
+    pub(super) fn to_text_output(&self) -> Result<Value, TaskError> {
         let (mut text, mut truncated) = (self.text.as_str(), self.truncated);
         loop {
             let mut output = json!({ "text": text, "agent": self.metadata });
@@ -86,20 +83,20 @@ impl Answer {
                 return Err(too_large());
             }
             let half = (text.len() / 2).min(RESULT_BYTES_MAX);
-            text = &text[text.ceil_char_boundary(text.len() - half)..];
+            text = self.cutter.after_cut(&text[text.ceil_char_boundary(text.len() - half)..]);
             truncated = true;
         }
     }
 
     /// Builds the task's output from the JSON in the agent's answer. The JSON must match the output schema.
-    pub(super) fn into_json_output(self, output_schema: &OutputSchema) -> Result<Value, TaskError> {
+    pub(super) fn to_json_output(&self, output_schema: &OutputSchema) -> Result<Value, TaskError> {
         let value = json_in(&self.text).ok_or_else(|| invalid("it has no JSON"))?;
         output_schema.check(&value)?;
         let mut output = match value {
             Value::Object(object) => object,
             other => Map::from_iter([("value".to_owned(), other)]),
         };
-        output.entry("agent").or_insert(Value::Object(self.metadata));
+        output.entry("agent").or_insert(Value::Object(self.metadata.clone()));
         let output = Value::Object(output);
         if fits(&output) { Ok(output) } else { Err(too_large()) }
     }
@@ -117,7 +114,7 @@ fn invalid(why: &str) -> TaskError {
 
 /// Parses the whole text as JSON. If that fails, parses the last fenced `json` block in the text.
 fn json_in(text: &str) -> Option<Value> {
-    serde_json::from_str(text.trim()).ok().or_else(|| serde_json::from_str(&last_block(text)?).ok())
+    crate::json::parse(text.trim()).ok().or_else(|| crate::json::parse(&last_block(text)?).ok())
 }
 
 fn last_block(text: &str) -> Option<String> {
@@ -134,7 +131,7 @@ mod tests {
 
     fn answer(text: &str) -> Answer {
         let metadata = Map::from_iter([("turns".to_owned(), json!(2))]);
-        Answer { text: text.to_owned(), truncated: false, metadata }
+        Answer { text: text.to_owned(), truncated: false, metadata, cutter: Cutter::default() }
     }
 
     #[test]
@@ -160,41 +157,35 @@ mod tests {
         let count =
             json!({ "type": "object", "required": ["n"], "properties": { "n": { "type": "integer" } } });
         let count = output_schema(count).expect("a schema");
-        let into_json_output = |text: &str, output_schema: &OutputSchema| {
-            answer(text).into_json_output(output_schema).map_err(|error| error.message)
+        let to_json_output = |text: &str, output_schema: &OutputSchema| {
+            answer(text).to_json_output(output_schema).map_err(|error| error.message)
         };
-        assert_eq!(into_json_output("{\"n\":1}", &count), Ok(json!({ "n": 1, "agent": { "turns": 2 } })));
+        assert_eq!(to_json_output("{\"n\":1}", &count), Ok(json!({ "n": 1, "agent": { "turns": 2 } })));
+        assert_eq!(to_json_output("{\"n\":1,\"agent\":\"x\"}", &count), Ok(json!({ "n": 1, "agent": "x" })));
         assert_eq!(
-            into_json_output("{\"n\":1,\"agent\":\"x\"}", &count),
-            Ok(json!({ "n": 1, "agent": "x" }))
-        );
-        assert_eq!(
-            into_json_output("{\"n\":\"many\"}", &count),
+            to_json_output("{\"n\":\"many\"}", &count),
             Err("the answer does not fit outputSchema: /n: \"many\" is not of type \"integer\"".to_owned())
         );
         assert_eq!(
-            into_json_output("n is 1", &count),
+            to_json_output("n is 1", &count),
             Err("the answer does not fit outputSchema: it has no JSON".to_owned())
         );
         let list = output_schema(json!({ "type": "array" })).expect("a schema");
-        assert_eq!(into_json_output("[1]", &list), Ok(json!({ "value": [1], "agent": { "turns": 2 } })));
+        assert_eq!(to_json_output("[1]", &list), Ok(json!({ "value": [1], "agent": { "turns": 2 } })));
         assert_eq!(output_schema(json!({ "type": 7 })).err(), Some(("INVALID_PAYLOAD".to_owned(), false)));
         let any = output_schema(json!(true)).expect("a schema");
         let long = Value::from("x".repeat(RESULT_BYTES_MAX)).to_string();
-        assert_eq!(answer(&long).into_json_output(&any).expect_err("too long").code, "RESULT_TOO_LARGE");
+        assert_eq!(answer(&long).to_json_output(&any).expect_err("too long").code, "RESULT_TOO_LARGE");
     }
 
     #[test]
     fn the_end_of_a_long_text_is_kept() {
         let output = answer(&format!("{}end", "ä\"".repeat(RESULT_BYTES_MAX)))
-            .into_text_output()
+            .to_text_output()
             .expect("the output is shortened");
         let text = output["text"].as_str().expect("text");
         assert!(text.ends_with("\"end") && text.len() > RESULT_BYTES_MAX / 8, "{}", text.len());
         assert_eq!((&output["truncated"], &output["agent"]), (&json!(true), &json!({ "turns": 2 })));
-        assert_eq!(
-            answer("short").into_text_output(),
-            Ok(json!({ "text": "short", "agent": { "turns": 2 } }))
-        );
+        assert_eq!(answer("short").to_text_output(), Ok(json!({ "text": "short", "agent": { "turns": 2 } })));
     }
 }

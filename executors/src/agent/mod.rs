@@ -16,9 +16,11 @@ use futures::future::BoxFuture;
 use orc_client::wire::{self, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 
+use crate::cut::Cutter;
 use crate::process::{self, Folder, OutputLog, Program};
 use answer::{Answer, OutputSchema};
 use request::Request;
+use stream::ResultMessage;
 
 pub use providers::Agents;
 
@@ -27,12 +29,14 @@ pub use providers::Agents;
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Returns a handler that runs one of `agents` for every attempt. The payload is
-/// `{prompt, provider?, workdir?, allowedTools?, maxTurns?, model?, outputSchema?, env?, timeout?}`.
+/// `{prompt, provider?, workdir?, allowedTools?, allowDenials?, projectSettings?, maxTurns?, model?,
+/// outputSchema?, env?, timeout?}`.
 ///
 /// The agent reads the prompt from its standard input. Its working directory is a temporary folder unless
 /// `workdir` is set. The agent gets the same environment as a `run` script, plus the worker's variables that
-/// begin with `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`. The payload's fields are also passed in the environment
-/// variables `ORC_AGENT_PROMPT`, `ORC_AGENT_MODEL`, `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS`
+/// begin with `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`, its proxy settings, and the variables of the cloud that
+/// it selects for Claude Code. The payload's fields are also passed in the environment variables
+/// `ORC_AGENT_PROMPT`, `ORC_AGENT_MODEL`, `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS`
 /// (separated by commas) and `ORC_AGENT_OUTPUT_SCHEMA`. A variable is omitted if its value is missing or
 /// longer than 64 KiB.
 ///
@@ -47,7 +51,7 @@ const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 ///
 /// An attempt fails with `UNKNOWN_PROVIDER` if the provider is not configured, and with `AGENT_FAILED` if the
 /// agent reports a failure. A non-zero exit status gives `EXIT_<n>`. An answer that does not match the schema
-/// gives `INVALID_OUTPUT`.
+/// gives `INVALID_OUTPUT`. A denied tool gives `AGENT_DENIED`, unless `allowDenials` is set.
 ///
 /// ```no_run
 /// # fn example(orc: orc_client::Client) {
@@ -82,6 +86,7 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     let schema = request.output_schema.as_ref().map(OutputSchema::new).transpose()?;
     let folder = Folder::new()?;
     let dir = agents.workdir.resolve(&ctx, request.workdir.clone(), folder.path())?;
+    let cutter = Cutter::from_json(payload.get());
     let program = Program {
         argv: provider.argv(&request)?,
         dir: Some(dir.path.clone()),
@@ -91,12 +96,28 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         timeout: request.timeout.map(Duration::from),
         output_bytes: OUTPUT_BYTES_MAX,
         output_log: OutputLog::Formatted(stream::readable),
+        cutter: cutter.clone(),
     };
     let finished = process::run(program, &ctx, &folder).await?;
-    let answer = Answer::of(&finished)?;
-    let output = match schema {
-        Some(schema) => answer.into_json_output(&schema)?,
-        None => answer.into_text_output()?,
+    let result = ResultMessage::of(&finished.stdout.text());
+    // The agent's own report explains a failure better than its exit status does.
+    let failure = result
+        .as_ref()
+        .and_then(|result| result.failure(&cutter))
+        .or_else(|| finished.failure())
+        .or_else(|| result.as_ref()?.denial().filter(|_| !request.allow_denials));
+    let answer = Answer::of(&finished, result.as_ref(), cutter);
+    let output = match (failure, schema) {
+        (Some(failure), _) => Err(failure),
+        (None, Some(schema)) => answer.to_json_output(&schema),
+        (None, None) => answer.to_text_output(),
     };
+    if output.is_err()
+        && result.is_some()
+        && let Ok(left) = answer.to_text_output()
+    {
+        ctx.leave(&left);
+    }
+    let output = output.map_err(|error| answer.with_cost(error))?;
     wire::raw(&output).map_err(|error| TaskError::permanent(codes::INVALID_OUTPUT, error.to_string()))
 }

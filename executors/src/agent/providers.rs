@@ -62,12 +62,17 @@ enum Argument {
     /// A command-line flag, followed by the value of a setting. Both are omitted if the task's payload lacks
     /// that setting.
     Flag(&'static str, Setting),
+    /// Arguments that are passed only if the request meets a condition.
+    When(fn(&Request) -> bool, &'static [&'static str]),
 }
 
 impl Provider {
     fn claude_code() -> Self {
         let fixed = ["claude", "-p", "--output-format", "stream-json", "--verbose"];
         let flags = [
+            // The hooks of a checked-out project would run any command, regardless of `allowedTools`.
+            Argument::When(|request| !request.project_settings, &["--setting-sources", "user"]),
+            Argument::When(Request::allows_no_tools, &["--tools", "", "--strict-mcp-config"]),
             Argument::Flag("--allowedTools", Setting::AllowedTools),
             Argument::Flag("--max-turns", Setting::MaxTurns),
             Argument::Flag("--model", Setting::Model),
@@ -84,8 +89,13 @@ impl Provider {
         for argument in &self.0 {
             match argument {
                 Argument::Text(text) => argv.push(text.clone()),
+                Argument::When(applies, words) => {
+                    if applies(request) {
+                        argv.extend(words.iter().map(OsString::from));
+                    }
+                }
                 Argument::Flag(flag, setting) => {
-                    if let Some(value) = setting.of(request) {
+                    if let Some(value) = setting.of(request).filter(|value| !value.is_empty()) {
                         argv.extend([(*flag).into(), value.into()]);
                     }
                 }
@@ -111,7 +121,7 @@ mod tests {
     fn a_flag_is_passed_only_if_its_setting_is_given() {
         let agents = Agents::default();
         let bare = arguments(&agents, json!({ "prompt": "p" })).expect("a command");
-        assert_eq!(bare, "claude -p --output-format stream-json --verbose");
+        assert_eq!(bare, "claude -p --output-format stream-json --verbose --setting-sources user");
         let full = json!({ "prompt": "p", "allowedTools": ["Read", "Grep"], "maxTurns": 3, "model": "m" });
         let full = arguments(&agents, full).expect("a command");
         assert_eq!(full, format!("{bare} --allowedTools Read,Grep --max-turns 3 --model m"));
@@ -127,5 +137,12 @@ mod tests {
         assert_eq!(arguments(&agents, ask("aider")).expect_err("empty").code, "SPAWN_FAILED");
         let agents = agents.with("claude-code", vec!["mine".to_owned()]);
         assert_eq!(arguments(&agents, ask("claude-code")).as_deref(), Ok("mine"));
+    }
+
+    #[test]
+    fn tools_can_be_turned_off_and_project_settings_on() {
+        let payload = json!({ "prompt": "p", "allowedTools": [], "projectSettings": true });
+        let command = arguments(&Agents::default(), payload).expect("a command");
+        assert!(command.ends_with("--verbose --tools  --strict-mcp-config"), "{command}");
     }
 }

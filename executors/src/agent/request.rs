@@ -1,7 +1,7 @@
 //! The payload of the action `agent`, and how it is passed to the agent: prompt, settings and environment.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
 use orc_client::wire::Millis;
@@ -13,6 +13,23 @@ use super::providers::CLAUDE_CODE;
 /// An agent inherits the worker's environment variables with these prefixes. These variables hold the agent's
 /// API keys and settings.
 const INHERITED_PREFIXES: [&str; 3] = ["ANTHROPIC_", "CLAUDE_", "OPENAI_"];
+/// The variables that an agent needs to reach its API from a company network. They match in either case.
+const NETWORK_VARIABLES: [&str; 7] = [
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "ALL_PROXY",
+    "NO_PROXY",
+    "NODE_EXTRA_CA_CERTS",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+];
+/// The switch that selects a cloud, and the prefixes of that cloud's variables. Cloud credentials open more
+/// than a model, so an agent inherits them only if the switch is on in the worker's own environment.
+const CLOUDS: [(&str, &[&str]); 3] = [
+    ("CLAUDE_CODE_USE_BEDROCK", &["AWS_"]),
+    ("CLAUDE_CODE_USE_VERTEX", &["CLOUD_ML_", "CLOUDSDK_", "GCLOUD_", "GOOGLE_", "VERTEX_"]),
+    ("CLAUDE_CODE_USE_FOUNDRY", &["AZURE_"]),
+];
 /// The maximum size of a setting that is passed as an environment variable. Linux limits each variable to 128
 /// KiB, including its name.
 const VARIABLE_BYTES_MAX: usize = 64 * 1024;
@@ -25,6 +42,12 @@ pub(super) struct Request {
     /// The agent's working directory. Defaults to a temporary folder.
     pub(super) workdir: Option<PathBuf>,
     allowed_tools: Option<Vec<String>>,
+    /// Whether the attempt can succeed although the agent was denied a tool.
+    #[serde(default)]
+    pub(super) allow_denials: bool,
+    /// Whether the agent loads settings and hooks from its working directory.
+    #[serde(default)]
+    pub(super) project_settings: bool,
     max_turns: Option<u32>,
     model: Option<String>,
     /// A JSON Schema that the answer must match.
@@ -37,6 +60,10 @@ pub(super) struct Request {
 impl Request {
     pub(super) fn provider(&self) -> &str {
         self.provider.as_deref().unwrap_or(CLAUDE_CODE)
+    }
+
+    pub(super) fn allows_no_tools(&self) -> bool {
+        self.allowed_tools.as_ref().is_some_and(Vec::is_empty)
     }
 
     /// The prompt, followed by the output schema if there is one.
@@ -55,16 +82,27 @@ impl Request {
         &self,
         worker: impl Iterator<Item = (OsString, OsString)>,
     ) -> Vec<(OsString, OsString)> {
+        let worker: BTreeMap<OsString, OsString> = worker.collect();
+        let is_on = |switch: &str| {
+            let value = worker.get(OsStr::new(switch));
+            value.is_some_and(|value| {
+                ["1", "true", "yes", "on"].iter().any(|on| value.eq_ignore_ascii_case(on))
+            })
+        };
+        let clouds =
+            CLOUDS.into_iter().filter(|(switch, _)| is_on(switch)).flat_map(|(_, prefixes)| prefixes);
+        let prefixes: Vec<&str> = clouds.copied().chain(INHERITED_PREFIXES).collect();
         let is_inherited = |name: &OsString| {
             let name = name.to_string_lossy();
-            INHERITED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+            prefixes.iter().any(|prefix| name.starts_with(prefix))
+                || NETWORK_VARIABLES.iter().any(|known| name.eq_ignore_ascii_case(known))
         };
         let fits = |value: &String| value.len() <= VARIABLE_BYTES_MAX && !value.contains('\0');
         let own = self.env.iter().map(|(name, value)| (name.into(), value.into()));
         let settings = Setting::ALL
             .into_iter()
             .filter_map(|setting| Some((setting.variable().into(), setting.of(self).filter(fits)?.into())));
-        worker.filter(|(name, _)| is_inherited(name)).chain(own).chain(settings).collect()
+        worker.into_iter().filter(|(name, _)| is_inherited(name)).chain(own).chain(settings).collect()
     }
 }
 
@@ -101,7 +139,8 @@ impl Setting {
             Self::AllowedTools => request.allowed_tools.as_ref().map(|tools| tools.join(",")),
             Self::OutputSchema => request.output_schema.as_ref().map(Value::to_string),
         };
-        text.filter(|text| !text.is_empty())
+        // An empty list of tools means "no tools", which differs from a missing list.
+        text.filter(|text| !text.is_empty() || matches!(self, Self::AllowedTools))
     }
 }
 
@@ -151,6 +190,21 @@ mod tests {
         );
         assert_eq!(given, ["ORC_AGENT_MODEL=m", "ORC_AGENT_MAX_TURNS=3", "ORC_AGENT_ALLOWED_TOOLS=a,b"]);
         let given = environment(json!({ "prompt": "a\0b", "model": "", "allowedTools": [] }), &[]);
-        assert_eq!(given, [""; 0]);
+        assert_eq!(given, ["ORC_AGENT_ALLOWED_TOOLS="], "an empty list means no tools");
+    }
+
+    #[test]
+    fn an_agent_inherits_the_proxy_and_the_selected_cloud() {
+        for (switch, value, expected) in [
+            ("CLAUDE_CODE_USE_BEDROCK", "1", "AWS_REGION=a https_proxy=c"),
+            ("CLAUDE_CODE_USE_VERTEX", "true", "CLOUD_ML_REGION=b https_proxy=c"),
+            ("CLAUDE_CODE_USE_BEDROCK", "0", "https_proxy=c"),
+        ] {
+            let worker =
+                [("AWS_REGION", "a"), ("CLOUD_ML_REGION", "b"), ("https_proxy", "c"), (switch, value)];
+            let mut given = environment(json!({ "prompt": "" }), &worker);
+            given.retain(|variable| !variable.starts_with(switch));
+            assert_eq!(given.join(" "), expected);
+        }
     }
 }

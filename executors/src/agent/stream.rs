@@ -1,8 +1,12 @@
 //! Parses `stream-json` output, which has one JSON object per line. The parser produces readable log lines
 //! and the final result. Lines in other formats are passed through unchanged.
 
+use std::collections::BTreeSet;
+
 use orc_client::TaskError;
 use serde_json::{Map, Value};
+
+use crate::cut::Cutter;
 
 /// The fields that are copied from the agent's final `result` message to the task's output. Each pair holds
 /// the field's name in the message and its name in the output.
@@ -63,26 +67,47 @@ impl ResultMessage {
         }
     }
 
-    /// Returns the agent's cost, number of turns, usage and session id.
+    /// Returns the agent's cost, number of turns, usage, session id and denied tools.
     pub(super) fn metadata(&self) -> Map<String, Value> {
         let field = |(theirs, ours): (&str, &str)| {
             let value = self.0.get(theirs).filter(|value| !value.is_null())?;
             Some((ours.to_owned(), value.clone()))
         };
-        METADATA_FIELDS.into_iter().filter_map(field).collect()
+        let denied = self.denied_tools();
+        let denied = (!denied.is_empty()).then(|| ("deniedTools".to_owned(), denied.into()));
+        METADATA_FIELDS.into_iter().filter_map(field).chain(denied).collect()
     }
 
     /// Returns an error if the agent failed. An agent that reached its `maxTurns` limit may report the
     /// failure only in the message's `subtype` field.
-    pub(super) fn failure(&self) -> Option<TaskError> {
+    pub(super) fn failure(&self, cutter: &Cutter) -> Option<TaskError> {
         let subtype = self.0.get("subtype").and_then(Value::as_str).unwrap_or_default();
         let failed = self.0.get("is_error") == Some(&Value::Bool(true)) || subtype.starts_with("error");
         failed.then(|| {
             let text = self.text();
             let text = if text.trim().is_empty() { subtype } else { text.trim() };
-            let end = text.floor_char_boundary(MESSAGE_BYTES_MAX);
-            TaskError::new("AGENT_FAILED", format!("the agent failed: {}", &text[..end]))
+            let message = format!("the agent failed: {}", cutter.head(text, MESSAGE_BYTES_MAX));
+            let status = self.0.get("api_error_status").and_then(Value::as_u64);
+            let is_rejected =
+                matches!(status, Some(400..=404 | 413 | 422)) || text.starts_with("Not logged in");
+            let is_at_limit = matches!(subtype, "error_max_turns" | "error_max_budget_usd");
+            TaskError { retryable: !is_rejected && !is_at_limit, ..TaskError::new("AGENT_FAILED", message) }
         })
+    }
+
+    /// Returns an error if the agent was denied a tool. Claude Code reports success even then.
+    pub(super) fn denial(&self) -> Option<TaskError> {
+        let tools = self.denied_tools().join(", ");
+        let hint = "extend `allowedTools`, or set `allowDenials: true`";
+        (!tools.is_empty())
+            .then(|| TaskError::permanent("AGENT_DENIED", format!("the agent was denied {tools}: {hint}")))
+    }
+
+    fn denied_tools(&self) -> Vec<&str> {
+        let denials = self.0.get("permission_denials").and_then(Value::as_array).into_iter().flatten();
+        let names: BTreeSet<&str> =
+            denials.map(|denial| denial["tool_name"].as_str().unwrap_or("a tool")).collect();
+        names.into_iter().collect()
     }
 }
 
@@ -126,7 +151,8 @@ mod tests {
 
     #[test]
     fn an_agent_reports_failure_by_error_flag_or_subtype() {
-        let failure = |line: &str| ResultMessage::of(line)?.failure().map(|error| error.message);
+        let failure =
+            |line: &str| ResultMessage::of(line)?.failure(&Cutter::default()).map(|error| error.message);
         for (line, expected) in [
             (r#"{"type":"result","is_error":true,"result":"no key\n"}"#, Some("the agent failed: no key")),
             (r#"{"type":"result","subtype":"error_max_turns"}"#, Some("the agent failed: error_max_turns")),

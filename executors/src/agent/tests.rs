@@ -179,7 +179,10 @@ async fn claude_code_gets_its_settings_as_arguments() {
     let path = format!("{}:/usr/bin:/bin", folder.path().display());
     let payload = json!({ "prompt": "Hi", "model": "m", "env": { "PATH": path } });
     let output = run_handler(context().0, Agents::default(), payload).await.expect("a result");
-    assert_eq!(output["text"], json!("-p --output-format stream-json --verbose --model m < Hi"));
+    assert_eq!(
+        output["text"],
+        json!("-p --output-format stream-json --verbose --setting-sources user --model m < Hi")
+    );
 
     let payload = json!({ "prompt": "Hi", "env": { "PATH": "/nonexistent" } });
     let failure = run_handler(context().0, Agents::default(), payload).await.expect_err("not installed");
@@ -202,4 +205,35 @@ async fn cancelling_an_agent_kills_its_processes() {
         |pid: &str| fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "));
     let pids: Vec<String> = ctx.logged().into_iter().map(|line| line.text).collect();
     assert!(!pids.iter().any(|pid| is_alive(pid)), "{pids:?}");
+}
+
+#[tokio::test]
+async fn an_agent_that_was_denied_a_tool_fails() {
+    let denials = json!([{ "tool_name": "Write" }, { "tool_name": "Bash" }, { "tool_name": "Write" }]);
+    let script = script_printing(&[json!({ "type": "result", "permission_denials": denials })]);
+    let failure = outcome(&script, json!({ "prompt": "p" })).await.expect_err("denied");
+    assert_eq!((failure.code.as_str(), failure.retryable), ("AGENT_DENIED", false));
+    assert!(failure.message.contains("denied Bash, Write:"), "{failure}");
+    let output = outcome(&script, json!({ "prompt": "p", "allowDenials": true })).await.expect("allowed");
+    assert_eq!(output["agent"]["deniedTools"], json!(["Bash", "Write"]));
+}
+
+#[tokio::test]
+async fn lasting_agent_failures_are_final_and_show_their_cost() {
+    for (field, value, retryable) in [
+        ("api_error_status", json!(401), false),
+        ("api_error_status", json!(404), false),
+        ("subtype", json!("error_max_turns"), false),
+        ("result", json!("Not logged in · Please run /login"), false),
+        ("api_error_status", json!(429), true),
+        ("api_error_status", json!(529), true),
+    ] {
+        let result = json!({ "type": "result", "is_error": true, "total_cost_usd": 0.25, field: value });
+        let ((ctx, _stop), agents) = (context(), fake(&script_printing(&[result])));
+        let failure = run_handler(ctx.clone(), agents, json!({ "provider": "fake", "prompt": "p" })).await;
+        let failure = failure.expect_err("a failure");
+        assert_eq!(failure.retryable, retryable, "{value}");
+        assert!(failure.message.contains("cost 0.2500 USD"), "{failure}");
+        assert!(ctx.left().expect("an output").get().contains(r#""costUsd":0.25"#));
+    }
 }

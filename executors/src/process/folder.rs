@@ -1,5 +1,5 @@
-//! Each attempt gets a temporary folder, which is locked while in use and removed afterwards. A killed worker
-//! leaves unlocked folders behind. The next worker on the machine removes those folders.
+//! Each attempt gets a temporary folder, which is locked while in use and removed afterwards. If a worker
+//! is killed together with its watchdogs, unlocked folders stay behind. The next worker removes them.
 
 use std::fs::{self, File};
 use std::path::Path;

@@ -1,10 +1,13 @@
 //! Runs the program of an attempt, logs its output and keeps the last part of that output. All processes
-//! started by the program are killed when the attempt ends, even if the future is dropped.
+//! started by the program are killed when the attempt ends, even if the future is dropped or the worker is
+//! killed.
 
 mod folder;
+mod init;
 mod lines;
 mod tail;
 mod tree;
+mod watchdog;
 
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -21,10 +24,14 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use folder::{Folder, remove_abandoned, remove_unused};
+pub use init::supervise_if_first_process;
 use lines::Lines;
 pub(crate) use lines::OutputLog;
 use tail::{Reader, Tail};
 use tree::Tree;
+use watchdog::Watchdog;
+
+use crate::cut::Cutter;
 
 /// The environment variables that a program always inherits from the worker, even if `Program::scrubbed` is
 /// set.
@@ -33,6 +40,8 @@ const INHERITED_VARIABLES: [&str; 5] = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
 const TERM_GRACE: Duration = Duration::from_secs(2);
 /// How long to wait for the output streams to close after the last process has exited.
 const OUTPUT_GRACE: Duration = Duration::from_secs(1);
+/// How long before the deadline of an attempt its program is stopped, at most.
+const REPORT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The size limit that Linux sets for an environment variable, including its name.
 const VARIABLE_BYTES_MAX: usize = 128 * 1024;
@@ -50,6 +59,7 @@ pub(crate) struct Program {
     pub(crate) output_bytes: usize,
     /// How standard output is logged. Standard error is always logged.
     pub(crate) output_log: OutputLog,
+    pub(crate) cutter: Cutter,
 }
 
 /// How many bytes from the end of a program's output stream are kept by default.
@@ -107,8 +117,10 @@ impl From<Stopped> for TaskError {
 pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Result<Finished, Stopped> {
     let unique = folder.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
     let marker = format!("{}.{}.{unique}", ctx.task_id(), ctx.token());
+    let mut watchdog = Watchdog::start(&marker, folder.path());
     let mut child = spawn(&program, ctx, &marker)?;
     let mut tree = Tree::new(&child, &marker);
+    watchdog.set_group(child.id()).await;
     let stdout_log = Lines::of_output(ctx.clone(), &program.output_log);
     let stderr_log = Some(Lines::new(ctx.clone(), LogStream::Stderr));
     let stdout =
@@ -149,14 +161,24 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
             }
         }
     };
+    watchdog.set_group(None).await;
     // Keep sending heartbeats while the last log lines are flushed.
     let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE), stderr.finish(OUTPUT_GRACE)) };
     let (stdout, stderr) = ctx.alive_while(output).await;
+    let [stdout, stderr] = [stdout, stderr].map(|tail| tail.cut_by(program.cutter.clone()));
     let finished = Finished { status, stdout, stderr };
     match error {
         None => Ok(finished),
         Some(error) => Err(Stopped { error, partial: Some(finished) }),
     }
+}
+
+/// The time limit of a program that has an output even if it fails. The cluster keeps the output of a step's
+/// last attempt, but accepts no report after the deadline. That attempt is therefore stopped a little early.
+pub(crate) fn time_limit(ctx: &TaskCtx, requested: Option<Duration>) -> Option<Duration> {
+    let is_last = ctx.run_id().is_some() && ctx.attempt() >= ctx.attempts_max();
+    let early = ctx.time_left().filter(|_| is_last).map(|left| left - (left / 10).min(REPORT_TIME_MAX));
+    requested.into_iter().chain(early).min()
 }
 
 fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskError> {

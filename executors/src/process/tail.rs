@@ -11,15 +11,12 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::lines::Lines;
+use crate::cut::Cutter;
 
 const CHUNK_BYTES: usize = 16 * 1024;
 /// Limits how much output is still read after the program has exited. The reader task alternates between
 /// reading a chunk and logging it, and may switch this many times. That is enough to empty the pipe.
 const SWITCHES_MAX: u32 = 256;
-
-/// Keeping only the end of a stream can leave a partial first line. That line is dropped if it is shorter
-/// than this many bytes.
-const CUT_LINE_BYTES: usize = 1024;
 
 /// The last bytes of a stream.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +24,7 @@ pub(crate) struct Tail {
     bytes: VecDeque<u8>,
     /// Whether bytes were dropped from the start of the stream.
     truncated: bool,
+    cutter: Cutter,
 }
 
 impl Tail {
@@ -40,16 +38,21 @@ impl Tail {
         self.truncated || self.bytes.len() > count
     }
 
-    /// Returns up to `count` bytes from the end of the stream, as text. If the text starts in the middle of a
-    /// line, that partial line is dropped unless it is long. A partial line could start in the middle of a
-    /// secret, and a partial secret cannot be masked.
+    /// Returns up to `count` bytes from the end of the stream, as text. It does not begin inside a secret.
     pub(crate) fn last(&self, count: usize) -> String {
+        let text = self.untrimmed(count);
+        if self.is_longer_than(count) { self.cutter.after_cut(&text).to_owned() } else { text }
+    }
+
+    /// Like [`Tail::last`], but the text may begin anywhere.
+    pub(crate) fn untrimmed(&self, count: usize) -> String {
         let skipped = self.bytes.len().saturating_sub(count);
         let bytes: Vec<u8> = self.bytes.iter().skip(skipped).copied().collect();
-        let is_cut = self.truncated || skipped > 0;
-        let rest = bytes.iter().take(CUT_LINE_BYTES).position(|byte| *byte == b'\n').filter(|_| is_cut);
-        let start = rest.map_or(0, |end| end + 1);
-        String::from_utf8_lossy(&bytes[start..]).into_owned()
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    pub(super) fn cut_by(self, cutter: Cutter) -> Self {
+        Self { cutter, ..self }
     }
 
     fn push(&mut self, chunk: &[u8], max: usize) {
@@ -134,7 +137,7 @@ mod tests {
         assert!(!tail.truncated);
         tail.push("é".as_bytes(), 5);
         assert_eq!((tail.text().as_str(), tail.truncated), ("lloé", true));
-        assert_eq!(tail.last(1), "\u{fffd}");
+        assert_eq!(tail.last(1), "");
         let mut tail = Tail::default();
         tail.push(b"the secret\nnext\nlast", 20);
         assert_eq!(tail.last(15), "next\nlast", "half a line may hold half a secret");

@@ -1,10 +1,18 @@
-//! Tests the exit codes, outputs and logs of workflow scripts, using a real worker.
+//! Tests the built-in actions with a real worker: outputs, logs, processes and the environment of the worker.
 
+use std::{fs, path::Path, process::Stdio};
+
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt, BufReader},
+    process::Command,
+};
 
 use crate::{
     driver::{ended, start_run},
     examples::Fixture,
+    node::until,
 };
 
 async fn fixture() -> Fixture {
@@ -97,4 +105,119 @@ async fn a_script_can_call_orc() {
     let (_, view) = run(&fixture, &definition).await;
     assert_eq!(view["status"], "completed", "{view}");
     assert_eq!(fixture.client.read("/state/keys/last.release").await.ok(200)["value"], "v7");
+}
+
+/// The command of a worker in its own process group. `launcher` is the program that starts it.
+fn worker(fixture: &Fixture, launcher: &[&str]) -> Command {
+    let mut command = Command::new(launcher[0]);
+    command.args(&launcher[1..]).arg(env!("CARGO_BIN_EXE_orc"));
+    command.args(["worker", "--quiet", "--allow", "run,http", "--addr", &fixture.client.base]);
+    command.stdin(Stdio::null()).process_group(0).kill_on_drop(true);
+    command
+}
+
+fn pid(id: Option<u32>) -> Pid {
+    id.and_then(|id| Pid::from_raw(id.cast_signed())).expect("a process id")
+}
+
+#[tokio::test]
+async fn a_killed_worker_leaves_no_process_and_no_folder() {
+    let (fixture, folder) = (Fixture::new().await, tempfile::tempdir().expect("a folder"));
+    let worker = worker(&fixture, &["env"]).env("TMPDIR", folder.path()).spawn().expect("starts");
+    // Each child can be found in only one way: by its group, by its environment, or by its parent.
+    let script = r#"child="echo \$\$ >> $TMPDIR/pids; exec sleep 120"
+        (env -i sh -c "$child" &)
+        (setsid sh -c "$child" &)
+        setsid env -i sh -c "$child" &
+        echo started
+        exec sh -c "$child""#;
+    let run = start_run(&fixture.client, &json!({"name": "stay", "steps": [{"run": script}]})).await;
+    let pids = until(|| async {
+        let logs = fixture.client.read(&format!("/runs/{run}/logs")).await.text;
+        let pids = fs::read_to_string(folder.path().join("pids")).ok()?;
+        (logs.contains("started") && pids.lines().count() == 4).then_some(pids)
+    })
+    .await;
+    kill_process_group(pid(worker.id()), Signal::KILL).expect("the worker runs");
+    let is_alive =
+        |pid| fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "));
+    until(|| async { (!pids.lines().any(is_alive)).then_some(()) }).await;
+    until(|| async { (fs::read_dir(folder.path()).ok()?.count() == 1).then_some(()) }).await;
+}
+
+#[tokio::test]
+async fn a_worker_as_pid_1_leaves_no_zombies() {
+    let unshare = ["unshare", "--map-root-user", "--pid", "--kill-child", "--mount-proc"];
+    let probe = Command::new(unshare[0]).args(&unshare[1..]).arg("true").status().await;
+    if !probe.is_ok_and(|status| status.success()) {
+        return eprintln!("skipped: this machine does not allow PID namespaces");
+    }
+    let fixture = Fixture::new().await;
+    let mut launcher = worker(&fixture, &unshare).spawn().expect("starts");
+    let script = "orphan=$(sleep 0.1 & echo $!); while [ -e /proc/$orphan ]; do sleep 0.02; done";
+    let (_, view) = run(&fixture, &json!({"name": "orphan", "steps": [{"run": script}]})).await;
+    assert_eq!(view["status"], "completed", "{view}");
+    let parent = format!("PPid:\t{}\n", launcher.id().expect("it runs"));
+    let first = fs::read_dir("/proc").expect("processes").flatten().find_map(|entry| {
+        fs::read_to_string(entry.path().join("status")).ok().filter(|status| status.contains(&parent))?;
+        entry.file_name().to_str()?.parse().ok()
+    });
+    kill_process(pid(first), Signal::TERM).expect("the worker runs");
+    assert!(launcher.wait().await.expect("it ends").success());
+}
+
+/// Answers every request with its target. Prints a port for http and a port for https.
+const WEB_SERVER: &str = "
+import http.server, ssl, threading
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header('content-length', len(self.path))
+        self.end_headers()
+        self.wfile.write(self.path.encode())
+plain, secure = (http.server.HTTPServer(('127.0.0.1', 0), Handler) for _ in range(2))
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain('cert.pem', 'key.pem')
+secure.socket = context.wrap_socket(secure.socket, server_side=True)
+print(plain.server_port, secure.server_port, flush=True)
+threading.Thread(target=plain.serve_forever).start()
+secure.serve_forever()";
+
+async fn make_certificate(folder: &Path) {
+    let arguments = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem \
+        -subj /CN=test -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
+    let made = Command::new("openssl").args(arguments.split(' ')).current_dir(folder).output().await;
+    assert!(made.expect("openssl is installed").status.success());
+}
+
+#[tokio::test]
+async fn http_steps_use_the_workers_certificates_and_proxy() {
+    let (fixture, folder) = (Fixture::new().await, tempfile::tempdir().expect("a folder"));
+    make_certificate(folder.path()).await;
+    let mut server = Command::new("python3");
+    server.args(["-c", WEB_SERVER]).current_dir(&folder).stdout(Stdio::piped()).kill_on_drop(true);
+    let mut server = server.spawn().expect("Python is installed");
+    let mut ports = String::new();
+    BufReader::new(server.stdout.as_mut().expect("a pipe")).read_line(&mut ports).await.expect("a line");
+    let (plain, secure) = ports.trim().split_once(' ').expect("two ports");
+    let proxy = format!("HTTP_PROXY=http://127.0.0.1:{plain}");
+    let _workers = [("trusting", "ORC_CA=cert.pem"), ("bare", &proxy)].map(|(kind, variable)| {
+        let mut command =
+            worker(&fixture, &["env", "-i", "SSL_CERT_FILE=none", "SSL_CERT_DIR=none", variable]);
+        command.args(["--label", &format!("kind={kind}")]).current_dir(&folder).spawn().expect("starts")
+    });
+    // A proxy receives the whole address as its target. This address does not count as loopback.
+    let proxied = format!("http://0.0.0.0:{plain}/a");
+    for (kind, url, expected) in [
+        ("trusting", format!("https://127.0.0.1:{secure}/a"), "/a"),
+        ("trusting", format!("https://localhost:{secure}/a"), "CERTIFICATE_REJECTED"),
+        ("bare", format!("https://127.0.0.1:{secure}/a"), "CERTIFICATE_REJECTED"),
+        ("bare", format!("http://127.0.0.1:{plain}/a"), "/a"),
+        ("bare", proxied.clone(), &proxied),
+    ] {
+        let definition = json!({"name": "call", "steps": [{"http": url, "labels": {"kind": kind}}]});
+        let step = &run(&fixture, &definition).await.1["steps"][0];
+        let outcome = step["output"]["body"].as_str().or(step["error"]["code"].as_str());
+        assert_eq!(outcome, Some(expected), "{kind} {url}: {step}");
+    }
 }

@@ -1,0 +1,46 @@
+//! Ends an attempt whose worker was killed. A shell waits on a pipe that only the worker holds open, and
+//! cleans up when the kernel closes that pipe.
+//!
+//! `PR_SET_PDEATHSIG` would reach only the program itself, and none of its descendants. The watchdog is a
+//! shell script because any program can link this crate, so the worker's own binary cannot take the role.
+
+use std::path::Path;
+use std::process::Stdio;
+
+use tokio::io::AsyncWriteExt;
+use tokio::process::{Child, ChildStdin, Command};
+
+use super::tree::MARKER;
+
+/// Dropping this value ends the watchdog without a cleanup. The order of the fields ensures that the shell is
+/// killed before its pipe closes.
+pub(super) struct Watchdog {
+    _shell: Option<Child>,
+    pipe: Option<ChildStdin>,
+}
+
+impl Watchdog {
+    /// On a machine without a shell, this logs a warning and the attempt runs unwatched.
+    pub(super) fn start(marker: &str, folder: &Path) -> Self {
+        let mut command = Command::new("/bin/sh");
+        // Passing the script in a variable keeps the output of `ps` readable.
+        command.env_clear().env("SCRIPT", include_str!("watchdog.sh"));
+        command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+        command.args(["-c", "eval \"$SCRIPT\"", "orc-watchdog", &format!("{MARKER}={marker}")]).arg(folder);
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        // In its own process group, the shell survives a signal to the worker's group.
+        let shell = command.process_group(0).kill_on_drop(true).spawn();
+        if let Err(error) = &shell {
+            tracing::warn!(%error, "/bin/sh did not start: this attempt will continue if the worker is killed");
+        }
+        let mut shell = shell.ok();
+        Self { pipe: shell.as_mut().and_then(|shell| shell.stdin.take()), _shell: shell }
+    }
+
+    /// Sets the attempt's process group. Clear it once the group is empty, because its id can be reused.
+    pub(super) async fn set_group(&mut self, group: Option<u32>) {
+        let Some(pipe) = &mut self.pipe else { return };
+        let line = group.map(|group| group.to_string()).unwrap_or_default() + "\n";
+        pipe.write_all(line.as_bytes()).await.ok();
+    }
+}

@@ -1,0 +1,27 @@
+# shellcheck shell=sh
+# Waits until the worker dies, then kills the processes of one attempt and removes its folder.
+# The rules for which processes belong to an attempt are those of tree.rs.
+marker=$1 folder=$2 group=
+trap '' HUP INT QUIT TERM
+while read -r line; do group=$line; done
+
+# Stop all processes before killing any. A stopped process cannot fork, and its children keep their parent.
+members=' ' known=
+while [ "$members" != "$known" ]; do
+  known=$members
+  marked=$(grep -lsF -e "$marker" /proc/[0-9]*/environ)
+  for process in /proc/[0-9]*; do
+    pid=${process#/proc/} belongs=
+    case $members in *" $pid "*) continue ;; esac
+    read -r stat <"$process/stat" || continue
+    # shellcheck disable=SC2086 # The fields after the name are the state, the parent and the group.
+    set -- ${stat##*) }
+    [ $# -gt 3 ] || continue
+    [ "$3" = "$group" ] && belongs=yes
+    case $members in *" $2 "*) belongs=yes ;; esac
+    case $marked in *"$process/environ"*) belongs=yes ;; esac
+    [ "$belongs" ] && kill -s STOP "$pid" && members="$members$pid "
+  done
+done
+for pid in $members; do kill -s KILL "$pid"; done
+rm -rf -- "$folder" || { chmod -R u+rwX -- "$folder"; rm -rf -- "$folder"; }
