@@ -33,6 +33,11 @@ RUN ORC_CACHE=/rocksdb tools/rocksdb.sh \
  && strip --strip-debug target/release/orc -o /orc
 
 FROM ${RUNTIME_IMAGE}
+# https needs the CA certificates, and schedules use the time zones.
+RUN dpkg -s ca-certificates tzdata >/dev/null 2>&1 \
+ || { apt-get update \
+   && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates tzdata \
+   && rm -rf /var/lib/apt/lists/*; }
 # The uid is fixed so that the owner of a volume is the same in every version of the image.
 RUN groupadd --gid 10001 orc \
  && useradd --uid 10001 --gid orc --home-dir /var/lib/orc --create-home --shell /usr/sbin/nologin orc
@@ -42,6 +47,6 @@ WORKDIR /var/lib/orc
 VOLUME /var/lib/orc
 EXPOSE 7420 7520
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=3s --timeout=3s --start-period=30s --retries=3 CMD ["orc", "healthcheck"]
+# The image runs nodes, workers and commands, so no health check fits it. compose.yaml has one for nodes.
 ENTRYPOINT ["orc"]
 CMD ["--help"]

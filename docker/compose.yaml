@@ -12,6 +12,8 @@ x-node: &node
   environment: { ORC_HOSTS: localhost }
   # A node refuses new work when it uses more than three quarters of this limit.
   mem_limit: ${ORC_MEMORY:-2g}
+  # Add --live where a failed check replaces the container, as in Swarm. A node without a leader is not ready.
+  healthcheck: { test: [CMD, orc, healthcheck], interval: 3s, timeout: 3s, start_period: 30s, retries: 3 }
 
 services:
   # --bootstrap creates the cluster. Remove the flag after the first start, or the node will create a second
@@ -49,8 +51,6 @@ services:
     command: >-
       worker --name worker-1 --slots 4 --allow echo,sleep,run,http
       --addr http://node1:7420,http://node2:7420,http://node3:7420
-    healthcheck:
-      disable: true
 
 volumes:
   node1:

@@ -48,7 +48,8 @@ build_image() {
     else
       command -v debootstrap >/dev/null || fail "no registry is reachable and debootstrap is missing: apt-get install debootstrap"
       say "no registry is reachable: building the base image with debootstrap"
-      debootstrap --variant=minbase bookworm "$work/base-root" >"$work/debootstrap.log" 2>&1 \
+      debootstrap --variant=minbase --include=ca-certificates,tzdata bookworm "$work/base-root" \
+        >"$work/debootstrap.log" 2>&1 \
         || { tail -n 20 "$work/debootstrap.log" >&2; fail "debootstrap"; }
       rm -rf "$work/base-root/var/cache/apt/archives" "$work/base-root/var/lib/apt/lists"
       tar -C "$work/base-root" --numeric-owner -c . | docker import - "$base" >/dev/null
