@@ -99,7 +99,7 @@ impl Planner {
 /// Computes the next start time, skipping and counting any start times that were missed.
 fn plan(schedule: &Schedule, now: Timestamp) -> Option<Command> {
     let spec = &schedule.spec;
-    let calendar = Calendar::new(&spec.cron, &spec.timezone).ok()?;
+    let calendar = Calendar::stored(&spec.cron, &spec.timezone).ok()?;
     let mut instant = calendar.after(schedule.after)?;
     let mut missed: Option<Missed> = None;
     while spec.is_missed(instant, now) {
