@@ -7,7 +7,7 @@ use orc_client::{Client, wire};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    machines::{FileSystem, Machines, Network, clock},
+    machines::{FileSystem, Machines, Network, clock, copy_folder},
     process::{Process, TempDir, binary, free_ports, is_ready},
 };
 
@@ -163,10 +163,8 @@ impl Cluster {
     pub fn add_member(&mut self) -> Result<u64> {
         let id = self.ids_used + 1;
         let member = match &self.machines {
-            Some(machines) => {
-                let taken: Vec<u64> = self.members.iter().map(|member| member.machine).collect();
-                let machine = (1..=machines.count()).find(|machine| !taken.contains(machine));
-                let machine = machine.context("every machine has a node")?;
+            Some(_) => {
+                let machine = *self.free_machines().first().context("every machine has a node")?;
                 Member { machine, ..Member::new(id, &Network::address(machine), &PORTS) }
             }
             None => Member::new(id, "127.0.0.1", &free_ports(2)?),
@@ -174,6 +172,22 @@ impl Cluster {
         self.ids_used = id;
         self.members.push(member);
         Ok(id)
+    }
+
+    /// The simulated machines that host no node.
+    pub fn free_machines(&self) -> Vec<u64> {
+        let is_free = |machine: &u64| self.members.iter().all(|member| member.machine != *machine);
+        (1..=self.machines.as_ref().map_or(0, Machines::count)).filter(is_free).collect()
+    }
+
+    /// Moves a stopped node with its data to a free machine, which gives the node new addresses.
+    pub fn move_node(&mut self, id: u64, machine: u64) -> Result<()> {
+        let before = self.data(id);
+        let Member { http, peer, .. } = Member::new(id, &Network::address(machine), &PORTS);
+        let member = self.member(id)?;
+        (member.machine, member.http, member.peer) = (machine, http, peer);
+        copy_folder(&before, &self.data(id))?;
+        Ok(std::fs::remove_dir_all(before)?)
     }
 
     /// Kills a removed node and deletes its data.

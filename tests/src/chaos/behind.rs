@@ -62,7 +62,7 @@ impl Injector<'_> {
     }
 
     /// Waits until a node's output shows that a snapshot has arrived. Output before `offset` is ignored.
-    async fn gets_snapshot(&self, node: u64, offset: usize) -> Result<()> {
+    pub(super) async fn gets_snapshot(&self, node: u64, offset: usize) -> Result<()> {
         let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
         while !self.cluster.output(node)?.split_off(offset).contains("a snapshot arrives") {
             ensure!(Instant::now() < deadline, "node-{node} got no snapshot in {SNAPSHOT_TIMEOUT:?}");
@@ -79,8 +79,15 @@ impl Injector<'_> {
         let last = |status: &ClusterStatus| {
             status.nodes.iter().filter_map(|node| node.last_log).max().unwrap_or_default()
         };
-        let from = last(&self.cluster.until_at(&asked, "a leader", leads).await?);
-        let missed = |status: &ClusterStatus| leads(status) && last(status) > from + ENTRIES_MISSED;
-        self.cluster.until_at(&asked, "records", missed).await
+        let mut seen = self.cluster.until_at(&asked, "a leader", leads).await?;
+        let goal = last(&seen) + ENTRIES_MISSED;
+        // A busy machine writes slowly, so only a log that stops growing is an error.
+        while last(&seen) <= goal {
+            let before = last(&seen);
+            sleep(Duration::from_millis(50)).await;
+            let has_grown = |status: &ClusterStatus| leads(status) && last(status) > before;
+            seen = self.cluster.until_at(&asked, "new log entries", has_grown).await?;
+        }
+        Ok(seen)
     }
 }

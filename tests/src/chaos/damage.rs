@@ -39,7 +39,7 @@ pub enum Part {
 
 impl Part {
     /// Lists the files of this kind in a node's data folder.
-    fn files(self, data: &Path) -> Result<Vec<PathBuf>> {
+    pub(super) fn files(self, data: &Path) -> Result<Vec<PathBuf>> {
         let group = data.join("group-0");
         let log = group.join("log");
         let state = group.join(named_in(&group.join("CURRENT-STATE"))?);
@@ -262,7 +262,7 @@ impl Injector<'_> {
 
     /// Recovers a node that has rejected its own data, by following the instructions in the node's error
     /// message.
-    async fn rejoin(&mut self, node: u64) -> Result<()> {
+    pub(super) async fn rejoin(&mut self, node: u64) -> Result<()> {
         self.cluster.remove_node(node).await?;
         let new = self.cluster.replace_node(node)?;
         self.cluster.ready(new).await

@@ -19,7 +19,8 @@ pub struct Fault {
     /// The number of additional machines.
     pub spares: u64,
     /// The longest permitted time without an acknowledged write, measured from the start of the fault. The
-    /// fault outlasts this limit, so the cluster must recover while the fault is still active.
+    /// cluster must recover while the fault is still active: a timed fault outlasts this limit, and any other
+    /// fault lasts until the cluster has recovered.
     pub outage_max: Option<Duration>,
     /// The shortest and longest duration, in milliseconds.
     pub(super) lasts_ms: (u64, u64),
@@ -48,6 +49,9 @@ pub(super) enum Kind {
     Jump,
     Starve,
     Behind(CatchUpFault),
+    SnapshotNeeded,
+    FolderSetBack,
+    NewAddresses,
     NoWorkers,
     FailPoints,
     Members(Change),
@@ -75,6 +79,7 @@ const fn of(name: &'static str, kind: Kind, target: Target, about: &'static str)
         Kind::NoWorkers => (20_000, 22_000),
         Kind::RollingRestart | Kind::RollingUpgrade | Kind::FailPoints | Kind::Members(_) => (0, 1),
         Kind::Damage(_) | Kind::DamageRunning(_) | Kind::TornLog | Kind::Behind(_) => (0, 1),
+        Kind::SnapshotNeeded | Kind::FolderSetBack | Kind::NewAddresses => (0, 1),
     };
     Fault { name, about, nodes: 3, spares: 0, outage_max: None, lasts_ms, target, kind }
 }
@@ -84,7 +89,7 @@ const fn links(name: &'static str, links: Links, target: Target, about: &'static
 }
 
 const fn members(name: &'static str, change: Change, about: &'static str) -> Fault {
-    Fault { spares: 1, ..of(name, Kind::Members(change), Target::All, about) }
+    of(name, Kind::Members(change), Target::All, about).with_spares(1)
 }
 
 pub const FAULTS: &[Fault] = &[
@@ -264,6 +269,24 @@ pub const FAULTS: &[Fault] = &[
         "a follower needs a snapshot, and the leader's snapshots are damaged",
     ),
     of(
+        "snapshot-needed",
+        Kind::SnapshotNeeded,
+        Target::Follower,
+        "two of five nodes are dead, and a third needs a snapshot that takes 6 s over a slow link",
+    )
+    .of_five()
+    .within(12),
+    of(
+        "folder-set-back",
+        Kind::FolderSetBack,
+        Target::Follower,
+        "a follower starts with an older copy of its folder, is refused, and joins under a new id",
+    )
+    .within(5),
+    of("new-addresses", Kind::NewAddresses, Target::All, "all nodes are killed and start at new addresses")
+        .with_spares(3)
+        .within(10),
+    of(
         "fail-points",
         Kind::FailPoints,
         Target::All,
@@ -289,6 +312,12 @@ pub const FAULTS: &[Fault] = &[
         Change::Lagging,
         "a new node is cut off from the leader until it needs a snapshot; it votes only after it has caught up",
     ),
+    members(
+        "membership-behind",
+        Change::Behind,
+        "a follower can be removed only after the other follower has caught up",
+    )
+    .within(5),
     members(
         "membership-wiped",
         Change::Wiped,
@@ -318,6 +347,10 @@ impl Fault {
 
     const fn of_five(self) -> Fault {
         Fault { nodes: 5, ..self }
+    }
+
+    const fn with_spares(self, spares: u64) -> Fault {
+        Fault { spares, ..self }
     }
 
     /// The program that the nodes run at first, if it differs from the current build.

@@ -5,6 +5,7 @@ use std::{fs::File, io::Write as _, ops::Range};
 use anyhow::{Result, ensure};
 use fastrand::Rng;
 use orc_check::guards::Injection;
+use orc_client::wire::ClusterStatus;
 use tokio::time::Duration;
 
 use super::{
@@ -20,6 +21,8 @@ pub const EXIT_DATA: i32 = 74;
 
 /// The maximum number of successive elections. More elections indicate that the cluster cannot keep a leader.
 const ELECTIONS_MAX: u64 = 3;
+/// This many new log entries show that clients write. Elections alone add fewer.
+const NEW_ENTRIES: u64 = 100;
 
 /// Everything that a fault needs.
 pub struct Injector<'a> {
@@ -79,6 +82,9 @@ impl Fault {
             Kind::Jump => injector.jump(nodes[0], leader, lasts).await?,
             Kind::Starve => injector.starve(lasts).await?,
             Kind::Behind(extra_fault) => injector.fall_behind(nodes[0], extra_fault).await?,
+            Kind::SnapshotNeeded => return injector.snapshot_needed(nodes[0]).await,
+            Kind::FolderSetBack => injector.set_folder_back(nodes[0]).await?,
+            Kind::NewAddresses => injector.move_all(&nodes).await?,
             Kind::NoWorkers => injector.without_workers(lasts).await?,
             Kind::RollingUpgrade => return injector.upgrade_each().await,
             Kind::FailPoints => return injector.end_at_points().await,
@@ -122,6 +128,17 @@ impl Injector<'_> {
         let status = self.cluster.process(node)?.ended(ENDS_WITHIN).await?;
         ensure!(status.code() == Some(EXIT_DATA), "node-{node} ended with {status}, not with {EXIT_DATA}");
         self.cluster.kill_node(node)
+    }
+
+    /// Waits until a node has caught up, and has applied writes that were made after this call.
+    pub(super) async fn applies_new_writes(&self, node: u64) -> Result<()> {
+        let status = self.cluster.until("a leader", |status| status.leader.is_some()).await?;
+        let last = status.nodes.iter().filter_map(|node| node.last_log).max().unwrap_or_default();
+        let name = format!("node-{node}");
+        let has_applied = |status: &ClusterStatus| {
+            status.nodes.iter().any(|node| node.id == name && node.applied > Some(last + NEW_ENTRIES))
+        };
+        self.cluster.until(&format!("new writes on {name}"), has_applied).await.map(drop)
     }
 
     /// Waits for a leader and returns the current term.

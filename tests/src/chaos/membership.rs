@@ -25,6 +25,8 @@ pub enum Change {
     KillDuring,
     /// The joining node receives nothing from the leader for a long time.
     Lagging,
+    /// A follower is to be removed while the other follower receives a snapshot.
+    Behind,
     /// A voter restarts without its disk.
     Wiped,
 }
@@ -36,25 +38,24 @@ impl Injector<'_> {
             Change::Replace => {
                 let new = self.joins().await?;
                 let old = self.follower_but(new).await?;
-                self.cluster.remove_node(old).await?;
-                self.leaves(old).await?;
+                self.remove_running(old).await?;
                 Ok(vec![new, old])
             }
             Change::RemoveLeader => {
                 let new = self.joins().await?;
                 let old = self.cluster.leader().await?;
-                self.cluster.remove_node(old).await?;
-                self.leaves(old).await?;
+                self.remove_running(old).await?;
                 Ok(vec![new, old])
             }
             Change::KillDuring => self.kill_during().await,
             Change::Lagging => self.lagging().await,
+            Change::Behind => self.remove_while_behind().await,
             Change::Wiped => self.wiped().await,
         }
     }
 
     /// Adds a node and waits until it is a voter.
-    async fn joins(&mut self) -> Result<u64> {
+    pub(super) async fn joins(&mut self) -> Result<u64> {
         let new = self.cluster.add_member()?;
         self.cluster.start_node(new)?;
         self.votes(new).await?;
@@ -66,7 +67,7 @@ impl Injector<'_> {
         self.cluster.voters(self.cluster.ids().len()).await
     }
 
-    async fn follower_but(&mut self, new: u64) -> Result<u64> {
+    pub(super) async fn follower_but(&mut self, new: u64) -> Result<u64> {
         let leader = self.cluster.leader().await?;
         let mut followers = self.cluster.ids();
         followers.retain(|id| *id != leader && *id != new);
@@ -74,7 +75,17 @@ impl Injector<'_> {
         followers.first().copied().context("a follower beside the new node")
     }
 
-    /// Lets a removed node run for a while. The node must not return outdated data to clients.
+    /// Removes a running node, and checks that it exits by itself.
+    pub(super) async fn remove_running(&mut self, old: u64) -> Result<()> {
+        self.cluster.remove_node(old).await?;
+        let process = self.cluster.process(old)?;
+        let (status, message) = (process.ended(ENDS_WITHIN).await?, process.output());
+        ensure!(status.code() == Some(EXIT_REFUSED), "the removed node-{old} ended with {status}\n{message}");
+        self.cluster.forget_node(old)?;
+        self.cluster.voters(self.cluster.ids().len()).await
+    }
+
+    /// Switches a removed node off after a while. Until then, it must not return outdated data to clients.
     async fn leaves(&mut self, old: u64) -> Result<()> {
         sleep(Duration::from_millis(self.rng.u64(0..1500))).await;
         self.cluster.forget_node(old)?;
@@ -149,8 +160,7 @@ impl Injector<'_> {
         let output = self.cluster.process(new)?.output();
         ensure!(output.contains("a snapshot arrives"), "{name} joined without a snapshot:\n{output}");
         let old = self.follower_but(new).await?;
-        self.cluster.remove_node(old).await?;
-        self.leaves(old).await?;
+        self.remove_running(old).await?;
         Ok(vec![new, old])
     }
 

@@ -107,6 +107,11 @@ impl Machines {
     }
 }
 
+/// Copies a folder with its hard links and permissions. The folder `to` must not exist.
+pub fn copy_folder(from: &Path, to: &Path) -> Result<()> {
+    finish(Command::new("cp").arg("--archive").args([from, to])).map(drop)
+}
+
 /// Runs a program to completion and returns its output.
 fn run(program: &str, arguments: &[&str]) -> Result<String> {
     finish(Command::new(program).args(arguments))

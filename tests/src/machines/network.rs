@@ -106,6 +106,13 @@ impl Network {
         self.inside(id, &[&limit[..], &["latency", "800ms"]].concat()).map(drop)
     }
 
+    /// Limits the rate at which a machine receives.
+    pub fn slow_towards(&self, id: u64, kilobits: u64) -> Result<()> {
+        let limit =
+            format!("qdisc add dev {} root tbf rate {kilobits}kbit burst 16kb latency 100ms", cable(id));
+        run("tc", &limit.split(' ').collect::<Vec<_>>()).map(drop)
+    }
+
     /// Connects a machine to the bridge, or disconnects it.
     pub fn plug(&self, id: u64, plugged: bool) -> Result<()> {
         run("ip", &["link", "set", &cable(id), if plugged { "up" } else { "down" }]).map(drop)
@@ -118,6 +125,9 @@ impl Network {
             self.inside(id, &["iptables", "-w", "-F"])?;
             if self.inside(id, &["tc", "qdisc", "show", "dev", "e0"])?.contains("tbf") {
                 self.inside(id, &["tc", "qdisc", "del", "dev", "e0", "root"])?;
+            }
+            if run("tc", &["qdisc", "show", "dev", &cable(id)])?.contains("tbf") {
+                run("tc", &["qdisc", "del", "dev", &cable(id), "root"])?;
             }
         }
         Ok(())
