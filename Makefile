@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
-  rolling-restarts rolling-upgrade limits fail-points chaos-mutants fuzz
+  rolling-restarts rolling-upgrade limits fail-points chaos-mutants fuzz interop
 
 # The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
 SIMULATION := tests/simulation
@@ -86,7 +86,7 @@ docker-demo: ## three containers, a run completed, a node killed and back (needs
 # CI injects each of these faults once, into the debug build.
 SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bridge rolling-restart membership-replace
 
-chaos: setup ## real faults on real nodes under load, checked, about 50 minutes; root; FAULT=power-all for one, ARGS="--rounds 10 --seed 7"
+chaos: setup ## real faults on real nodes under load, checked, about 55 minutes; root; FAULT=power-all for one, ARGS="--rounds 10 --seed 7"
 	@tools/chaos_needs.sh
 	cargo build --release --bin orc --bin chaos
 	timeout 90m $(TARGET_DIR)/release/chaos $(FAULT) --no-failed-calls --no-write-max 100=15 $(ARGS)
@@ -132,6 +132,12 @@ chaos-smoke: setup ## eight of the faults once, with the programs that the tests
 	@tools/chaos_needs.sh
 	$(BUILD_FOR_TESTS)
 	timeout 10m $(TARGET_DIR)/debug/chaos $(SMOKE) --rounds 1
+
+interop: $(if $(ORC_BIN),,setup) ## a node behind real nginx, and hooks signed by their senders' libraries; needs nginx and npm; ORC_BIN=path skips the build
+	$(if $(ORC_BIN),,$(BUILD_FOR_TESTS))
+	npm --prefix tests/interop ci --prefer-offline --no-audit --no-fund
+	npm --prefix tests/interop run lint
+	ORC_BIN=$(abspath $(or $(ORC_BIN),$(TARGET_DIR)/debug/orc)) timeout 5m npm --prefix tests/interop test
 
 fuzz: setup ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
 	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)
