@@ -197,7 +197,8 @@ impl Faults {
 
     /// Skews the wall clock of a node. Sometimes the monotonic clock jumps too.
     fn set_clock(&mut self, node: u64) {
-        let off = self.rng.i64(-3_600_000..3_600_000);
+        // Wrong clocks never agree, because a restarted cluster follows a majority of agreeing clocks.
+        let off = self.rng.i64(-36..35) * 100_000 + 5_000 * node as i64;
         self.nodes.skew(node, off);
         // The monotonic clock may jump only while most nodes have a correct wall clock. Otherwise, the
         // cluster could not detect the jump.
@@ -315,7 +316,7 @@ impl Faults {
     /// Adds a node. The simulated operator then removes a different node.
     fn begin_change(&mut self, sim: &mut Sim<'_>, members: &[u64], now: Duration) {
         let new = self.harness.add_member();
-        nodes::add(sim, &self.nodes, new, members);
+        nodes::add(sim, &self.harness, &self.nodes, new, members);
         let removes_leader = self.rng.bool();
         tracing::info!(new, removes_leader, "a node joins");
         self.harness.replacement.set(Some(Replacement { new, removes_leader }));

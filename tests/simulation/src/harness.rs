@@ -69,6 +69,8 @@ pub struct Harness {
     newest: Cell<u64>,
     /// The membership change that the operator must start.
     pub replacement: Cell<Option<Replacement>>,
+    /// The last node whose removal the operator has requested.
+    pub leaving: Cell<Option<u64>>,
     /// The node that the operator has just removed.
     pub removed: Cell<Option<u64>>,
     /// The last known leader.
@@ -107,6 +109,7 @@ impl Harness {
             members: RefCell::new((1..=nodes as u64).collect()),
             newest: Cell::new(nodes as u64),
             replacement: Cell::default(),
+            leaving: Cell::default(),
             removed: Cell::default(),
             leader: Cell::new(None),
             started: RefCell::default(),

@@ -19,7 +19,10 @@ use serde_json::{Value, json};
 use tokio::runtime::{Handle, Id};
 use turmoil::Sim;
 
-use crate::{power, system};
+use crate::{harness::Harness, power, system};
+
+/// The exit code of a node that the cluster has removed or rejected.
+const EXIT_REFUSED: u8 = 77;
 
 /// The clocks, disks and programs of the nodes.
 #[derive(Default)]
@@ -105,15 +108,21 @@ pub fn host(node: u64) -> String {
 
 /// Adds a node to the simulation. The new node joins the given nodes. If no nodes are given, it bootstraps
 /// the cluster.
-pub fn add(sim: &mut Sim<'_>, nodes: &Rc<Nodes>, node: u64, joins: &[u64]) {
-    let nodes = nodes.clone();
+pub fn add(sim: &mut Sim<'_>, harness: &Rc<Harness>, nodes: &Rc<Nodes>, node: u64, joins: &[u64]) {
+    let (harness, nodes) = (harness.clone(), nodes.clone());
     let joins: Vec<String> = joins.iter().map(|other| format!("{}:7520", host(*other))).collect();
     sim.host(host(node), move || {
-        let (nodes, joins) = (nodes.clone(), joins.clone());
+        let (harness, nodes, joins) = (harness.clone(), nodes.clone(), joins.clone());
         async move {
             nodes.booted(node);
             let config = config(node, &joins, nodes.rules(node))?;
             let ended = server::run(config, Secrets::default(), std::future::pending()).await;
+            // Only a removed node may exit. Its host stays idle until the simulation switches it off.
+            let is_refused = ended.as_ref().is_err_and(|error| error.exit_code() == EXIT_REFUSED);
+            if is_refused && harness.leaving.get() == Some(node) {
+                tracing::info!(node, "a removed node has exited");
+                std::future::pending::<()>().await;
+            }
             // Put the whole chain of causes into one message, because the simulator prints only the outermost
             // error.
             Ok(ended.map_err(|error| anyhow!("node-{node}: {:#}", anyhow!(error)))?)

@@ -147,7 +147,8 @@ fn simulate(folder: &Path, seed: u64, lasts: Duration, only: &[Kind]) -> Result<
     if rng.bool() {
         nodes.begin_old(rng.fork());
     }
-    (1..=count as u64).for_each(|node| nodes::add(&mut sim, &nodes, node, &[1][..usize::from(node > 1)]));
+    (1..=count as u64)
+        .for_each(|node| nodes::add(&mut sim, &harness, &nodes, node, &[1][..usize::from(node > 1)]));
     let failed = Rc::new(RefCell::new(None));
     let (script, failure) = (script::run(harness.clone(), rng.fork()), failed.clone());
     sim.client("load", async move {

@@ -61,6 +61,7 @@ async fn change(harness: &Harness, replacement: Replacement, rng: &mut Rng) -> u
 }
 
 async fn remove(harness: &Harness, http: &mut Http, old: u64, rng: &mut Rng) {
+    harness.leaving.set(Some(old));
     let path = format!("/cluster/nodes/{}", Harness::node(old));
     loop {
         let asked = Harness::http(harness.random_member(rng));
