@@ -31,6 +31,8 @@ const LAG_MAX: u64 = 1_000;
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// How long a removal waits for the remaining voters to acknowledge the whole log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// The removal of a voter that is down waits longer, because the others may be recovering from its failure.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long a learner may be silent before the leader logs its address.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 const PROMOTE_EVERY: Duration = Duration::from_millis(200);
@@ -218,9 +220,9 @@ impl Members {
         if voters.contains(&node) && rest.iter().copied().filter(is_up).count() * 2 <= rest.len() {
             return Err(MembershipError::Needed { node });
         }
-        // A voter that is down acknowledges nothing, so its removal cannot delay writes.
-        if voters.contains(&node) && is_up(&node) {
-            self.wait_for_majority(&rest).await?;
+        if voters.contains(&node) {
+            let within = if is_up(&node) { CATCH_UP_TIMEOUT } else { RECOVERY_TIMEOUT };
+            self.wait_for_majority(&rest, within).await?;
         }
         tracing::info!(node, "member removed");
         if voters.contains(&node) {
@@ -232,7 +234,11 @@ impl Members {
 
     /// Waits until a majority of these voters has every entry that is in the log now. A new membership counts
     /// as soon as it is appended, so writes would stop until that majority had caught up.
-    async fn wait_for_majority(&self, voters: &BTreeSet<u64>) -> Result<(), MembershipError> {
+    async fn wait_for_majority(
+        &self,
+        voters: &BTreeSet<u64>,
+        within: Duration,
+    ) -> Result<(), MembershipError> {
         let mut metrics = self.raft.metrics();
         let (me, last) = (self.peers.local().node, metrics.borrow().last_log_index);
         let mut behind: Vec<u64> = voters.iter().copied().filter(|node| *node != me).collect();
@@ -240,7 +246,7 @@ impl Members {
             behind.retain(|node| matched(now, *node) < last || !self.answered_recently(*node));
             behind.len() * 2 < voters.len()
         });
-        if matches!(timeout(CATCH_UP_TIMEOUT, caught_up).await, Ok(Ok(_))) {
+        if matches!(timeout(within, caught_up).await, Ok(Ok(_))) {
             return Ok(());
         }
         self.is_leader()?;

@@ -19,7 +19,7 @@ use openraft::{
 
 use orc_runtime::blocking;
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use crate::{
@@ -327,7 +327,9 @@ impl RaftNetwork<TypeConfig> for Route {
                 if !was_declined {
                     tracing::warn!(node = self.node, why, "a node declines the snapshot that it needs");
                 }
-                sleep(OFFER_PAUSE).await;
+                if let Ok(higher) = timeout(OFFER_PAUSE, self.send_heartbeats(vote)).await {
+                    return Ok(SnapshotResponse::new(higher));
+                }
             }
             Ok(_) | Err(SendError::Call(_)) => {}
         }

@@ -186,13 +186,10 @@ impl Checks {
         foreign
     }
 
-    /// If the flag names a member, or a member answers, the fault may be at the other address. For example,
-    /// the node there may have lost its disk and founded a new cluster.
+    /// Only a node without other members stops. Otherwise the fault may be at the other address: the node
+    /// there may have lost its disk and founded a new cluster.
     fn check_foreign(&self, address: String) -> Result<(), Exclusion> {
-        let members = self.core.members.others(self.core.node.0);
-        if members.values().any(|member| self.joins.contains(&member.peer_addr))
-            || self.reports.values().any(|report| members.contains_key(&report.node))
-        {
+        if !self.is_alone() {
             tracing::warn!(%address, "--join names a node of another cluster; this node stays in the cluster of its data");
             return Ok(());
         }
