@@ -42,11 +42,12 @@ RUN dpkg -s ca-certificates tzdata >/dev/null 2>&1 \
 RUN groupadd --gid 10001 orc \
  && useradd --uid 10001 --gid orc --home-dir /var/lib/orc --create-home --shell /usr/sbin/nologin orc
 COPY --from=build /orc /usr/local/bin/orc
+COPY docker/healthcheck.sh /usr/local/bin/orc-healthcheck
 USER 10001:10001
 WORKDIR /var/lib/orc
 VOLUME /var/lib/orc
 EXPOSE 7420 7520
 STOPSIGNAL SIGTERM
-# The image runs nodes, workers and commands, so no health check fits it. compose.yaml has one for nodes.
+HEALTHCHECK --interval=3s --timeout=3s --start-period=30s --retries=3 CMD ["orc-healthcheck"]
 ENTRYPOINT ["orc"]
 CMD ["--help"]

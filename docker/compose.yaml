@@ -12,8 +12,6 @@ x-node: &node
   environment: { ORC_HOSTS: localhost }
   # A node refuses new work when it uses more than three quarters of this limit.
   mem_limit: ${ORC_MEMORY:-2g}
-  # Add --live where a failed check replaces the container, as in Swarm. A node without a leader is not ready.
-  healthcheck: { test: [CMD, orc, healthcheck], interval: 3s, timeout: 3s, start_period: 30s, retries: 3 }
 
 services:
   # --bootstrap creates the cluster. Remove the flag after the first start, or the node will create a second

@@ -59,6 +59,7 @@ build_image() {
   tools/rocksdb.sh
   cargo build --release -p orc-node --bin orc
   mkdir -p "$work/context"
+  install -m 755 docker/healthcheck.sh "$work/context"
   strip --strip-debug "${CARGO_TARGET_DIR:-target}/release/orc" -o "$work/context/orc"
   docker build -q -f docker/Dockerfile.host --build-arg "RUNTIME_IMAGE=$base" -t "$ORC_IMAGE" "$work/context" >/dev/null \
     || docker build -f docker/Dockerfile.host --build-arg "RUNTIME_IMAGE=$base" -t "$ORC_IMAGE" "$work/context"
