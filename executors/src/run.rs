@@ -92,7 +92,7 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
         scrubbed: true,
         env,
         input: Vec::new(),
-        timeout: process::time_limit(&ctx, run.timeout.map(Duration::from)),
+        timeout: run.timeout.map(Duration::from),
         output_bytes: TAIL_BYTES,
         output_log: OutputLog::Lines,
         cutter,
@@ -202,7 +202,7 @@ fn result(finished: &Finished, output: Map<String, Value>) -> Result<Value, Task
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Instant, UNIX_EPOCH};
+    use std::time::Instant;
 
     use tokio::fs::read_to_string;
 
@@ -496,17 +496,5 @@ mod tests {
             assert_eq!(failure.expect_err("exit 1").message.trim_end_matches('x'), "exit code 1: ");
             assert!(ctx.left().expect("an output").get().contains(r#""stdout":"xxx"#));
         }
-    }
-
-    #[tokio::test]
-    async fn a_script_that_exceeds_its_timeout_keeps_its_output() {
-        let deadline = UNIX_EPOCH.elapsed().expect("a time").as_millis() + 3000;
-        let order = json!({ "taskId": "t", "token": 1, "action": "run", "runId": "r",
-            "attempt": 3, "attemptsMax": 3, "deadline": deadline });
-        let (ctx, _stop) = TaskCtx::detached(serde_json::from_str(&order.to_string()).expect("an order"));
-        assert!(process::time_limit(&ctx, None).expect("a limit") < Duration::from_millis(2750));
-        let payload = json!({ "run": "echo server=s1 >> $ORC_OUTPUT; sleep 60" });
-        assert_eq!(outcome_of(ctx.clone(), payload).await.expect_err("too slow").code, "TASK_TIMEOUT");
-        assert!(ctx.left().expect("an output").get().contains(r#""server":"s1""#));
     }
 }

@@ -112,9 +112,10 @@ fn invalid(why: &str) -> TaskError {
     TaskError::new(codes::INVALID_OUTPUT, format!("the answer does not fit outputSchema: {why}"))
 }
 
-/// Parses the whole text as JSON. If that fails, parses the last fenced `json` block in the text.
+/// Parses the whole text as JSON. If that fails, parses the last fenced `json` block in the text. A long
+/// integer stays a number, because the schema decides the types.
 fn json_in(text: &str) -> Option<Value> {
-    crate::json::parse(text.trim()).ok().or_else(|| crate::json::parse(&last_block(text)?).ok())
+    serde_json::from_str(text.trim()).ok().or_else(|| serde_json::from_str(&last_block(text)?).ok())
 }
 
 fn last_block(text: &str) -> Option<String> {
@@ -170,6 +171,7 @@ mod tests {
             to_json_output("n is 1", &count),
             Err("the answer does not fit outputSchema: it has no JSON".to_owned())
         );
+        assert!(to_json_output("{\"n\":12345678901234567890123}", &count).is_ok());
         let list = output_schema(json!({ "type": "array" })).expect("a schema");
         assert_eq!(to_json_output("[1]", &list), Ok(json!({ "value": [1], "agent": { "turns": 2 } })));
         assert_eq!(output_schema(json!({ "type": 7 })).err(), Some(("INVALID_PAYLOAD".to_owned(), false)));

@@ -70,8 +70,8 @@ impl Provider {
     fn claude_code() -> Self {
         let fixed = ["claude", "-p", "--output-format", "stream-json", "--verbose"];
         let flags = [
-            // The hooks of a checked-out project would run any command, regardless of `allowedTools`.
-            Argument::When(|request| !request.project_settings, &["--setting-sources", "user"]),
+            // The hooks of a checked-out project can run any command, regardless of `allowedTools`.
+            Argument::When(|request| request.project_settings == Some(false), &["--setting-sources", "user"]),
             Argument::When(Request::allows_no_tools, &["--tools", "", "--strict-mcp-config"]),
             Argument::Flag("--allowedTools", Setting::AllowedTools),
             Argument::Flag("--max-turns", Setting::MaxTurns),
@@ -121,7 +121,7 @@ mod tests {
     fn a_flag_is_passed_only_if_its_setting_is_given() {
         let agents = Agents::default();
         let bare = arguments(&agents, json!({ "prompt": "p" })).expect("a command");
-        assert_eq!(bare, "claude -p --output-format stream-json --verbose --setting-sources user");
+        assert_eq!(bare, "claude -p --output-format stream-json --verbose");
         let full = json!({ "prompt": "p", "allowedTools": ["Read", "Grep"], "maxTurns": 3, "model": "m" });
         let full = arguments(&agents, full).expect("a command");
         assert_eq!(full, format!("{bare} --allowedTools Read,Grep --max-turns 3 --model m"));
@@ -140,9 +140,9 @@ mod tests {
     }
 
     #[test]
-    fn tools_can_be_turned_off_and_project_settings_on() {
-        let payload = json!({ "prompt": "p", "allowedTools": [], "projectSettings": true });
+    fn tools_and_project_settings_can_be_turned_off() {
+        let payload = json!({ "prompt": "p", "allowedTools": [], "projectSettings": false });
         let command = arguments(&Agents::default(), payload).expect("a command");
-        assert!(command.ends_with("--verbose --tools  --strict-mcp-config"), "{command}");
+        assert!(command.ends_with("--setting-sources user --tools  --strict-mcp-config"), "{command}");
     }
 }

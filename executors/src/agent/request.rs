@@ -45,9 +45,8 @@ pub(super) struct Request {
     /// Whether the attempt can succeed although the agent was denied a tool.
     #[serde(default)]
     pub(super) allow_denials: bool,
-    /// Whether the agent loads settings and hooks from its working directory.
-    #[serde(default)]
-    pub(super) project_settings: bool,
+    /// Whether the agent loads settings and hooks from its working directory. By default, it does.
+    pub(super) project_settings: Option<bool>,
     max_turns: Option<u32>,
     model: Option<String>,
     /// A JSON Schema that the answer must match.

@@ -179,10 +179,7 @@ async fn claude_code_gets_its_settings_as_arguments() {
     let path = format!("{}:/usr/bin:/bin", folder.path().display());
     let payload = json!({ "prompt": "Hi", "model": "m", "env": { "PATH": path } });
     let output = run_handler(context().0, Agents::default(), payload).await.expect("a result");
-    assert_eq!(
-        output["text"],
-        json!("-p --output-format stream-json --verbose --setting-sources user --model m < Hi")
-    );
+    assert_eq!(output["text"], json!("-p --output-format stream-json --verbose --model m < Hi"));
 
     let payload = json!({ "prompt": "Hi", "env": { "PATH": "/nonexistent" } });
     let failure = run_handler(context().0, Agents::default(), payload).await.expect_err("not installed");

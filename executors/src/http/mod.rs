@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 use encoding_rs::{Encoding, UTF_8};
 use orc_client::wire::Millis;
 use orc_client::{TaskCtx, TaskError, tls};
-use reqwest::header::{CONTENT_TYPE, HeaderName, HeaderValue, SET_COOKIE};
+use reqwest::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, SET_COOKIE};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Method, Response, Url};
 use serde::{Deserialize, Serialize};
@@ -33,11 +33,13 @@ const QUOTE_BYTES_MAX: usize = 200;
 
 /// Uses the proxies that the worker's environment names.
 static CLIENT: LazyLock<Client> = LazyLock::new(|| client(tls::http_builder()));
-/// Uses no proxy, because a proxy cannot reach the worker's loopback addresses.
-static LOOPBACK_CLIENT: LazyLock<Client> = LazyLock::new(|| client(tls::http_builder().no_proxy()));
+static DIRECT_CLIENT: LazyLock<Client> = LazyLock::new(|| client(tls::http_builder().no_proxy()));
 
 fn client(builder: ClientBuilder) -> Client {
     let builder = builder.user_agent(concat!("orc/", env!("CARGO_PKG_VERSION")));
+    // Asking for gzip would change headers that workflows read, such as `ETag` and `Content-Length`.
+    let headers = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))]);
+    let builder = builder.default_headers(headers);
     builder.redirect(Policy::none()).build().expect("certificates are loaded only at the first handshake")
 }
 
@@ -117,7 +119,7 @@ fn prepare(request: Request) -> Result<reqwest::Request, TaskError> {
 /// Sends a request and follows every redirect whose status is not in `expect`.
 async fn send(mut request: reqwest::Request, expect: &[u16]) -> Result<Response, TaskError> {
     for _ in 0..=REDIRECTS_MAX {
-        let client = if is_loopback(request.url()) { &LOOPBACK_CLIENT } else { &CLIENT };
+        let client = if may_use_proxy(request.url()) { &CLIENT } else { &DIRECT_CLIENT };
         let copy = request.try_clone().expect("the body is not a stream");
         let response = client.execute(copy).await.map_err(|error| failed(&error))?;
         let status = response.status().as_u16();
@@ -127,6 +129,12 @@ async fn send(mut request: reqwest::Request, expect: &[u16]) -> Result<Response,
         }
     }
     Err(redirect::refused(&format!("the limit is {REDIRECTS_MAX} redirects")))
+}
+
+/// Plain http usually goes to internal hosts, which a proxy may not reach. It uses a proxy only on request.
+fn may_use_proxy(url: &Url) -> bool {
+    let is_requested = || std::env::var_os("ORC_PROXY_PLAIN_HTTP").is_some_and(|value| value == "1");
+    !is_loopback(url) && (url.scheme() == "https" || is_requested())
 }
 
 fn is_loopback(url: &Url) -> bool {

@@ -40,8 +40,6 @@ const INHERITED_VARIABLES: [&str; 5] = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
 const TERM_GRACE: Duration = Duration::from_secs(2);
 /// How long to wait for the output streams to close after the last process has exited.
 const OUTPUT_GRACE: Duration = Duration::from_secs(1);
-/// How long before the deadline of an attempt its program is stopped, at most.
-const REPORT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The size limit that Linux sets for an environment variable, including its name.
 const VARIABLE_BYTES_MAX: usize = 128 * 1024;
@@ -171,14 +169,6 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
         None => Ok(finished),
         Some(error) => Err(Stopped { error, partial: Some(finished) }),
     }
-}
-
-/// The time limit of a program that has an output even if it fails. The cluster keeps the output of a step's
-/// last attempt, but accepts no report after the deadline. That attempt is therefore stopped a little early.
-pub(crate) fn time_limit(ctx: &TaskCtx, requested: Option<Duration>) -> Option<Duration> {
-    let is_last = ctx.run_id().is_some() && ctx.attempt() >= ctx.attempts_max();
-    let early = ctx.time_left().filter(|_| is_last).map(|left| left - (left / 10).min(REPORT_TIME_MAX));
-    requested.into_iter().chain(early).min()
 }
 
 fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskError> {

@@ -201,11 +201,12 @@ async fn http_steps_use_the_workers_certificates_and_proxy() {
     BufReader::new(server.stdout.as_mut().expect("a pipe")).read_line(&mut ports).await.expect("a line");
     let (plain, secure) = ports.trim().split_once(' ').expect("two ports");
     let proxy = format!("HTTP_PROXY=http://127.0.0.1:{plain}");
-    let _workers = [("trusting", "ORC_CA=cert.pem"), ("bare", &proxy)].map(|(kind, variable)| {
-        let mut command =
-            worker(&fixture, &["env", "-i", "SSL_CERT_FILE=none", "SSL_CERT_DIR=none", variable]);
-        command.args(["--label", &format!("kind={kind}")]).current_dir(&folder).spawn().expect("starts")
-    });
+    let _workers =
+        [("trusting", "ORC_CA=cert.pem"), ("bare", "ORC_PROXY_PLAIN_HTTP=1")].map(|(kind, variable)| {
+            let mut command =
+                worker(&fixture, &["env", "-i", "SSL_CERT_FILE=none", "SSL_CERT_DIR=none", &proxy, variable]);
+            command.args(["--label", &format!("kind={kind}")]).current_dir(&folder).spawn().expect("starts")
+        });
     // A proxy receives the whole address as its target. This address does not count as loopback.
     let proxied = format!("http://0.0.0.0:{plain}/a");
     for (kind, url, expected) in [
@@ -213,6 +214,7 @@ async fn http_steps_use_the_workers_certificates_and_proxy() {
         ("trusting", format!("https://localhost:{secure}/a"), "CERTIFICATE_REJECTED"),
         ("bare", format!("https://127.0.0.1:{secure}/a"), "CERTIFICATE_REJECTED"),
         ("bare", format!("http://127.0.0.1:{plain}/a"), "/a"),
+        ("trusting", proxied.clone(), "/a"),
         ("bare", proxied.clone(), &proxied),
     ] {
         let definition = json!({"name": "call", "steps": [{"http": url, "labels": {"kind": kind}}]});
