@@ -51,7 +51,8 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
     let scheme = gateway.verify(&call, hook)?;
     let payload = Payload::read(&call, gateway.limits.length_max)?;
     let delivery = Delivery { call: &call, hook: &hook.id, scheme, payload };
-    if delivery.is_ping() {
+    let names_ping = |filter: &str| filter.contains("'ping'") || filter.contains("\"ping\"");
+    if delivery.is_ping() && !hook.filter.as_deref().is_some_and(names_ping) {
         return Ok(ignored("a ping starts no run"));
     }
     let idempotency = delivery.idempotency(&name);

@@ -206,6 +206,13 @@ async fn a_ping_from_github_starts_no_run() {
 }
 
 #[tokio::test]
+async fn a_filter_can_ask_for_pings() {
+    let node = shared().await;
+    store_filtered_workflow(&node, "Greeted", "TEST_HOOK", "trigger.event == 'ping'").await;
+    call(&node, "greeted/github", "{}", &[("x-github-event", "ping")]).await.ok(201);
+}
+
+#[tokio::test]
 async fn stripe_and_linear_start_one_run_for_all_attempts_of_a_delivery() {
     let node = shared().await;
     store_filtered_workflow(&node, "Services", "TEST_HOOK", "trigger.event in ['invoice.paid', 'Issue']")
