@@ -55,10 +55,19 @@ fn arithmetic<'b, 'v>(args: Vec<CowVal<'b, 'v>>, operation: Arithmetic) -> Outco
         Arithmetic::Add => budget::weigh(weight(lhs) + weight(rhs))?,
         _ => budget::tick()?,
     }
-    // `+` concatenates two strings. In all other cases, strings are converted to numbers if possible.
-    let about_numbers = operation != Arithmetic::Add || number(lhs).or(number(rhs)).is_some();
+    // Integers beyond 64 bits arrive as strings, but they must still calculate as numbers.
+    let long = [lhs, rhs].map(|value| {
+        value.downcast_ref::<CelString>().is_some_and(|text| crate::json::is_long_integer(text.inner()))
+    });
+    // `+` concatenates two other strings. In all other cases, strings are converted to numbers if possible.
+    let about_numbers =
+        operation != Arithmetic::Add || number(lhs).or(number(rhs)).is_some() || long == [true; 2];
     if let Some((lhs, rhs)) = read_number(lhs).zip(read_number(rhs)).filter(|_| about_numbers) {
-        return operation.of_numbers(lhs, rhs)?.into_value();
+        let exact = operation.of_numbers(lhs, rhs).and_then(Number::into_value);
+        if exact.is_err() && long.contains(&true) {
+            return operation.of_numbers(Number::Double(lhs.as_double()), rhs)?.into_value();
+        }
+        return exact;
     }
     let result = match operation {
         Arithmetic::Add => lhs.as_adder().map(|lhs| lhs.add(rhs)),

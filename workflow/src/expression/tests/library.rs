@@ -86,3 +86,10 @@ fn the_longest_chains_of_calls_fit_the_stack() {
         thread.expect("a thread starts").join().expect("the stack holds");
     }
 }
+
+#[test]
+fn long_integers_still_calculate_as_numbers() {
+    for claim in ["x + x > 2.4e22 && x + x < 2.5e22", "x * 2 == x + x", "x - 1 > 1e22", "x % 10 == 3"] {
+        assert_eq!(value_of(&format!("['12345678901234567890123'].all(x, {claim})")), "true", "{claim}");
+    }
+}
