@@ -263,7 +263,7 @@ impl Injector<'_> {
     /// Recovers a node that has rejected its own data, by following the instructions in the node's error
     /// message.
     pub(super) async fn rejoin(&mut self, node: u64) -> Result<()> {
-        self.cluster.remove_node(node).await?;
+        self.gone(node).await?;
         let new = self.cluster.replace_node(node)?;
         self.cluster.ready(new).await
     }

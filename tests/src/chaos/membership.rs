@@ -118,8 +118,9 @@ impl Injector<'_> {
         Ok(vec![killed, new, leader, old])
     }
 
-    /// Removes a node that may have been removed already.
-    async fn gone(&mut self, old: u64) -> Result<()> {
+    /// Removes a node that may have been removed already. Retries, because the cluster rejects a removal
+    /// while a voter that it needs is catching up.
+    pub(super) async fn gone(&mut self, old: u64) -> Result<()> {
         let deadline = Instant::now() + CHANGED_WITHIN;
         let name = format!("node-{old}");
         loop {
