@@ -68,6 +68,7 @@ pub(crate) enum NoAnswer {
         is_refused: bool,
     },
     /// The node's certificate was rejected for this reason.
+    #[cfg(feature = "tls")]
     Untrusted(String),
     /// The node temporarily refused to open a channel.
     Refused(Box<Problem>, Option<Duration>),
@@ -206,6 +207,7 @@ fn classify_open_error(error: &OpenError) -> NoAnswer {
             NoAnswer::Refused(Box::new(problem), seconds.map(Duration::from_secs))
         }
         Some(_) => NoAnswer::ChannelsUnsupported,
+        #[cfg(feature = "tls")]
         None if crate::tls::is_untrusted(error) => NoAnswer::Untrusted(error.to_string()),
         None => NoAnswer::Unreachable { reason: error.to_string().into(), is_refused: error.is_refused() },
     }

@@ -1,6 +1,7 @@
 //! The client, which holds the node addresses and the settings and provides access to each group of API
 //! methods.
 
+#[cfg(feature = "tls")]
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -11,7 +12,7 @@ use crate::http::Call;
 use crate::socket::Endpoint;
 use crate::wire::{SystemStatus, paths};
 use crate::{
-    Approvals, Batches, Cluster, Components, Error, Events, Runs, Schedules, State, Tasks, Workflows, tls,
+    Approvals, Batches, Cluster, Components, Error, Events, Runs, Schedules, State, Tasks, Workflows,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,6 +47,7 @@ pub struct Client {
 #[derive(Debug)]
 struct Inner {
     http: reqwest::Client,
+    #[cfg(feature = "tls")]
     tls: Arc<rustls::ClientConfig>,
     nodes: Vec<String>,
     /// One channel per node. Empty if the client uses only plain HTTP requests.
@@ -71,6 +73,7 @@ pub struct ClientBuilder {
     timeout: Duration,
     attempt_timeout: Duration,
     transfer_timeout: Duration,
+    #[cfg(feature = "tls")]
     ca: Option<OsString>,
     plain_http: bool,
     retries: bool,
@@ -79,7 +82,7 @@ pub struct ClientBuilder {
 
 impl ClientBuilder {
     /// Adds the addresses of nodes: `host:port`, `http://host:port` or `https://host:port`. If a proxy
-    /// serves the nodes under a path, add that path: `https://host/orc`.
+    /// serves the nodes under a path, add that path: `https://host/orc`. `https://` needs the feature `tls`.
     #[must_use]
     pub fn nodes<N: Into<String>>(mut self, nodes: impl IntoIterator<Item = N>) -> Self {
         self.nodes.extend(nodes.into_iter().map(Into::into));
@@ -88,6 +91,7 @@ impl ClientBuilder {
 
     /// Trusts these certificate authorities in addition to those of the system. `ca` is the path of a PEM
     /// file, or the text of one. The default is the value of `ORC_CA`.
+    #[cfg(feature = "tls")]
     #[must_use]
     pub fn ca(mut self, ca: impl Into<OsString>) -> Self {
         self.ca = Some(ca.into());
@@ -152,10 +156,17 @@ impl ClientBuilder {
         if nodes.is_empty() {
             return Err(Error::Usage("a client needs the address of at least one node".to_owned()));
         }
-        let tls = tls::config(self.ca);
         let uses_tls = nodes.iter().any(|node| node.to_ascii_lowercase().starts_with("https:"));
-        let http = reqwest::Client::builder()
-            .tls_backend_preconfigured(tls.clone())
+        if uses_tls && !cfg!(feature = "tls") {
+            return Err(Error::Usage("an https:// address needs the feature `tls` of orc-client".to_owned()));
+        }
+        let http = reqwest::Client::builder();
+        #[cfg(feature = "tls")]
+        let (http, tls) = {
+            let tls = crate::tls::config(self.ca);
+            (http.tls_backend_preconfigured(tls.clone()), Arc::new(tls))
+        };
+        let http = http
             // A proxy that compresses would hold back events and hide the length of backups.
             .no_gzip()
             .no_proxy()
@@ -166,11 +177,17 @@ impl ClientBuilder {
             .map_err(|error| Error::Usage(format!("no HTTP client could be made: {error}")))?;
         let (timeout, attempt_timeout) = (self.timeout, self.attempt_timeout);
         let (preferred, index_seen) = (AtomicUsize::new(0), AtomicU64::new(0));
-        let tls = Arc::new(tls);
-        let channel = |node: &String| Channel::new(Endpoint { base: node.clone(), tls: tls.clone() });
+        let channel = |node: &String| {
+            Channel::new(Endpoint {
+                base: node.clone(),
+                #[cfg(feature = "tls")]
+                tls: tls.clone(),
+            })
+        };
         let channels = if self.plain_http { Vec::new() } else { nodes.iter().map(channel).collect() };
         let inner = Inner {
             http,
+            #[cfg(feature = "tls")]
             tls,
             nodes,
             channels,
@@ -231,6 +248,7 @@ impl Client {
             timeout: TIMEOUT,
             attempt_timeout: ATTEMPT_TIMEOUT,
             transfer_timeout: Duration::ZERO,
+            #[cfg(feature = "tls")]
             ca: None,
             plain_http: false,
             retries: true,
@@ -357,7 +375,11 @@ impl Client {
     }
 
     pub(crate) fn endpoint(&self, position: usize) -> Endpoint {
-        Endpoint { base: self.node(position).to_owned(), tls: self.inner.tls.clone() }
+        Endpoint {
+            base: self.node(position).to_owned(),
+            #[cfg(feature = "tls")]
+            tls: self.inner.tls.clone(),
+        }
     }
 
     pub(crate) fn retries(&self) -> bool {

@@ -53,8 +53,8 @@ pub enum Error {
         /// The error in the reply.
         error: ErrorBody,
     },
-    /// Events were deleted before they could be read, or the position is ahead of this cluster's log. The
-    /// stream continues with the event whose sequence number is `first_seq`.
+    /// Events were deleted before they could be read. The stream continues with the event whose sequence
+    /// number is `first_seq`.
     #[error("events before {first_seq} are no longer kept")]
     EventsReset {
         /// The sequence number of the event with which the stream continues.

@@ -233,16 +233,17 @@ impl Client {
     }
 
     async fn attempt(&self, position: usize, call: &Call, remaining: Duration) -> Result<Bytes, Failure> {
-        let limits = AttemptLimits {
+        let begun = Instant::now();
+        let limits = |remaining: Duration| AttemptLimits {
             begun: Instant::now(),
             timeout: remaining.min(self.attempt_timeout() + call.server_wait),
             pause_max: self.attempt_timeout(),
             total: remaining.saturating_add(self.transfer_timeout() - self.timeout()),
         };
-        let answer = match self.over_channel(position, call, limits).await {
+        let answer = match self.over_channel(position, call, limits(remaining)).await {
             Some(answer) => answer?,
             None => self
-                .over_http(position, call, limits)
+                .over_http(position, call, limits(remaining.saturating_sub(begun.elapsed())))
                 .await
                 .map_err(|error| Failure::Transport { is_refused: error.is_refused(), error })?,
         };
@@ -284,12 +285,14 @@ impl Client {
                 break answered;
             }
             // A long answer that is still arriving is either the answer to this call, or delays that answer.
-            deadline = limits.deadline(channel.progress().last_piece());
+            deadline = limits.deadline(channel.progress().last_piece(limits.deadline(None)));
             if deadline <= Instant::now() {
                 break answered;
             }
         };
         let error = match answered {
+            // The answer is too long for a channel.
+            Ok(Ok(Answer { status: 413, .. })) if !call.is_mutation() => return None,
             Ok(Ok(answer)) => return Some(Ok(answer)),
             Ok(Err(NoAnswer::ChannelsUnsupported)) => return None,
             Ok(Err(NoAnswer::Refused(problem, retry_after))) => {
@@ -300,6 +303,7 @@ impl Client {
                 refused = is_refused;
                 TransportError::Unreachable { node: node(), reason: (*reason).to_owned() }
             }
+            #[cfg(feature = "tls")]
             Ok(Err(NoAnswer::Untrusted(reason))) => {
                 refused = true;
                 TransportError::Untrusted { node: node(), reason }
@@ -328,18 +332,33 @@ impl Client {
             }
             request = request.body(body.clone());
         }
-        let expired = |_| limits.expired(self.node(position));
-        let mut response = timeout_at(limits.deadline(None), request.send()).await.map_err(expired)??;
-        let mut body = Vec::new();
-        while let Some(piece) =
-            timeout_at(limits.deadline(Some(Instant::now())), response.chunk()).await.map_err(expired)??
-        {
+        let Ok(response) = timeout_at(limits.deadline(None), request.send()).await else {
+            return Err(self.http_timeout(position, call, limits).await);
+        };
+        let (mut response, mut body) = (response?, Vec::new());
+        loop {
+            let Ok(piece) = timeout_at(limits.deadline(Some(Instant::now())), response.chunk()).await else {
+                return Err(self.http_timeout(position, call, limits).await);
+            };
+            let Some(piece) = piece? else { break };
             body.extend_from_slice(&piece);
         }
         let number = |name| number(response.headers(), name);
         let (index, retry_after) = (number(headers::ORC_INDEX), number(headers::RETRY_AFTER));
         let retry_after = retry_after.map(Duration::from_secs);
         Ok(Answer { status: response.status().as_u16(), index, retry_after, body: body.into() })
+    }
+
+    /// Returns reqwest's own timeout error, which programs recognise by `is_timeout`. reqwest can neither
+    /// extend a timeout nor construct that error. It therefore comes from a request that expires unsent.
+    async fn http_timeout(&self, position: usize, call: &Call, limits: AttemptLimits) -> TransportError {
+        let node = self.node(position);
+        let unsent = self.http().head(format!("{node}{}", call.target)).timeout(Duration::ZERO).send();
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        match unsent.await {
+            Err(error) if error.is_timeout() && !error.is_connect() => error.into(),
+            Ok(_) | Err(_) => limits.expired(node),
+        }
     }
 
     /// Returns the headers of a call. For a read request, an extra header makes the node wait until it has

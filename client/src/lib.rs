@@ -1,5 +1,6 @@
 //! The Rust client library of `orc`. It provides a [`Client`] for the HTTP API of a cluster and a runtime for
 //! workers ([`worker`]). [`wire`] contains the API types, which are shared with the server.
+//! Addresses with `https://` need the feature `tls`.
 
 #![warn(missing_docs)]
 
@@ -24,6 +25,7 @@ mod socket;
 mod sse;
 mod state;
 mod tasks;
+#[cfg(feature = "tls")]
 pub mod tls;
 mod wait;
 pub mod worker;

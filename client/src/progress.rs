@@ -19,9 +19,8 @@ pub(crate) struct Progress(Arc<Mutex<Reads>>);
 #[derive(Debug, Default)]
 struct Reads {
     last: Option<Instant>,
-    last_piece: Option<Instant>,
-    /// Whether the last read has not completed a message.
-    is_within_message: bool,
+    /// When the unfinished message began to arrive.
+    message_begun: Option<Instant>,
 }
 
 impl Progress {
@@ -34,21 +33,21 @@ impl Progress {
         self.0.lock().last = Some(Instant::now());
     }
 
-    /// When a further piece of a long message last arrived. Pongs and short messages do not count.
-    pub(crate) fn last_piece(&self) -> Option<Instant> {
-        self.0.lock().last_piece
+    /// When a further piece of the unfinished message last arrived, if that message began by `begun_by`.
+    pub(crate) fn last_piece(&self, begun_by: Instant) -> Option<Instant> {
+        let reads = self.0.lock();
+        let begun = reads.message_begun.filter(|begun| *begun <= begun_by)?;
+        reads.last.filter(|last| *last > begun)
     }
 
     pub(crate) fn end_message(&self) {
-        self.0.lock().is_within_message = false;
+        self.0.lock().message_begun = None;
     }
 
     fn record_read(&self) {
         let mut reads = self.0.lock();
         reads.last = Some(Instant::now());
-        if std::mem::replace(&mut reads.is_within_message, true) {
-            reads.last_piece = reads.last;
-        }
+        reads.message_begun = reads.message_begun.or(reads.last);
     }
 }
 
@@ -88,5 +87,23 @@ impl AsyncWrite for TrackedStream {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_unfinished_message_from_before_a_deadline_extends_it() {
+        let (progress, deadline) = (Progress::default(), Instant::now());
+        for is_early in [true, false] {
+            progress.record_read();
+            tokio::time::advance(Duration::from_secs(1)).await;
+            progress.record_read();
+            assert_eq!(progress.last_piece(deadline), is_early.then(Instant::now));
+            progress.end_message();
+            assert_eq!(progress.last_piece(deadline), None);
+        }
     }
 }

@@ -1,16 +1,12 @@
 //! Opens WebSockets to nodes.
 
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::Url;
-use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use tokio_tungstenite::tungstenite::{self, http::Response, protocol::WebSocketConfig};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
@@ -68,7 +64,8 @@ pub(crate) fn is_refused(error: &std::io::Error) -> bool {
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     pub(crate) base: String,
-    pub(crate) tls: Arc<ClientConfig>,
+    #[cfg(feature = "tls")]
+    pub(crate) tls: std::sync::Arc<rustls::ClientConfig>,
 }
 
 impl Endpoint {
@@ -87,12 +84,15 @@ impl Endpoint {
 
     async fn upgrade(&self, url: &Url, path: &str, stream: TrackedStream) -> Result<Socket, OpenError> {
         let host = url.host_str().unwrap_or_default();
-        let (scheme, stream): (_, Box<dyn Transport>) = if url.scheme() == "https" {
-            let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
-            let name = name.map_err(std::io::Error::other)?;
-            ("wss", Box::new(TlsConnector::from(self.tls.clone()).connect(name, stream).await?))
-        } else {
-            ("ws", Box::new(stream))
+        let (scheme, stream): (_, Box<dyn Transport>) = match url.scheme() {
+            #[cfg(feature = "tls")]
+            "https" => {
+                let name = rustls::pki_types::ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+                let name = name.map_err(std::io::Error::other)?;
+                let connector = tokio_rustls::TlsConnector::from(self.tls.clone());
+                ("wss", Box::new(connector.connect(name, stream).await?))
+            }
+            _ => ("ws", Box::new(stream)),
         };
         // Proxies route by `Host`. Leave a default port out of it, as plain requests do.
         let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();

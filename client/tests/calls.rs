@@ -193,3 +193,10 @@ async fn a_run_is_started_and_waited_for() {
     let error = handle.wait().timeout(Duration::from_millis(1)).await.expect_err("still running");
     assert_eq!(error.code(), "DEADLINE_EXCEEDED");
 }
+
+#[test]
+fn https_needs_the_tls_feature() {
+    let built = Client::builder().nodes(["https://127.0.0.1:7420"]).build();
+    assert_eq!(built.is_ok(), cfg!(feature = "tls"));
+    assert!(built.err().is_none_or(|error| error.to_string().contains("feature `tls`")));
+}

@@ -5,7 +5,7 @@ mod support;
 use std::time::Duration;
 
 use futures::StreamExt;
-use orc_client::{Client, Error};
+use orc_client::{Client, Error, TransportError};
 use support::with_timeout;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -52,4 +52,22 @@ async fn an_answer_that_keeps_arriving_is_not_silence() {
 async fn a_slow_answer_does_not_outlast_the_total_time_limit() {
     let ends = tokio::join!(call(false, Duration::ZERO), call(true, Duration::ZERO));
     assert!(matches!(ends, (Err(Error::Unreachable { .. }), Err(Error::Unreachable { .. }))), "{ends:?}");
+    assert_http_timeout(&ends.1);
+}
+
+fn assert_http_timeout(end: &Result<String, Error>) {
+    let Err(Error::Unreachable { last: TransportError::Http(error), executed: None, .. }) = end else {
+        panic!("{end:?}")
+    };
+    assert!(error.is_timeout(), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_plain_request_without_an_answer_ends_with_an_http_timeout() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let builder = Client::builder().nodes([listener.local_addr().expect("bound").to_string()]);
+    let builder = builder.plain_http().without_retries().attempt_timeout(Duration::from_millis(200));
+    assert_http_timeout(&builder.build().expect("an address").metrics().await);
+    listener.set_nonblocking(true).expect("a socket");
+    assert!(listener.incoming().map_while(Result::ok).count() <= 1, "no second request is sent");
 }

@@ -1,5 +1,7 @@
 //! Tests calls and workers at `https://` addresses. A TLS proxy stands in front of the fake nodes.
 
+#![cfg(feature = "tls")]
+
 mod support;
 
 use std::process::Command;

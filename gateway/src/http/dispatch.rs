@@ -51,6 +51,9 @@ pub struct Arrived {
 
 /// The metrics label of requests for unknown paths.
 const UNMATCHED: &str = "unmatched";
+/// The longest answer to a read on a channel, in bytes. Older clients accept no longer frame, and a channel
+/// keeps a buffer as large as its longest answer.
+const CHANNEL_ANSWER_MAX: usize = 16 << 20;
 
 impl Gateway {
     pub async fn answer(self: Arc<Self>, arrived: Arrived) -> Response {
@@ -73,16 +76,19 @@ impl Gateway {
 
     /// Executes a call that arrived over a WebSocket. Returns the message with the answer.
     pub async fn answer_call(self: Arc<Self>, id: u64, arrived: Arrived) -> Bytes {
+        let is_read = arrived.method == Method::GET;
         let (request_id, path) = (request_id(&arrived.headers), arrived.path.clone());
         let reply = self.clone().reply(arrived, &request_id).await;
         let index = reply.index().unwrap_or_else(|| self.cluster.newest());
-        let message = reply.to_message(id, index);
-        message.unwrap_or_else(|| {
-            let refusal =
-                Refusal::bad_request("a channel carries no streams").hint("ask for it by plain HTTP");
-            let reply = refused(refusal, path, request_id);
-            reply.to_message(id, index).expect("an error answer is not a stream")
-        })
+        let refusal = match reply.to_message(id, index) {
+            Some(message) if is_read && message.len() > CHANNEL_ANSWER_MAX => {
+                Refusal::new(codes::PAYLOAD_TOO_LARGE, "the answer is too long for a channel")
+            }
+            Some(message) => return message,
+            None => Refusal::bad_request("a channel carries no streams"),
+        };
+        let reply = refused(refusal.hint("ask for it by plain HTTP"), path, request_id);
+        reply.to_message(id, index).expect("an error answer is not a stream")
     }
 
     /// Executes a request and returns the reply. A refusal becomes a reply, too.

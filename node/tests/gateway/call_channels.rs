@@ -184,7 +184,12 @@ async fn a_run_with_35_megabytes_of_outputs_can_be_read() {
     let step = |number| json!({"id": format!("s{number}"), "action": "large", "needs": []});
     let definition = json!({"name": "large", "steps": (0..140).map(step).collect::<Vec<_>>()});
     let run = client.runs().start(Workflow::definition(definition)).send().await.expect("a run");
-    let ended = run.wait().await.expect("an answer on a channel");
+    let ended = run.wait().await.expect("the client changes to plain HTTP");
+    let mut channel = open(&node.client()).await;
+    for (target, status) in [(&*format!("/api/v1/runs/{}", run.id()), 413), ("/api/v1/runs", 200)] {
+        channel.send(call(1, "GET", target, &[], "")).await.expect("sent");
+        assert_eq!(answer(&mut channel).await.0.status, status);
+    }
     let plain = builder.plain_http().build().expect("an address").runs().get(run.id()).await;
     for view in [ended.view(), &plain.expect("a plain answer")] {
         let bytes = view.steps.iter().filter_map(|step| Some(step.output.as_ref()?.get().len()));
