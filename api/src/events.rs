@@ -49,7 +49,7 @@ pub struct EventPage {
 }
 
 /// The name of the event that reports a gap in a stream. A gap occurs when older events have been deleted,
-/// or when the requested position is ahead of this cluster's log.
+/// or when the position of an `EventSource` is ahead of this cluster's log.
 /// The stream continues at [`StreamReset::first_seq`].
 pub const STREAM_EVENT_RESET: &str = "reset";
 

@@ -70,7 +70,8 @@ impl Gateway {
     pub async fn feed(self: Arc<Self>, call: &Call, mut wanted: EventFilter, mut after: u64) -> Answered {
         let mut opening = sse::RETRY.to_owned();
         let resumes = call.text_header(headers::LAST_EVENT_ID)?.is_some_and(|id| !id.is_empty());
-        if resumes && self.is_ahead_of_log(call, after).await? {
+        // Other programs may wait for a future event on purpose.
+        if resumes && sse::is_event_source(&call.headers) && self.is_ahead_of_log(call, after).await? {
             // The id is from another cluster at this address, or from before a backup was restored. The
             // client may have seen the stored events, so it gets only new ones. The heartbeat replaces its
             // id.

@@ -11,6 +11,7 @@ use crate::{
     proxies::{ask, read_until},
 };
 
+const PROGRAM: &str = "Accept: text/event-stream\r\nCache-Control: no-cache\r\n";
 const STREAM: &str = "GET /api/v1/events/stream";
 
 #[tokio::test]
@@ -19,10 +20,9 @@ async fn an_event_source_is_asked_to_come_back_when_the_node_is_full() {
     let node = process.client();
     let mut first = connect(&node).await;
     assert_eq!(ask(&mut first, STREAM, "").await, 200);
-    let program = "Accept: text/event-stream\r\nCache-Control: no-cache\r\n";
-    assert_eq!(ask(&mut connect(&node).await, STREAM, program).await, 503);
+    assert_eq!(ask(&mut connect(&node).await, STREAM, PROGRAM).await, 503);
     let mut page = connect(&node).await;
-    assert_eq!(ask(&mut page, STREAM, &format!("{program}User-Agent: Mozilla/5.0\r\n")).await, 200);
+    assert_eq!(ask(&mut page, STREAM, &format!("{PROGRAM}User-Agent: Mozilla/5.0\r\n")).await, 200);
     assert_eq!(rest(&mut page).await, "retry: 2000\n\n");
 }
 
@@ -52,13 +52,11 @@ async fn an_event_source_is_asked_to_come_back_while_the_node_starts() {
 #[tokio::test]
 async fn an_id_from_another_cluster_resets_the_stream() {
     let node = shared().await;
+    let page = format!("{PROGRAM}User-Agent: Mozilla/5.0\r\nLast-Event-ID: 99999999\r\n");
     for path in ["events/stream", "events/stream?consistency=stale", "state/watch?pattern=anew&rev=99999999"]
     {
         let mut stream = connect(&node).await;
-        assert_eq!(
-            ask(&mut stream, &format!("GET /api/v1/{path}"), "Last-Event-ID: 99999999\r\n").await,
-            200
-        );
+        assert_eq!(ask(&mut stream, &format!("GET /api/v1/{path}"), &page).await, 200);
         let opening = read_until(&mut stream, "id: ").await;
         assert!(opening.contains("event: reset\n"), "{path}: {opening}");
         node.put("/state/keys/anew", r#"{"value":1}"#).await.ok(200);
@@ -83,4 +81,17 @@ async fn a_real_browser_stops_following_a_log_that_has_ended() {
     let page = browser.open(&origin).await;
     let script = format!("{script}('{}/api/v1/runs/{run}/logs/stream')", node.base);
     assert_eq!(browser.run(&page, &script).await, json!([true]));
+}
+
+#[tokio::test]
+async fn a_program_can_wait_for_a_future_event() {
+    let process = with(&[]).await;
+    let node = process.client();
+    let mut stream = connect(&node).await;
+    assert_eq!(ask(&mut stream, STREAM, &format!("{PROGRAM}Last-Event-ID: 20\r\n")).await, 200);
+    for number in 0..21 {
+        node.put(&format!("/state/keys/k{number}"), r#"{"value":1}"#).await.ok(200);
+    }
+    let opening = read_until(&mut stream, "id: 21\n").await;
+    assert!(!opening.contains("reset") && !opening.contains("id: 19\n"), "{opening}");
 }
