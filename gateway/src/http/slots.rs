@@ -1,5 +1,6 @@
 //! Counts open connections, in total and by client address. At a limit, the connection that has been idle for
-//! the longest time makes room for a new one.
+//! the longest time makes room for a new one. A request normally locks only the state of its own connection.
+//! The list of idle connections is corrected when an eviction needs it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,13 +44,14 @@ impl Slots {
             table.evict(None)?;
         }
         table.last_id += 1;
-        let (id, evicted) = (table.last_id, Arc::new(Notify::new()));
-        table.insert(id, Entry { client, idle_since: None, evicted: evicted.clone() });
+        let (id, shared) = (table.last_id, Arc::<Shared>::default());
+        table.insert(id, Entry { client, idle_since: None, shared: shared.clone() });
         Some(Arc::new(Slot {
             id,
             of_proxy: client.is_none(),
             over_limit: AtomicBool::new(false),
-            evicted,
+            forwarded_for: Mutex::default(),
+            shared,
             slots: self.clone(),
             _in_use: self.in_use.subscribe(),
         }))
@@ -66,7 +68,8 @@ pub struct Slot {
     id: u64,
     of_proxy: bool,
     over_limit: AtomicBool,
-    evicted: Arc<Notify>,
+    forwarded_for: Mutex<Option<IpAddr>>,
+    shared: Arc<Shared>,
     slots: Arc<Slots>,
     _in_use: watch::Receiver<()>,
 }
@@ -88,38 +91,61 @@ impl Slot {
     /// Counts a proxy's connection for the client of its current request.
     pub fn forward_for(&self, client: Option<IpAddr>) {
         let mut table = self.slots.table.lock();
-        let Some(entry) = table.remove(self.id) else { return };
+        let mut counted = self.forwarded_for.lock();
+        table.decrement(*counted);
         let fits = table.count(client) < self.slots.per_client_max;
-        table.insert(self.id, Entry { client: client.filter(|_| fits), ..entry });
+        *counted = client.filter(|_| fits);
+        table.increment(*counted);
         self.over_limit.store(!fits, Ordering::Relaxed);
     }
 
     /// Allows the eviction of the connection.
     pub fn set_idle(&self, since: Instant) {
-        let mut table = self.slots.table.lock();
-        let Some(entry) = table.remove(self.id) else { return };
-        let client = entry.client.filter(|_| !self.of_proxy);
-        table.insert(self.id, Entry { client, idle_since: Some(since), ..entry });
+        if self.of_proxy {
+            self.slots.table.lock().decrement(self.forwarded_for.lock().take());
+        }
+        let mut state = self.shared.state.lock();
+        state.idle_since = Some(since);
+        if state.listed_since.is_none_or(|listed| listed > since) {
+            drop(state);
+            self.slots.table.lock().relist(self.id, &mut self.shared.state.lock());
+        }
     }
 
     /// Protects the connection from eviction. Returns false if it has been evicted already.
     pub fn set_busy(&self) -> bool {
-        let mut table = self.slots.table.lock();
-        let Some(entry) = table.remove(self.id) else { return false };
-        table.insert(self.id, Entry { idle_since: None, ..entry });
-        true
+        let mut state = self.shared.state.lock();
+        state.idle_since = None;
+        !state.is_evicted
     }
 
     /// Completes when the connection must close, because its slot went to a new connection.
     pub async fn evicted(&self) {
-        self.evicted.notified().await;
+        self.shared.evicted.notified().await;
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.slots.table.lock().remove(self.id);
+        let mut table = self.slots.table.lock();
+        table.decrement(*self.forwarded_for.get_mut());
+        table.remove(self.id);
     }
+}
+
+/// What a slot shares with the table. If both are locked, the table is locked first.
+#[derive(Default)]
+struct Shared {
+    state: Mutex<State>,
+    evicted: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    idle_since: Option<Instant>,
+    /// The time under which the table lists the connection as idle. It may have been used since.
+    listed_since: Option<Instant>,
+    is_evicted: bool,
 }
 
 #[derive(Default)]
@@ -134,7 +160,7 @@ struct Table {
 struct Entry {
     client: Option<IpAddr>,
     idle_since: Option<Instant>,
-    evicted: Arc<Notify>,
+    shared: Arc<Shared>,
 }
 
 impl Table {
@@ -144,18 +170,48 @@ impl Table {
 
     /// Evicts the oldest idle connection of a client, or of all clients. Returns `None` if there is none.
     fn evict(&mut self, client: Option<IpAddr>) -> Option<()> {
-        let &(found, since, id) = self.idle.range((client, None, 0)..).next()?;
-        if found != client || since?.elapsed() < IDLE_MIN {
-            return None;
+        loop {
+            let &(found, since, id) = self.idle.range((client, None, 0)..).next()?;
+            if found != client || since?.elapsed() < IDLE_MIN {
+                return None;
+            }
+            let shared = self.open.get(&id)?.shared.clone();
+            let mut state = shared.state.lock();
+            if state.idle_since == since {
+                state.is_evicted = true;
+                self.remove(id);
+                shared.evicted.notify_one();
+                return Some(());
+            }
+            self.relist(id, &mut state);
         }
-        self.remove(id)?.evicted.notify_one();
-        Some(())
+    }
+
+    /// Makes the list of idle connections agree with the state of one connection.
+    fn relist(&mut self, id: u64, state: &mut State) {
+        let Some(entry) = self.remove(id) else { return };
+        state.listed_since = state.idle_since;
+        self.insert(id, Entry { idle_since: state.idle_since, ..entry });
+    }
+
+    fn increment(&mut self, client: Option<IpAddr>) {
+        if let Some(client) = client {
+            *self.counts.entry(client).or_default() += 1;
+        }
+    }
+
+    fn decrement(&mut self, client: Option<IpAddr>) {
+        let Some(client) = client else { return };
+        match self.counts.get_mut(&client) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => {
+                self.counts.remove(&client);
+            }
+        }
     }
 
     fn insert(&mut self, id: u64, entry: Entry) {
-        if let Some(client) = entry.client {
-            *self.counts.entry(client).or_default() += 1;
-        }
+        self.increment(entry.client);
         if entry.idle_since.is_some() {
             self.idle.extend([(None, entry.idle_since, id), (entry.client, entry.idle_since, id)]);
         }
@@ -164,11 +220,7 @@ impl Table {
 
     fn remove(&mut self, id: u64) -> Option<Entry> {
         let entry = self.open.remove(&id)?;
-        if let Some(client) = entry.client
-            && let Some(count @ 2..) = self.counts.remove(&client)
-        {
-            self.counts.insert(client, count - 1);
-        }
+        self.decrement(entry.client);
         if entry.idle_since.is_some() {
             self.idle.remove(&(None, entry.idle_since, id));
             self.idle.remove(&(entry.client, entry.idle_since, id));
@@ -213,5 +265,24 @@ mod tests {
         let _new = [2, 5].map(|number| slots.take(client(number)).expect("an idle connection makes room"));
         assert_eq!(open.each_ref().map(|slot| slot.set_busy()), [true, false, true, false]);
         assert!(slots.take(client(6)).is_none(), "all connections are busy");
+    }
+
+    #[test]
+    fn requests_leave_the_table_alone_but_count_for_evictions() {
+        let (slots, now) = (Slots::new(2, 2), Instant::now());
+        let [used, unused] = [5, 4].map(|age| {
+            let slot = slots.take(client(1)).expect("a slot is free");
+            slot.set_idle(now - age * IDLE_MIN);
+            slot
+        });
+        let listed = slots.table.lock().idle.clone();
+        assert!(used.set_busy());
+        used.set_idle(now - 3 * IDLE_MIN);
+        assert_eq!(slots.table.lock().idle, listed);
+        let _new = slots.take(client(1)).expect("an idle connection makes room");
+        assert!(used.set_busy() && !unused.set_busy());
+        assert!(slots.take(client(1)).is_none());
+        used.set_idle(now - 2 * IDLE_MIN);
+        assert!(slots.take(client(1)).is_some(), "the connection is listed again");
     }
 }

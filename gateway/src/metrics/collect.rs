@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::atomic::Ordering};
 
-use prometheus::{IntGauge, IntGaugeVec, TextEncoder};
+use prometheus::{IntGauge, IntGaugeVec, TextEncoder, proto::MetricFamily};
 
 use crate::{
     Gateway,
@@ -159,22 +159,24 @@ fn show<S: Ord + AsRef<str> + std::fmt::Debug, const LABELS: usize>(
 impl Metrics {
     /// All metrics in the text format of Prometheus.
     pub async fn render(&self, gateway: &Gateway) -> String {
-        let _turn = self.scrape.lock().await;
-        self.update_gauges(gateway).await;
+        let families = self.gather(gateway).await;
         let mut text = String::new();
-        if let Err(error) = TextEncoder::new().encode_utf8(&self.registry.gather(), &mut text) {
+        if let Err(error) = TextEncoder::new().encode_utf8(&families, &mut text) {
             tracing::error!(%error, "the metrics have no text form");
         }
         text
     }
 
-    async fn update_gauges(&self, gateway: &Gateway) {
+    async fn gather(&self, gateway: &Gateway) -> Vec<MetricFamily> {
         let gauges = &self.gauges;
         let cluster = &gateway.cluster;
-        if let Ok(census) = cluster.census().await {
+        let (census, queued) = (cluster.census().await, cluster.queued().await);
+        let (stored_bytes, progress) = (self.storage.bytes().await, cluster.replica().progress().await);
+        let _turn = self.scrape.lock().await;
+        if let Ok(census) = census {
             gauges.count(&census);
         }
-        if let Ok(queued) = cluster.queued().await {
+        if let Ok(queued) = queued {
             let waiting = queued.iter().map(|((action, priority), count)| {
                 ([self.actions.label(action), priority.name()], number(*count))
             });
@@ -195,7 +197,7 @@ impl Metrics {
         gauges.events.set(number(cluster.last_seq()));
         gauges.waiting.set(number(cluster.replica().reader().waiting()));
         gauges.sse_clients.set(self.sse_clients.load(Ordering::Relaxed));
-        gauges.storage.set(number(self.storage.bytes().await));
+        gauges.storage.set(number(stored_bytes));
         if let Some(room) = gateway.room() {
             gauges.storage_free.set(number(room.free));
             gauges.storage_stage.set(room.stage() as i64);
@@ -204,12 +206,12 @@ impl Metrics {
             gauges.memory_limit.set(number(memory.limit));
         }
         gauges.set_health(&gateway.health());
-        let progress = cluster.replica().progress().await;
         gauges.applied.set(number(progress.applied));
         if let Some(committed) = progress.committed {
             gauges.commit.set(number(committed));
         }
         let behind = progress.peers_behind.iter().map(|(peer, behind)| ([peer.to_string()], number(*behind)));
         show(&gauges.lag, behind);
+        self.registry.gather()
     }
 }
