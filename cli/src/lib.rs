@@ -40,7 +40,7 @@ pub use node::{BackupSummary, NodeError, NodeProcess, RestoredFolder};
 pub use output::style::ColorChoice;
 pub use output::{Format, Out, note};
 pub use server::ServerArgs;
-pub use signals::interrupted;
+pub use signals::{interrupted, stop_requested};
 
 /// The default address of a node.
 const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";

@@ -4,13 +4,22 @@ use std::{future::poll_fn, task::Poll};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Returns on SIGINT (Ctrl-C), SIGTERM, SIGHUP or SIGQUIT. The last two stay ignored if the process was
-/// started that way, for example by `nohup`.
+/// Returns on SIGINT (Ctrl-C) or SIGTERM.
 pub async fn interrupted() {
-    let ignored = ignored_signals().unwrap_or(0);
+    interrupted_or(Vec::new()).await;
+}
+
+/// Returns when a node or a worker must stop: on SIGINT, SIGTERM, SIGHUP or SIGQUIT. The last two are left
+/// alone if they are ignored, as under `nohup`, or if the system does not tell whether they are.
+pub async fn stop_requested() {
+    let ignored = ignored_signals().unwrap_or(u64::MAX);
     let is_wanted = |kind: &SignalKind| ignored & (1 << (kind.as_raw_value() - 1)) == 0;
     let optional = [SignalKind::hangup(), SignalKind::quit()].into_iter().filter(is_wanted);
-    let kinds = optional.chain([SignalKind::interrupt(), SignalKind::terminate()]);
+    interrupted_or(optional.collect()).await;
+}
+
+async fn interrupted_or(others: Vec<SignalKind>) {
+    let kinds = others.into_iter().chain([SignalKind::interrupt(), SignalKind::terminate()]);
     // A signal whose handler cannot be installed still ends the process through its default action.
     let mut signals: Vec<Signal> = kinds.filter_map(|kind| signal(kind).ok()).collect();
     poll_fn(|context| match signals.iter_mut().any(|signal| signal.poll_recv(context).is_ready()) {

@@ -4,7 +4,7 @@ use clap::Args;
 use orc_client::Worker;
 use orc_executors::Workdir;
 
-use crate::{Failure, Global, args::values, connect::retrying_client, interrupted, output::note};
+use crate::{Failure, Global, args::values, connect::retrying_client, output::note, stop_requested};
 
 /// Runs a worker. On SIGTERM or Ctrl-C, the worker stops accepting tasks and exits when its running tasks
 /// have ended.
@@ -101,7 +101,7 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     }
     // Spawn the worker on the runtime's threads, where its tasks also run. If the worker ran on the main
     // thread, each task would need a system call to wake that thread.
-    match tokio::spawn(worker.run(interrupted())).await {
+    match tokio::spawn(worker.run(stop_requested())).await {
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }

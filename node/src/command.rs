@@ -5,9 +5,9 @@ use std::path::Path;
 
 use futures::future::BoxFuture;
 use orc_cli::{
-    BackupSummary, Failure, NodeError, NodeProcess, RestoreArgs, RestoredFolder, ServerArgs, interrupted,
+    BackupSummary, Failure, NodeError, NodeProcess, RestoreArgs, RestoredFolder, ServerArgs,
     logging::{self, LogFormat},
-    note,
+    note, stop_requested,
 };
 use orc_client::wire::Timestamp;
 use orc_domain::NodeId;
@@ -162,7 +162,7 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
 /// Returns on a signal to stop and, if requested, when stdin is closed.
 async fn shutdown(with_stdin: bool) {
     tokio::select! {
-        () = interrupted() => {}
+        () = stop_requested() => {}
         () = stdin_closed(), if with_stdin => {}
     }
 }

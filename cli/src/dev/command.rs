@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::{DevError, DevOptions};
-use crate::{Failure, Global, args::values, interrupted};
+use crate::{Failure, Global, args::values, stop_requested};
 
 /// Starts a cluster on this machine, in the foreground: one process per node, and a worker with the built-in
 /// actions.
@@ -80,7 +80,7 @@ pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
         restart_delay: args.restart_delay,
         verbose: global.verbose > 0,
     };
-    super::run(options, interrupted()).await.map_err(|error| match error {
+    super::run(options, stop_requested()).await.map_err(|error| match error {
         DevError::Plan(message) => Failure::Usage(message),
         DevError::Folder { .. } | DevError::Program(_) | DevError::Node { .. } => {
             Failure::Unexpected(error.to_string())

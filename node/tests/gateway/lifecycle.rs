@@ -5,7 +5,7 @@ use std::{
     ffi::OsStr,
     io::{BufRead, BufReader, Read, Write},
     net::{TcpListener, TcpStream},
-    os::unix::ffi::OsStrExt,
+    os::unix::{ffi::OsStrExt, process::ExitStatusExt},
     process::{Command, Stdio},
 };
 
@@ -180,6 +180,22 @@ async fn sighup_makes_orc_dev_remove_its_temporary_folder() {
     signal(&dev, "-HUP");
     assert_eq!(exit_code(dev).await, Some(0));
     assert_eq!(folder.path().read_dir().expect("the folder exists").count(), 0);
+}
+
+#[tokio::test]
+async fn sighup_kills_other_commands() {
+    let node = shared().await;
+    let mut watch = wrapped(&DEFAULT_SIGNALS, &Command::new(env!("CARGO_BIN_EXE_orc")));
+    let mut watch = spawn(watch.args(["state", "watch", "hangup", "--addr", &node.base]));
+    let mut output = watch.child.stdout.take().expect("stdout is piped");
+    let reader = std::thread::spawn(move || output.read_exact(&mut [0]).map(|()| output));
+    until(|| async {
+        node.put("/state/keys/hangup", r#"{"value":1}"#).await.ok(200);
+        reader.is_finished().then_some(())
+    })
+    .await;
+    signal(&watch, "-HUP");
+    assert_eq!(watch.child.wait().expect("the command ends").signal(), Some(1));
 }
 
 #[tokio::test]
