@@ -152,7 +152,7 @@ async fn decide(
     decision: DecisionArgs,
     approved: bool,
 ) -> Result<(), Failure> {
-    let data = decision.data.as_deref().map(values::json_or_text);
+    let data = decision.data.as_deref().map(values::exact_json_or_text);
     let data = data.map(|data| orc_client::wire::raw(&data)).transpose().map_err(Failure::serialization)?;
     let body = Decide { by: decision.by, comment: decision.comment, data };
     let approvals = client.approvals();

@@ -89,7 +89,7 @@ pub(super) async fn run(global: &Global, out: &Out, command: EventCommand) -> Re
                 out.item(&event, &event.seq.to_string(), || line(&event))
             }
             EventCommand::Post { kind, data } => {
-                let data = data.as_deref().map_or(serde_json::Value::Null, values::json_or_text);
+                let data = values::exact_json_or_text(data.as_deref().unwrap_or("null"));
                 let rev = client.events().post(&kind, data).await?;
                 out.item(&serde_json::json!({ "rev": rev }), &rev.to_string(), || {
                     format!("{kind} has happened (rev {rev})")

@@ -131,12 +131,12 @@ fn read(kind: &str, text: &str) -> Value {
         },
         "integer" => number(expression::whole_number_of(&Value::from(text)), text),
         "number" => number(expression::number_of(&Value::from(text)), text),
-        _ => values::json_or_text(text),
+        _ => values::input_or_text(text),
     }
 }
 
 fn number(read: Option<Number>, text: &str) -> Value {
-    read.map_or_else(|| values::json_or_text(text), Value::Number)
+    read.map_or_else(|| values::input_or_text(text), Value::Number)
 }
 
 #[cfg(test)]

@@ -8,7 +8,10 @@ use std::{
 
 use clap::Args;
 use orc_client::wire::{ItemCounts, Priority, Raw, Timestamp, When};
-use serde_json::Value;
+use serde_json::{
+    Value,
+    value::{RawValue, to_raw_value},
+};
 
 use crate::{Failure, Out};
 use orc_workflow::{
@@ -84,7 +87,25 @@ pub(crate) fn json_or_text(text: &str) -> Value {
         Value::Number(number) => number.to_string() == text.trim(),
         _ => true,
     };
-    orc_workflow::json::parse(text).ok().filter(is_whole).unwrap_or_else(|| Value::from(text))
+    serde_json::from_str(text).ok().filter(is_whole).unwrap_or_else(|| Value::from(text))
+}
+
+/// Like [`json_or_text`], for the input of a run. Integers beyond 64 bits become text, as in expressions.
+pub(crate) fn input_or_text(text: &str) -> Value {
+    match json_or_text(text) {
+        value @ (Value::Array(_) | Value::Object(_)) => orc_workflow::json::parse(text).unwrap_or(value),
+        value => value,
+    }
+}
+
+/// Like [`json_or_text`], but integers beyond 64 bits in a list or an object are not rounded.
+pub(crate) fn exact_json_or_text(text: &str) -> Box<RawValue> {
+    let value = json_or_text(text);
+    let raw = match value == input_or_text(text) {
+        true => to_raw_value(&value),
+        false => RawValue::from_string(text.replace(['\n', '\r'], "")),
+    };
+    raw.expect("the value is valid JSON")
 }
 
 /// Reads a JSON file; `-` is stdin.
@@ -186,6 +207,14 @@ mod tests {
         assert_eq!(json_or_text(r#"{"a": [3.10]}"#), json!({"a": [3.1]}));
         let others = ["3", "-1.5", "true", "null", "\"3.10\""].map(json_or_text);
         assert_eq!(others, [json!(3), json!(-1.5), json!(true), Value::Null, json!("3.10")]);
+    }
+
+    #[test]
+    fn long_integers_become_text_only_in_inputs() {
+        let text = "[12345678901234567890123]";
+        assert_eq!(exact_json_or_text(text).get(), text);
+        assert!(json_or_text(text)[0].is_number());
+        assert_eq!(input_or_text(text), json!(["12345678901234567890123"]));
     }
 
     #[test]

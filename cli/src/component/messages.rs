@@ -7,7 +7,7 @@ use orc_client::{
     Components,
     wire::{DurableMessage, MessagesQuery, SelectDeadMessages},
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     Failure, Global, Out,
@@ -112,8 +112,8 @@ const COLUMNS: [Column<DurableMessage>; 8] = [
     text_column("PAYLOAD", |message, _| values::short_json(Some(&message.payload), 60)),
 ];
 
-fn payload(data: Option<&str>) -> Value {
-    data.map_or(Value::Null, values::json_or_text)
+fn payload(data: Option<&str>) -> Box<serde_json::value::RawValue> {
+    values::exact_json_or_text(data.unwrap_or("null"))
 }
 
 pub(super) async fn send(out: &Out, components: &Components, args: SendArgs) -> Result<(), Failure> {

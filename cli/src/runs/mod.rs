@@ -353,7 +353,7 @@ async fn apply_action(
 }
 
 async fn signal(out: &Out, run: &RunHandle, name: &str, data: Option<&str>) -> Result<(), Failure> {
-    let data = data.map_or(serde_json::Value::Null, values::json_or_text);
+    let data = values::exact_json_or_text(data.unwrap_or("null"));
     let status = run.signal(name, &data).await?;
     print_status(out, run.id().to_owned(), status)
 }

@@ -70,7 +70,7 @@ pub(super) async fn rerun(
     let request = RerunRun {
         from_step: args.from_step,
         inputs: if inputs.is_empty() { None } else { Some(raw(&Value::Object(inputs))?) },
-        step_input: args.step_input.as_deref().map(|text| raw(&values::json_or_text(text))).transpose()?,
+        step_input: args.step_input.as_deref().map(values::input_or_text).as_ref().map(raw).transpose()?,
     };
     let started = run.rerun(&request).await?;
     ids::remember(client, &started.run_id);

@@ -146,15 +146,15 @@ pub struct SetArgs {
 }
 
 impl SetArgs {
-    fn read_value(&self, out: &Out) -> Result<serde_json::Value, Failure> {
+    fn read_value(&self, out: &Out) -> Result<Box<serde_json::value::RawValue>, Failure> {
         if let Some(file) = &self.file {
-            return Ok(values::json_or_text(&values::read_text(file)?));
+            return Ok(values::exact_json_or_text(&values::read_text(file)?));
         }
         let text = self.value.as_deref().unwrap_or_default();
         if text == "-" {
             out.hint("note: the value is the text `-`; to read stdin, use --file -");
         }
-        Ok(values::json_or_text(text))
+        Ok(values::exact_json_or_text(text))
     }
 }
 

@@ -251,7 +251,7 @@ async fn schedule(global: &Global, out: &Out, client: &Client, args: ScheduleArg
         task = task.action(action);
     }
     if let Some(payload) = &args.payload {
-        task = task.payload(values::json_or_text(payload));
+        task = task.payload(values::exact_json_or_text(payload));
     }
     if let Some(priority) = args.priority {
         task = task.priority(priority);
