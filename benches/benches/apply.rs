@@ -3,8 +3,8 @@
 //! measured time.
 //!
 //! In the group `at_rest`, the live runs are inactive. In `backlog`, all runs are queued for the same few
-//! slots, and each command touches the least recently changed row. The group `grows` has commands whose cost
-//! is known to depend on the amount of data.
+//! worker slots. There, each command touches the least recently changed row. The group `grows` has commands
+//! whose cost is known to depend on the amount of data.
 
 #[path = "apply/cluster.rs"]
 mod cluster;
@@ -70,9 +70,9 @@ fn main() {
 fn kinds(criterion: &mut Criterion, name: &str, populate: fn(usize) -> Cluster, kinds: &[(&str, Kind)]) {
     let mut group = criterion.benchmark_group(name);
     group.warm_up_time(MEASURED / 4).measurement_time(MEASURED);
-    // Clusters are created lazily, because the command line may select only some benchmarks. Each command is
-    // measured at all cluster sizes back to back, because the speed of a shared machine changes within
-    // minutes.
+    // Clusters are created lazily, because the command line may select only some benchmarks. The speed of a
+    // shared machine can change within minutes. To keep the results comparable, measure one command at all
+    // sizes before moving on to the next.
     let mut clusters = LIVE.map(|live| (live, None));
     for (kind, run) in kinds {
         for (live, cluster) in &mut clusters {

@@ -1,5 +1,5 @@
 //! Benchmarks of in-memory encoding and decoding. They cover proposals, framed append requests of 64 entries,
-//! and the stored form of a run and a task, including the envelope and checksum.
+//! and stored runs and tasks. The stored form includes the envelope and checksum.
 
 #[path = "shared/proposals.rs"]
 mod proposals;

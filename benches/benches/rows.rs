@@ -1,7 +1,7 @@
 //! Benchmarks of the row store through its public interface. They measure the time to flush 1,000 changed
-//! rows, excluding the time to make the changes. A flush takes the rows from the apply thread, encodes them
-//! with their events, writes one unsynced batch, and evicts ended rows from memory. Further benchmarks read
-//! one row and a page of 50 rows, from memory and from disk.
+//! rows, excluding the time to make the changes. A flush takes the rows from the apply thread and encodes
+//! them with their events. It then writes one unsynced batch and evicts ended rows from memory. Further
+//! benchmarks read one row and a page of 50 rows, from memory and from disk.
 
 #[path = "shared/quick.rs"]
 mod quick;

@@ -2,9 +2,9 @@
 //! P16). The dependencies and attempt limits of steps are checked only if a [`Plans`] file lists them. A
 //! completion event carries no token, so it is attributed to the running attempt.
 //!
-//! Some properties cannot be checked, because events lack the data. These are waiting times (P8), the
-//! priority and aging of queued tasks (P13), the result of a condition (P16), and delays or timeouts that
-//! appear only in the workflow definition. Work that never ends is still reported.
+//! Some properties cannot be checked, because events lack the data: waiting times (P8), priority and aging of
+//! queued tasks (P13), and results of conditions (P16). The same goes for delays and timeouts that appear
+//! only in the workflow definition. The checker does report work that never ends.
 
 mod attempts;
 pub(crate) mod fields;
@@ -39,8 +39,8 @@ pub type Plans = BTreeMap<String, BTreeMap<String, StepPlan>>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StepPlan {
-    /// The dependencies of this step. Each must complete, or be skipped by its own condition, before this
-    /// step starts. Leave the list empty if an `if` lets the step run in other cases.
+    /// The dependencies of this step. The step may start once every dependency has completed or was skipped
+    /// by its own condition. Leave the list empty if the step's `if` condition overrides this rule.
     #[serde(default)]
     pub needs: Vec<String>,
     /// The maximum number of failed attempts.

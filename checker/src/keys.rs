@@ -81,8 +81,8 @@ impl Keys {
                 before.map(|before| before.index).into_iter().chain([index]).map(|at| log.quote(at)).collect()
             };
             let version = before.map_or(0, |change| change.version);
-            // The cluster may purge a deleted key. If the key is written again, its version starts above the
-            // versions of all purged keys.
+            // The cluster may purge a deleted key. A recreated key then gets a higher version than any purged
+            // key had.
             let may_skip = changed.version > version && before.is_none_or(|change| change.value.is_none());
             if changed.version != version + 1 && !may_skip {
                 let what = format!("{} went from version {version} to {}", changed.key, changed.version);

@@ -30,8 +30,8 @@ impl Default for Limits {
     }
 }
 
-/// Checks each key separately. `skipped` must return true for every key that was changed by anything other
-/// than the recorded operations.
+/// Checks each key separately. If the history lacks some of the changes to a key, `skipped` must return true
+/// for that key.
 pub fn check(history: &History, skipped: &dyn Fn(&str) -> bool, limits: Limits, findings: &mut Findings) {
     let mut of_key: BTreeMap<&str, Vec<&Op>> = BTreeMap::new();
     for op in &history.ops {
@@ -79,9 +79,9 @@ fn intervals<'a>(ops: &[&'a Op]) -> (Vec<&'a Op>, Vec<Interval>) {
     found
 }
 
-/// Sets the order in which the search tries operations. Similar writes are interchangeable if their outcomes
-/// are unknown and no read returned their values. If only some of these writes took effect, the search can
-/// assume that they were the earliest ones.
+/// Sets the order in which the search tries operations. Also links interchangeable writes: similar writes
+/// with unknown outcomes, whose values were never read. It does not matter which of them took effect, so the
+/// search tries them only in call order.
 fn rank(intervals: &mut [Interval]) {
     let seen: HashSet<u32> = intervals.iter().filter_map(|one| one.action.read_value()).collect();
     let mut last: HashMap<Action, usize> = HashMap::new();

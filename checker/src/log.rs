@@ -26,7 +26,7 @@ pub const REV_FALLS: Rule = Rule::new(5, "rev falls in the log");
 pub const DIVERGENT: Rule = Rule::new(5, "divergent nodes");
 /// Replicas at the same rev must have the same state.
 pub const HASHES_DIFFER: Rule = Rule::new(5, "state hashes differ");
-/// A node must have all events up to the rev of its state.
+/// A node's exported log must include every event that the node has applied.
 pub const CUT_OFF: Rule = Rule::new(5, "events missing at the end of a node's log");
 pub const TIME_FALLS: Rule = Rule::new(14, "time falls in the log");
 

@@ -169,7 +169,7 @@ impl Observations {
         Observations { revs, received }
     }
 
-    /// The newest rev that any answer contained before this time.
+    /// Returns the highest rev among the answers received before the time `at`.
     fn rev_before(&self, at: u64) -> u64 {
         let before = self.revs.partition_point(|(answered, _)| *answered < at);
         before.checked_sub(1).map_or(0, |last| self.revs[last].1)

@@ -174,8 +174,8 @@ impl<'a> Stream<'a> {
         self.reach(seq, seq + 1, quoted, findings);
     }
 
-    /// Handles a reset, which skips the events before `first_seq`. The skipped events count as missing,
-    /// because the exported log shows that they were never deleted.
+    /// Handles a reset, in which the server claims that the events before `first_seq` were deleted. The
+    /// exported log still contains those events, so any skipped events are reported as missing.
     fn reset(&mut self, first_seq: u64, place: &Place, findings: &mut Findings) {
         let quoted = Quote::new(place, &Line::Reset(first_seq));
         let first_seq = first_seq.max(1);
@@ -198,8 +198,8 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Advances the stream's position to `seq`. Reports any requested event between the previous position and
-    /// sequence number `end` as missing.
+    /// Advances the stream's position to `seq`. Requested events are reported as missing if they lie between
+    /// the previous position and `end`.
     fn reach(&mut self, seq: u64, end: u64, quoted: Quote, findings: &mut Findings) {
         if let Some(after) = self.after {
             let (first, last) = (self.log.count_up_to(after), self.log.count_up_to(end - 1));

@@ -1,8 +1,8 @@
-//! Compares a history with the log. Every answer contains its rev, which locates the operation in the log.
-//! The check therefore costs no more than a sort. Acknowledged effects must be in the log exactly once, at
-//! the rev given in the answer (P1, P4). Rejected operations must have no effect (P3). Revs must respect
-//! real-time order, and each read must match the log at a rev that this order allows (P2). Unlike `linear`,
-//! this check trusts the revs in answers.
+//! Compares a history with the log. Every answer contains its rev, which locates the operation in the log. No
+//! search is needed, so the check is as fast as sorting. Acknowledged effects must be in the log exactly
+//! once, at the rev given in the answer (P1, P4). Rejected operations must have no effect (P3). Revs must
+//! respect real-time order, and each read must return a state that is consistent with that order (P2). Unlike
+//! `linear`, this check trusts the revs in answers.
 
 mod effects;
 mod order;

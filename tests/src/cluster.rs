@@ -15,8 +15,8 @@ use crate::{
 pub struct Options {
     /// Additional arguments to pass to every `orc server` process.
     pub arguments: Vec<String>,
-    /// If set, each node gets a simulated machine. The value holds the two file systems that the disks
-    /// alternate between, and the disk size in MiB. If unset, all nodes use the loopback interface.
+    /// If set, each node gets a simulated machine. The value holds two file system types and the disk size in
+    /// MiB. The disks alternate between the two types. If unset, all nodes use the loopback interface.
     pub machines: Option<([FileSystem; 2], u64)>,
     /// The clocks that tests can set, separately for each node.
     pub clocks: clock::Clocks,

@@ -64,8 +64,7 @@ const RESERVED_PACKAGES: [(&str, &[&str]); 12] = [
     ("tokio-rustls", &["client"]),
 ];
 
-/// The document that lists each part of the JavaScript API that `orc` covers, along with the test for that
-/// part.
+/// The document that maps each supported part of the JavaScript API to its test.
 const JAVASCRIPT_API: &str = "docs/internals/javascript-api.md";
 
 const LINES_MAX: usize = 800;

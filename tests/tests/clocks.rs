@@ -28,7 +28,7 @@ async fn one_wrong_clock_does_not_lose_the_time_of_an_outage() -> Result<()> {
     let options = Options { clocks: Clocks::Wall, ..Options::default() };
     let mut cluster = Cluster::start("outage", 3, options).await?;
     let before = cluster_time(&cluster).await?;
-    // The clock of node 2 stands still during the outage.
+    // Simulate a long outage by advancing the clocks of nodes 1 and 3. Node 2 keeps the old time.
     [1, 3].into_iter().try_for_each(|node| cluster.set_clock(node, OUTAGE_SECONDS))?;
     (1..=3).try_for_each(|node| cluster.kill_node(node))?;
 

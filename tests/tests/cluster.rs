@@ -1,4 +1,4 @@
-//! Tests that each inject a fault into a real three-node cluster on the loopback interface.
+//! Fault tests on a real three-node cluster that uses the loopback interface. Each test injects one fault.
 
 use std::{future::IntoFuture, time::Duration};
 
@@ -75,8 +75,8 @@ async fn each_event_starts_one_run_across_leader_changes() -> Result<()> {
     let listener = json!({"name": "listener", "triggers": {"event": {"type": "load.*"}},
                           "steps": [{"name": "it", "delay": "1ms"}]});
     client.workflows().apply(&listener, None).await?;
-    // The `burst` workflow emits all its events in parallel, so that the runs they trigger are still in
-    // progress when the leader is killed.
+    // The `burst` workflow emits all its events in parallel, and these events trigger further runs. Those
+    // runs should still be in progress when the leader is killed.
     let emits: Vec<_> =
         (0..200).map(|at| json!({"id": format!("t{at}"), "emit": {"type": "load.told"}})).collect();
     let burst = json!({"name": "burst", "steps": [{"name": "all", "parallel": emits}]});
@@ -313,8 +313,8 @@ async fn task_logs_are_readable_on_any_node() -> Result<()> {
         let page = page?;
         ensure!(page.missing.is_empty(), "all nodes answer: {page:?}");
         lines.extend(page.items.into_iter().map(|line| (line.node, line.stream.to_string(), line.text)));
-        // Create the file that the task is waiting for. The run cannot end earlier, which proves that the
-        // first log line arrived while the run was in progress.
+        // Create the file that the task is waiting for. The run cannot end without this file, so the first
+        // log line must have arrived during the run.
         std::fs::write(&gate, "")?;
     }
     let line = |stream: &str, text: &str| ("node-1".to_owned(), stream.to_owned(), text.to_owned());
@@ -348,8 +348,8 @@ async fn task_logs_are_readable_on_any_node() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_waits_for_one_run_need_few_threads() -> Result<()> {
     const WAITS: usize = 4_000;
-    // The limit depends on the number of cores, as do a node's thread pools for async tasks, reads and
-    // evaluation.
+    // Scale the limit with the number of cores. A node sizes its thread pools (async, read and evaluation)
+    // the same way.
     let threads_max = 24 + 4 * std::thread::available_parallelism()?.get();
     let mut cluster = Cluster::start("waits", 3, Options::default()).await?;
     let leader = cluster.leader().await?;

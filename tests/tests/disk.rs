@@ -151,7 +151,7 @@ async fn a_node_that_is_not_ready_yet_stops_before_its_disk_is_full() -> Result<
     cluster.voters(2).await?;
     cluster.kill_node(2)?;
     cluster.kill_node(1)?;
-    // Without the other node, this one never becomes ready.
+    // Node 1 cannot become ready while node 2 is down, so wait for its startup message instead.
     cluster.start_node(1)?;
     let deadline = Instant::now() + Duration::from_secs(30);
     while cluster.output(1)?.matches(", peers ").count() < 2 {

@@ -23,8 +23,8 @@ use tokio::time::{Instant, sleep};
 /// Fields whose values depend on the time of the request.
 const TIME_DEPENDENT_FIELDS: [&str; 8] =
     ["next", "missed", "waitingFor", "age", "lastSeen", "plannedAt", "nextAt", "durationMs"];
-/// The wall clock starts this many seconds after the data was stored. If the node used the real time,
-/// timeouts and retention periods would expire.
+/// The node's wall clock is set to the time of the recording plus this many seconds. If the node used the
+/// real time, timeouts and retention periods would expire.
 const CLOCK_OFFSET_SECONDS: i64 = 60;
 const TIMEOUT: Duration = Duration::from_secs(30);
 

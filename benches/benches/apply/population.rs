@@ -13,7 +13,8 @@ use crate::{
 
 /// The number of commands in one log entry while a cluster is filled.
 const CHUNK: usize = 256;
-/// The number of workers that keep a third of the runs busy, and the number of slots per worker.
+/// The number of busy workers, and the number of slots per worker. These workers hold the attempts of a third
+/// of the runs.
 const BUSY: (usize, u32) = (40, 1_000);
 /// The number of state keys. All versions of each key are kept.
 pub const KEYS: u64 = 1_000;

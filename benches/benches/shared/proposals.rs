@@ -13,8 +13,8 @@ pub fn proposals(count: usize) -> Vec<Bytes> {
         let value = Some(Json::from(format!("\"{}\"", "v".repeat(padding))));
         encode_proposal(&Proposal::from(Command::SetState { key, value, expect: Expect::Any }))
     };
-    // Measure the encoding overhead with a value of roughly the final size, because the size of the length
-    // prefix depends on the size of the value.
+    // A longer value needs a longer length prefix. Measure the encoding overhead with a value of roughly the
+    // final size.
     let rest = write(0, 256).len() - 256;
     let proposals: Vec<Bytes> = (0..count).map(|number| write(number, LENGTH - rest)).collect();
     assert!(proposals.iter().all(|proposal| proposal.len() == LENGTH));

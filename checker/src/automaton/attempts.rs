@@ -20,8 +20,8 @@ use crate::{
 
 /// A step or task started before its dependencies had completed.
 pub const BEFORE_ITS_NEEDS: Rule = Rule::new(9, "start before its dependencies completed");
-/// A component has more attempts than slots, or the cluster has more attempts or runs than its settings
-/// allow.
+/// A concurrency limit was exceeded: either a component's slot count, or the cluster's limit on attempts or
+/// runs.
 pub const TOO_MANY_RUNNING: Rule = Rule::new(10, "more at once than the limit allows");
 /// An attempt started while another attempt of the same task was running.
 pub const TWO_AT_ONCE: Rule = Rule::new(11, "two attempts at once").harms(Harm::Duplicated);

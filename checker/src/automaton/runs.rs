@@ -129,9 +129,9 @@ impl Runs {
         self.runs.insert(id.to_owned(), run);
     }
 
-    /// Returns the event that forbids new attempts in this run at `rev`, if there is one. Such an event
-    /// pauses or stops the run or one of its ancestors. While a run is stopping, its handlers may start
-    /// attempts even if an ancestor is paused.
+    /// Returns the event, if any, that paused or stopped this run or an ancestor before `rev`. Such an event
+    /// forbids new attempts. As an exception, the handlers of a stopping run may start attempts, even if an
+    /// ancestor is paused.
     pub(super) fn blocked_by(&self, id: &str, rev: u64) -> Option<usize> {
         let (mut at, mut ends_with) = (id, true);
         // Bound the loop, because a corrupt log could make a run its own ancestor.

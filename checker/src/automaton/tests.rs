@@ -1,6 +1,6 @@
-//! Tests of the life cycle checks. A valid log must pass. If a test is named after a promise, its log breaks
-//! that promise. Each line of a log has the rev, type and data of an event. An event with rev n happens at
-//! second n.
+//! Tests of the life cycle checks. A valid log must pass. Tests with a promise number in their name use a log
+//! that violates the promise. Each line of a log has the rev, type and data of an event. An event with rev n
+//! happens at second n.
 
 use super::*;
 use crate::testing::{LogBuilder, at};

@@ -22,8 +22,8 @@ pub struct Interval {
     /// The latest time at which the operation can have taken effect, or `None` if its outcome is unknown.
     pub returned_at: Option<u64>,
     /// The search tries operations with lower ranks first. Operations that change nothing have rank 0, and
-    /// acknowledged writes have rank 1. Writes with an unknown outcome have higher ranks. The less likely
-    /// such a write is to fit elsewhere in the order, the earlier it is tried.
+    /// acknowledged writes have rank 1. Writes with an unknown outcome have higher ranks. Among those writes,
+    /// the most constrained ones come first.
     pub rank: u8,
     /// An earlier operation that is interchangeable with this one and must be placed first. Both have an
     /// unknown outcome.
@@ -121,9 +121,8 @@ impl<'a> Search<'a> {
                     self.list.lift(op);
                     (self.at, self.rank) = (self.list.first(), 0);
                 }
-                // Placing an operation that leaves the state unchanged never rules out a valid order. The
-                // search has already tried this placement and failed, so any other choice here would fail
-                // too.
+                // This operation does not change the state, so placing it now is at least as good as any
+                // other choice. The cache shows that this placement has already failed, so backtrack.
                 Some(next) if next == self.state => return self.backtrack(),
                 Some(_) | None => self.at = self.list.next[self.at],
             }
@@ -251,9 +250,9 @@ impl List {
     }
 }
 
-/// The visited search states. Each consists of the register and a bit set of the placed operations. A bit set
-/// is stored without its leading all-one words and trailing all-zero words, so most bit sets stay small even
-/// in a long history.
+/// The visited search states. Each consists of the register and a bit set of the placed operations. Each bit
+/// set is trimmed: full words are dropped from the start, and empty words from the end. Most sets therefore
+/// stay small, even in a long history.
 struct Cache {
     /// The bit set of placed operations. It also includes compare-and-sets that expect an outdated version,
     /// because they cannot affect the rest of the search.

@@ -94,8 +94,8 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
-    /// Returns the position of an operation in the log. The position is the rev in the answer, but a read may
-    /// have returned the state of an earlier rev.
+    /// Returns the position of an operation in the log, which is normally the rev in its answer. A read may
+    /// have an earlier position, because its data can be older than that rev.
     fn place(&mut self, placed: &Placed<'_>) -> u64 {
         let Placed { op, rev, .. } = *placed;
         let own = self.newest.of_process.get(op.process.as_str());

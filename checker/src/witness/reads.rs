@@ -1,7 +1,7 @@
 //! Finds the position of a read in the log. The position is the earliest state that matches the answer. That
 //! state must include all operations that ended before the call, and must not be newer than the rev of the
-//! answer. A node determines the answer's rev after reading the data, so the rev can be newer than the data,
-//! but never older.
+//! answer. A node reads the data first and the rev second. The rev can therefore be newer than the data, but
+//! never older.
 
 use crate::{
     history::{Answer, Op},
@@ -11,7 +11,7 @@ use crate::{
 
 /// A read returned a value that had been replaced before the call.
 pub const STALE_READ: Rule = Rule::new(2, "stale read").harms(Harm::Stale);
-/// A read returned a value that was written after the rev in the read's answer.
+/// A read returned a value that did not exist yet at the reported rev.
 pub const FUTURE_READ: Rule = Rule::new(2, "read of a later value");
 /// A read returned a value that the key never had.
 pub const WRONG_READ: Rule = Rule::new(2, "read of a value that the key never had");

@@ -20,8 +20,8 @@ use crate::{
 const PAUSE: std::ops::Range<u64> = 200..3000;
 const LASTS: std::ops::Range<u64> = 100..6000;
 /// `LONG` is the duration of a long fault. The cluster must accept writes again within `RECOVERY_TIMEOUT`,
-/// while the fault is still active. The fault lasts twice that time, so a write that succeeds just after the
-/// fault begins cannot be mistaken for a recovery.
+/// while the fault is still active. A write may still succeed just after the fault begins. `LONG` is twice
+/// the timeout, so that such a write cannot hide an outage.
 const LONG: Duration = Duration::from_secs(16);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
 const LATENCY_MAX: Duration = Duration::from_millis(3);
@@ -197,7 +197,8 @@ impl Faults {
 
     /// Skews the wall clock of a node. Sometimes the monotonic clock jumps too.
     fn set_clock(&mut self, node: u64) {
-        // Wrong clocks never agree, because a restarted cluster follows a majority of agreeing clocks.
+        // Give each node a different offset. If most clocks showed the same wrong time, a restarted cluster
+        // would accept that time.
         let off = self.rng.i64(-36..35) * 100_000 + 5_000 * node as i64;
         self.nodes.skew(node, off);
         // The monotonic clock may jump only while most nodes have a correct wall clock. Otherwise, the

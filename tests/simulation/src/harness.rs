@@ -79,13 +79,13 @@ pub struct Harness {
     pub started: RefCell<Vec<String>>,
     /// The acknowledged requests to cancel, pause or resume a run.
     pub interrupted: RefCell<Vec<Interrupted>>,
-    /// The time of the last acknowledged write, and the longest gap between acknowledged writes since the
-    /// last fault began.
+    /// The first value is the time of the last acknowledged write. The second is the longest write outage
+    /// since the latest fault began.
     pub written: Cell<(Duration, Duration)>,
     /// When each node last rejected a write because there was no leader.
     pub refused: RefCell<BTreeMap<String, Duration>>,
-    /// For each run with a wait step, the time when the preceding step was first reported as completed. The
-    /// wait is measured from this time.
+    /// The start time of each run's wait step. A wait starts when a worker first reports that the preceding
+    /// step has completed.
     pub paused: RefCell<BTreeMap<String, Duration>>,
     /// Whether all nodes restarted while most wall clocks were wrong. In that case, the cluster cannot know
     /// how long it was down.

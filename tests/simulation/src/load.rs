@@ -1,5 +1,5 @@
-//! Simulated clients that use keys, start runs and follow streams. Each value is written only once. Each
-//! start request has its own idempotency key and is sent by several callers.
+//! Simulated clients that read and write keys, start runs, and read event streams. Each value is written only
+//! once. Each start request has its own idempotency key and is sent by several callers.
 
 use std::{io::Write as _, rc::Rc, time::Duration};
 

@@ -15,13 +15,13 @@ const BUGS: [(&str, &[Kind]); 16] = [
     ("bug_vote_unsynced", &[Kind::PowerAtVote, Kind::Kill, Kind::Isolate]),
     // Log entries are treated as durable before they reach the disk.
     ("bug_ack_before_commit", &[Kind::SlowDisk, Kind::PowerAll]),
-    // A read returns the state of this node without a proof of leadership.
+    // A node serves a read from its local state without a leadership check.
     ("bug_stale_read", &[]),
-    // A proof of leadership is reused for reads that began later.
+    // A read reuses a leadership check that was made before the read began.
     ("bug_readindex_reuse", &[]),
     // A result is accepted with any fencing token.
     ("bug_no_fencing", &[]),
-    // The answer for an idempotency key is stored only after the log entry that caused the effect.
+    // A request takes effect in one log entry, but its idempotency record is stored only later.
     ("bug_idem_not_atomic", &[]),
     // Watchers receive a change before it is committed.
     ("bug_publish_uncommitted", &[]),

@@ -19,8 +19,8 @@ static DISKS: Mutex<Option<Disks>> = Mutex::new(None);
 /// The synced state of everything below a folder.
 struct Disks {
     root: PathBuf,
-    /// A folder that holds a second hard link to each file of a synced folder, so that a power cut can undo
-    /// the file's deletion.
+    /// A folder of extra hard links, used to restore deleted files after a power cut. A file is linked here
+    /// when its own folder is synced.
     pinned: PathBuf,
     /// The length of each file at its last sync, by inode.
     lengths: HashMap<u64, u64>,
@@ -134,10 +134,10 @@ impl Disks {
                     let file = fs::OpenOptions::new().write(true).open(&path)?;
                     let (length, synced) =
                         (file.metadata()?.len(), self.lengths.get(&number).copied().unwrap_or(0));
-                    // A random part of the last write may survive. The random choice depends on the file's
-                    // name rather than on the order of files, because RocksDB deletes old files at
-                    // unpredictable times. RocksDB's `LOG` files differ between simulations of the same seed,
-                    // so they never keep a partial write.
+                    // A random part of the last write may survive. Derive the seed from the file name. The
+                    // order of files is not reproducible, because RocksDB deletes old files at unpredictable
+                    // times. RocksDB's `LOG` files differ between simulations of the same seed, so always
+                    // discard their unsynced data.
                     let mut random = Rng::with_seed(
                         name.bytes()
                             .fold(seed, |sum, byte| sum.wrapping_mul(31).wrapping_add(u64::from(byte))),

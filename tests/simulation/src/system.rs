@@ -34,8 +34,8 @@ thread_local! {
 pub fn begin(seed: u64) {
     RANDOM.set(Some(Rng::with_seed(seed)));
     ON.set(true);
-    // Create these maps only after seeding the random generator. A thread's first hash map draws the random
-    // hash keys for all later maps.
+    // Create these maps only after seeding the random generator. The standard library picks its hash seed
+    // once per thread, when the first hash map is created.
     SKEWS.set(Some(HashMap::new()));
     LEAPS.set(Some(HashMap::new()));
     // Outside of a Tokio runtime, the simulated clock returns zero, so this instant marks time zero.

@@ -22,11 +22,11 @@ const SLOTS: u32 = 8;
 /// 1/2,000 of the longest wait.
 const EARLY_MAX: Duration = Duration::from_millis(102);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Execution times in milliseconds that exceed the attempt timeout. The result of such a slow attempt may
-/// arrive while the next attempt is running.
+/// The duration of a slow attempt, in milliseconds. It exceeds the attempt timeout. The result of such a slow
+/// attempt may arrive while the next attempt is running.
 const TOO_LONG: std::ops::Range<u64> = 5_100..6_200;
 
-/// Executes attempts until all nodes are running again.
+/// Executes attempts until the final phase of the simulation, in which all nodes are running again.
 pub async fn work(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<()> {
     let (mut http, mut registered, mut received) = (Http::default(), false, 0u64);
     let component = format!("/components/{name}");

@@ -8,8 +8,8 @@ use tokio::time::{Duration, Instant, sleep};
 use super::injector::Injector;
 use crate::cluster::leader_of;
 
-/// The number of log entries that a follower must miss so that the leader truncates its log and has to send a
-/// snapshot.
+/// The number of log entries that a follower must miss to need a snapshot. By then, the leader has truncated
+/// its log.
 const ENTRIES_MISSED: u64 = 1_500;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -71,8 +71,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Waits until the longest log in the cluster has grown by `ENTRIES_MISSED` entries, as seen by the node
-    /// `asked`. Returns the last status from that node.
+    /// Polls the node `asked` until the cluster's longest log has grown by `ENTRIES_MISSED` entries. Returns
+    /// the last cluster status.
     pub(super) async fn wait_for_log_growth(&self, asked: u64) -> Result<ClusterStatus> {
         let asked = self.cluster.client_of(asked)?;
         let leads = |status: &ClusterStatus| status.leader.is_some();
@@ -81,7 +81,8 @@ impl Injector<'_> {
         };
         let mut seen = self.cluster.until_at(&asked, "a leader", leads).await?;
         let goal = last(&seen) + ENTRIES_MISSED;
-        // A busy machine writes slowly, so only a log that stops growing is an error.
+        // There is no overall deadline, because a busy machine writes slowly. Fail only if the log stops
+        // growing.
         while last(&seen) <= goal {
             let before = last(&seen);
             sleep(Duration::from_millis(50)).await;

@@ -15,9 +15,10 @@ use tokio::time::{Duration, Instant, sleep};
 use super::injector::{ENDS_WITHIN, EXIT_DATA, Injector};
 use crate::machines::corruption::{self, FILE_DAMAGES, FileDamage};
 
-/// The time limit for a node under load to create files of every kind.
+/// How long the test waits for a node to create a file that can be damaged.
 const FILES_WITHIN: Duration = Duration::from_secs(30);
-/// A log file is damaged only if it has at least this size, so that intact entries follow the damaged bytes.
+/// The minimum size of a log file that the test will damage. It ensures that intact entries follow the
+/// damaged bytes.
 const LOG_MIN: u64 = 64 << 10;
 /// How long the test reads from a running node to make it detect the damage.
 const FOUND_WITHIN: Duration = Duration::from_secs(3);

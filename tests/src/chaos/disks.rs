@@ -12,8 +12,8 @@ const LOG_THREAD: &str = "orc-log";
 const WRITES_MAX: u32 = 20;
 
 impl Injector<'_> {
-    /// Cuts the power to the given nodes. The nodes are disconnected from the network first, so that no node
-    /// receives an answer about data that the disk has lost. See
+    /// Cuts the power to the given nodes. The nodes are disconnected from the network first. Otherwise, they
+    /// could acknowledge data that their disks have just lost. See
     /// [`power_off`](crate::machines::Disk::power_off).
     pub(super) async fn power(&mut self, nodes: &[u64], down: Duration) -> Result<()> {
         for node in nodes {
@@ -34,7 +34,7 @@ impl Injector<'_> {
         disk.on()
     }
 
-    /// Makes all writes fail. The node is stopped first, so that no sync is in progress; see
+    /// Makes all writes fail. The node's process is suspended first, so that no sync is in progress; see
     /// [`power_off`](crate::machines::Disk::power_off).
     pub(super) async fn io_error(&mut self, node: u64, down: Duration) -> Result<()> {
         self.cluster.process(node)?.stand_still().await?;

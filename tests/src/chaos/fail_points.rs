@@ -8,9 +8,9 @@ use tokio::time::Duration;
 
 use super::injector::{ENDS_WITHIN, Injector};
 
-/// Each entry has the name of a fail point, the minimum number of times that the node passes the point before
-/// aborting, and whether only followers reach the point. For a follower-only point, the test first lets the
-/// node fall behind until it needs a snapshot. A node that is so far behind cannot become the leader.
+/// The fail points, as (name, minimum hits before the abort, follower-only). For a follower-only point, the
+/// test first lets the node fall behind until it needs a snapshot. This prevents the node from being elected
+/// leader.
 const POINTS: [(&str, u64, bool); 12] = [
     ("log.write", 50, false),
     ("log.written", 50, false),
@@ -28,7 +28,7 @@ const POINTS: [(&str, u64, bool); 12] = [
 const SIGABRT: i32 = 6;
 
 impl Injector<'_> {
-    /// Aborts a node at every fail point and returns the affected nodes.
+    /// Triggers each fail point in turn on a random node. Returns the aborted nodes.
     pub(super) async fn end_at_points(&mut self) -> Result<Vec<u64>> {
         let mut nodes = Vec::new();
         for (point, passed, follows) in POINTS {

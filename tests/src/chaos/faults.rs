@@ -19,8 +19,8 @@ pub struct Fault {
     /// The number of additional machines.
     pub spares: u64,
     /// The longest permitted time without an acknowledged write, measured from the start of the fault. The
-    /// cluster must recover while the fault is still active: a timed fault outlasts this limit, and any other
-    /// fault lasts until the cluster has recovered.
+    /// cluster must recover while the fault is still active. Faults with a set duration therefore last longer
+    /// than this limit. All other faults last until the cluster has recovered.
     pub outage_max: Option<Duration>,
     /// The shortest and longest duration, in milliseconds.
     pub(super) lasts_ms: (u64, u64),

@@ -1,4 +1,5 @@
-//! Faults in which an operator moves intact data folders: back to an older disk image, or to other machines.
+//! Faults in which an operator restores an old copy of a data folder, or moves data folders to other
+//! machines. No files are damaged.
 
 use std::fs;
 
@@ -8,8 +9,8 @@ use super::injector::Injector;
 use crate::machines::copy_folder;
 
 impl Injector<'_> {
-    /// Restarts a follower with an older copy of its folder. The follower has lost entries that it
-    /// acknowledged, so it must exit. The test then follows the advice in the error message.
+    /// Restarts a follower with an older copy of its folder. The follower must exit, because the copy lacks
+    /// acknowledged log entries. The test then follows the advice in the error message.
     pub(super) async fn set_folder_back(&mut self, node: u64) -> Result<()> {
         let data = self.cluster.data(node);
         let image = data.with_extension("image");
@@ -31,8 +32,8 @@ impl Injector<'_> {
         self.rejoin(node).await
     }
 
-    /// Kills all nodes and starts them on the spare machines. No node is left at an address that the
-    /// membership lists, so the nodes can find each other only through `--join`.
+    /// Kills all nodes and starts them on the spare machines. All stored peer addresses are then out of date,
+    /// so the nodes can find each other only through `--join`.
     pub(super) async fn move_all(&mut self, nodes: &[u64]) -> Result<()> {
         let spares = self.cluster.free_machines();
         nodes.iter().try_for_each(|node| self.cluster.kill_node(*node))?;

@@ -123,7 +123,7 @@ impl Harness {
         load.wait_for(|load| *load != Load::Paused).await.is_ok_and(|load| *load == Load::Running)
     }
 
-    /// The name that the recording uses for the node at index `place` of `urls`. A replacement node at the
+    /// Returns the name of the node at `urls[place]`, as used in the recording. A replacement node at the
     /// same address inherits the name.
     pub fn node(place: usize) -> String {
         format!("node-{}", place + 1)

@@ -21,7 +21,8 @@ pub const EXIT_DATA: i32 = 74;
 
 /// The maximum number of successive elections. More elections indicate that the cluster cannot keep a leader.
 const ELECTIONS_MAX: u64 = 3;
-/// This many new log entries show that clients write. Elections alone add fewer.
+/// The number of new log entries needed to prove that client writes are succeeding. Elections also add
+/// entries, but not this many.
 const NEW_ENTRIES: u64 = 100;
 
 /// Everything that a fault needs.

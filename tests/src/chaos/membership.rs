@@ -25,7 +25,7 @@ pub enum Change {
     KillDuring,
     /// The joining node receives nothing from the leader for a long time.
     Lagging,
-    /// A follower is to be removed while the other follower receives a snapshot.
+    /// The test tries to remove one follower while the other follower is receiving a snapshot.
     Behind,
     /// A voter restarts without its disk.
     Wiped,
@@ -118,8 +118,8 @@ impl Injector<'_> {
         Ok(vec![killed, new, leader, old])
     }
 
-    /// Removes a node that may have been removed already. Retries, because the cluster rejects a removal
-    /// while a voter that it needs is catching up.
+    /// Removes a node if it is still a member. The request is retried, because the cluster rejects it until
+    /// enough of the remaining voters have caught up.
     pub(super) async fn gone(&mut self, old: u64) -> Result<()> {
         let deadline = Instant::now() + CHANGED_WITHIN;
         let name = format!("node-{old}");

@@ -1,5 +1,5 @@
-//! Faults in which a follower receives a snapshot over a slow link, while the cluster needs that follower for
-//! its quorum, or would need it after a removal.
+//! Faults in which a follower receives a snapshot over a slow link. In one fault, the cluster has no quorum
+//! without that follower. In the other, removing a node would make the quorum depend on that follower.
 
 use anyhow::{Context, Result, ensure};
 use orc_check::history::{Answer, Call, Outcome};
@@ -14,14 +14,16 @@ use super::{
     injector::{ENDS_WITHIN, Injector},
 };
 
-/// How long the transfer of a snapshot takes: twice as long as a leader lasts without a quorum.
+/// The intended duration of a snapshot transfer. A leader without a quorum normally steps down after half
+/// this time.
 const TRANSFER: Duration = Duration::from_secs(6);
-/// The number and size of the values that make a snapshot consist of many chunks.
+/// The number and size of filler values. They enlarge the snapshot so that it is sent in many chunks.
 const LARGE_VALUES: u64 = 24;
 const LARGE_VALUE_BYTES: usize = 256 << 10;
 
 impl Injector<'_> {
-    /// Kills two of five nodes, so that no write commits until the follower `behind` has its snapshot.
+    /// Kills two of five nodes while the follower `behind` needs a snapshot. Writes cannot commit until that
+    /// follower has caught up.
     pub(super) async fn snapshot_needed(&mut self, behind: u64) -> Result<Vec<u64>> {
         let leader = self.stop_until_snapshot_is_needed(behind).await?;
         let term = self.term().await?;
@@ -43,7 +45,8 @@ impl Injector<'_> {
         Ok([vec![behind], killed].concat())
     }
 
-    /// Checks that the healthy follower of three nodes can be removed only after the other has caught up.
+    /// Tries to remove the healthy follower from a three-node cluster. The removal must be rejected until the
+    /// lagging follower has caught up.
     pub(super) async fn remove_while_behind(&mut self) -> Result<Vec<u64>> {
         let behind = self.follower_but(0).await?;
         let leader = self.stop_until_snapshot_is_needed(behind).await?;
@@ -75,7 +78,7 @@ impl Injector<'_> {
         self.cluster.leader().await
     }
 
-    /// The values are random, so that compression cannot shrink the snapshot much.
+    /// Writes the filler values. They are random, so that the snapshot compresses poorly.
     async fn write_large_values(&mut self, node: u64) -> Result<()> {
         let (http, url) = (PlainHttpClient::new()?, self.cluster.url(node));
         let name = Harness::node(self.harness.place(&url)?);
@@ -93,8 +96,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Starts a node and waits until the transfer begins. The rate of the link follows from the size of the
-    /// snapshot, so that the transfer takes equally long in every round.
+    /// Starts a node and waits until its snapshot transfer begins. The link's bandwidth is scaled to the
+    /// snapshot size, so that the transfer takes the same time in every round.
     async fn start_behind_slow_link(&mut self, node: u64, leader: u64) -> Result<()> {
         let bytes = self.snapshot_bytes(leader).await?;
         let kilobits = bytes * 8 / 1_000 / TRANSFER.as_secs();
@@ -105,8 +108,8 @@ impl Injector<'_> {
         self.gets_snapshot(node, offset).await
     }
 
-    /// The size of a node's newest snapshot. The node may replace the snapshot meanwhile, so two successive
-    /// measurements must agree.
+    /// Returns the size of a node's newest snapshot. The node may replace the snapshot at any time, so the
+    /// size is measured until two successive results agree.
     async fn snapshot_bytes(&self, node: u64) -> Result<u64> {
         let measure = || -> Result<u64> {
             let files = Part::Snapshot.files(&self.cluster.data(node))?;

@@ -1,7 +1,7 @@
 //! Clients that start runs with a delay step and measure how long the delay takes. The clients use this
-//! program's monotonic clock, which no fault affects. A delay must never end early, and only a write outage
-//! may make it very late. All nodes are polled concurrently, so a disconnected node does not distort the
-//! result.
+//! program's monotonic clock, which no fault affects. A delay must never end early. It may end much later
+//! than planned only if there was a write outage. All nodes are polled concurrently, so a disconnected node
+//! does not distort the result.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time limit for a run. It exceeds any delay and any leaderless period.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The tolerated clock drift is the duration divided by this number. Some drift is expected, because NTP
+/// Divide a delay by this number to get the tolerated clock drift. Some drift is expected, because NTP
 /// adjusts clock rates.
 const DRIFT_DIVISOR: u32 = 500;
 /// How late a delay may end, not counting write outages.

@@ -16,7 +16,7 @@ use super::harness::Harness;
 const PATTERN: &str = "hot.*";
 /// This key is written last, when all other writes have ended.
 pub const LAST_KEY: &str = "hot.last";
-/// A watcher must see the write to `LAST_KEY` within this time after all work has ended.
+/// Once all work has ended, a watcher has this much time to receive the change to `LAST_KEY`.
 const LAST_WITHIN: Duration = Duration::from_secs(30);
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);

@@ -16,9 +16,9 @@ use super::{
     sockets::{self, connect},
 };
 
-/// The clients' source addresses, each with its number of connections. The first address exceeds a node's
-/// connection limit per address, and the second takes most of the node's remaining connections. At any time,
-/// about a quarter of the clients are waiting to reconnect.
+/// The clients' source addresses, each with its number of connections. The first address opens more
+/// connections than a node allows per address. The second uses up most of the node's remaining capacity. At
+/// any time, about a quarter of the clients are waiting to reconnect.
 const PEERS: [(u8, usize); 2] = [(11, 720), (12, 600)];
 /// The pause after a connection was closed or rejected.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -87,8 +87,8 @@ async fn hold_one(harness: Arc<Harness>, node: usize, peer: IpAddr, number: usiz
 /// How a connection ended.
 type Held = Result<String>;
 
-/// Reads nothing for a long time, then reads what the system has buffered, and returns whether the node had
-/// closed the connection.
+/// Stalls for a long time and then drains the socket's buffer. Returns whether the node has closed the
+/// connection.
 async fn closed(stream: &mut TcpStream) -> Held {
     // Vary the duration, so that the stalls end at different times.
     sleep(Duration::from_secs(fastrand::u64(STALLS))).await;

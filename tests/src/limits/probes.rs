@@ -24,8 +24,8 @@ use crate::chaos::statistics::Times;
 /// The interval between two calls of one kind.
 const INTERVAL: Duration = Duration::from_millis(50);
 const WRITE: &str = "write of a key";
-/// The name of the probe that starts runs. Once the run queue is full, its call is accepted only after
-/// another run has ended.
+/// The name of the probe that starts runs. When the run queue is full, the probe is rejected until a run
+/// ends.
 const START: &str = "start of a run";
 /// The key that is written and read.
 pub const KEY: &str = "probe";

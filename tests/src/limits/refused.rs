@@ -23,7 +23,8 @@ pub struct OverLimitCall {
     call: fn(&Harness, usize) -> Option<RequestBuilder>,
 }
 
-/// One call for each limit on a single request, and one for each limit that [`super::fill`] has reached.
+/// The calls that the cluster must reject. Each exceeds either a per-request limit or a capacity that
+/// [`super::fill`] has used up.
 pub const OVER_LIMIT_CALLS: [OverLimitCall; 19] = [
     OverLimitCall { limit: "live runs", expected: "429 LIMIT_EXCEEDED", call: start },
     OverLimitCall { limit: "live tasks", expected: "429 LIMIT_EXCEEDED", call: task },

@@ -46,8 +46,8 @@ impl Report {
         }
         for ((limit, answer), count) in &self.answers {
             println!("{limit:<31} {answer:<28} {count:>9}");
-            // An ordinary call must be either accepted or rejected with a proper answer, and no limit may
-            // cause an internal error.
+            // An ordinary call may be rejected only with a 4xx status or `503 OVERLOADED`. Exceeding a limit
+            // must never cause an internal error.
             let is_refusal = answer.starts_with('4') || answer == "503 OVERLOADED";
             if answer.contains("INTERNAL") || (probes::kinds().any(|kind| kind == *limit) && !is_refusal) {
                 wrong.push(format!("{limit}: {count} times {answer}"));

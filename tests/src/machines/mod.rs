@@ -25,7 +25,7 @@ pub use network::Network;
 const INSIDE: &str = "ORC_MACHINES";
 
 /// Restarts this program in new network, mount and process namespaces. This function returns only in the
-/// restarted program. Everything created afterwards disappears when the program ends, for whatever reason.
+/// restarted program. The namespaces and their contents disappear when the program ends, even if it crashes.
 /// The outer process forwards SIGTERM and exits with the same code. Needs root.
 ///
 /// # Errors

@@ -24,7 +24,7 @@ use tokio::{
 pub use figures::Figures;
 pub use stamps::Stamps;
 
-/// How long to wait for pending operations after the measurement, before their callers are aborted.
+/// How long pending operations may continue after the measurement. Any remaining callers are then aborted.
 const GRACE: Duration = Duration::from_secs(10);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(5);
 

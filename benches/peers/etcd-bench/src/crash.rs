@@ -1,5 +1,5 @@
-//! Puts keys in a closed loop while the leader is killed. Measures the gap in acknowledged puts and the time
-//! until the rate recovers. Also checks that a surviving node has every acknowledged put.
+//! Writes keys in a closed loop, and kills the leader under this load. Measures the gap in acknowledged puts
+//! and the time until the rate recovers. Also checks that a surviving node has every acknowledged put.
 
 use std::{
     collections::HashSet,
@@ -153,8 +153,9 @@ fn silence(after: &[Acknowledged], killed: Instant, end: Instant) -> (Instant, I
     longest
 }
 
-/// The time from the kill until three successive time bins together reach 80 % of the put rate before the
-/// kill. Bins that end before `heard`, the end of the outage, do not count.
+/// Returns the time from the kill until the put rate recovers to 80 % of its earlier value. The rate is
+/// measured over a sliding window of three bins. `heard` is the end of the outage, and windows that end
+/// earlier are ignored.
 fn back_after(
     after: &[Acknowledged],
     (killed, heard): (Instant, Instant),
