@@ -1,5 +1,5 @@
-//! Shortens texts without leaving a part of a secret. Nodes hide only complete secrets. A worker does not
-//! know which values of a payload are secret, so it avoids cutting through any of them.
+//! Truncates text without exposing part of a secret. Nodes can redact a secret only if it is complete. A
+//! worker does not know which payload values are secret, so it avoids cutting through any value.
 
 use std::sync::Arc;
 
@@ -7,12 +7,14 @@ use serde_json::Value;
 
 /// How far a cut may move to reach the end of a line or a word.
 const BOUNDARY_BYTES_MAX: usize = 1024;
-/// Shorter parts of a value stay, because ordinary text contains them by chance.
+/// The minimum length of a payload fragment that is removed at a cut. Shorter fragments occur in ordinary
+/// text by chance.
 const PART_BYTES_MIN: usize = 4;
-/// Longer parts are data that a program passes on. Removing them could leave no text at all.
+/// The maximum length of a payload fragment that is removed at a cut. Longer fragments are treated as
+/// ordinary data, because removing them could leave no text at all.
 const PART_BYTES_MAX: usize = 16 * 1024;
 
-/// The strings of a payload.
+/// Truncates text without splitting any of the payload's strings.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cutter(Arc<str>);
 
@@ -34,8 +36,8 @@ impl Cutter {
         Self::new(&serde_json::from_str(payload).unwrap_or_default())
     }
 
-    /// Trims a text whose beginning was cut off. Dropping the partial line or word also removes the rest of
-    /// an encoded secret.
+    /// Trims a text whose beginning was cut off. The first partial line or word is dropped, because it may be
+    /// the end of an encoded secret.
     pub(crate) fn after_cut<'t>(&self, text: &'t str) -> &'t str {
         let text = text.trim_start_matches(char::REPLACEMENT_CHARACTER);
         let near = &text[..text.floor_char_boundary(BOUNDARY_BYTES_MAX)];
@@ -54,7 +56,8 @@ impl Cutter {
         &text[..text.len() - self.longest_part(end)]
     }
 
-    /// Finds how many bytes next to a cut come from the payload. `part` returns the given number of them.
+    /// Returns the length of the payload fragment next to a cut. `part(n)` must return the `n` bytes closest
+    /// to the cut.
     fn longest_part<'t>(&self, part: impl Fn(usize) -> &'t str) -> usize {
         let (mut found, mut missing) = (0, 2 * PART_BYTES_MAX);
         while found + 1 < missing {

@@ -13,7 +13,7 @@ use crate::cut::Cutter;
 use crate::process::{self, Folder, OutputLog, Program};
 use crate::{RESULT_BYTES_MAX, too_large};
 
-/// Leaves room for white space around a result of the largest size.
+/// The output limit is slightly higher than the result limit, to allow for surrounding white space.
 const OUTPUT_BYTES_MAX: usize = RESULT_BYTES_MAX + 1024;
 
 /// Returns a handler that runs `command` (a program and its arguments) for every attempt. The program reads
@@ -71,7 +71,7 @@ async fn exec(argv: Vec<OsString>, ctx: TaskCtx, payload: Raw) -> Result<Raw, Ta
     if output.get().len() > RESULT_BYTES_MAX { Err(too_large()) } else { Ok(output) }
 }
 
-/// Reads an output whose beginning is lost. Only a complete last line can be the result.
+/// Parses output whose beginning was cut off. The result is taken from the last line, which must be complete.
 fn read_cut_output(text: &str) -> Result<Raw, TaskError> {
     let (_, last_line) = text.trim_end().rsplit_once('\n').ok_or_else(too_large)?;
     let ends_document = last_line.ends_with([']', '}']);

@@ -1,4 +1,4 @@
-//! The `run` action runs a script in its own folder. The script inherits only a few of the worker's
+//! The `run` action executes a script in a separate folder. The script inherits only a few of the worker's
 //! environment variables. It writes the task's output to the file `$ORC_OUTPUT`. Standard output and standard
 //! error are logged.
 

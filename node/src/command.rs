@@ -108,7 +108,7 @@ fn layers(args: &ServerArgs) -> Result<Layers, ConfigErrors> {
     Ok(Layers(layers))
 }
 
-/// Returns the `ORC_*` variables. Other variables may contain any bytes.
+/// Returns the `ORC_*` environment variables. Other variables are skipped, so they need not be valid UTF-8.
 fn variables() -> Result<Vec<(String, String)>, ConfigErrors> {
     let own = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ORC_"));
     own.map(|(name, value)| match (name.to_str(), value.into_string()) {
@@ -146,8 +146,8 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
     if let Some(format) = &args.log_format {
         layer.set("log.format", Value::from(format.as_str()), "--log-format");
     }
-    // `--bootstrap` and `--join` are mutually exclusive. Each flag therefore clears any value that the
-    // configuration file or the environment gave for the other.
+    // `--bootstrap` and `--join` are mutually exclusive. Passing one flag therefore clears the other setting,
+    // even if it was set in the configuration file or the environment.
     if args.bootstrap {
         layer.set("bootstrap", Value::Bool(true), "--bootstrap");
         layer.set("join", Value::Array(Vec::new()), "--bootstrap");
@@ -159,7 +159,7 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
     Ok(layer)
 }
 
-/// Returns on a signal to stop and, if requested, when stdin is closed.
+/// Waits for a shutdown signal. If `with_stdin` is set, closing stdin also ends the wait.
 async fn shutdown(with_stdin: bool) {
     tokio::select! {
         () = stop_requested() => {}
@@ -177,7 +177,7 @@ async fn stdin_closed() {
         closed.send(()).ok();
     });
     match spawned {
-        // An error means that the thread that reads stdin has ended, which also counts as stdin being closed.
+        // An error means that the reader thread has ended. Treat this as if stdin were closed.
         Ok(_) => drop(receiver.await),
         Err(_) => std::future::pending().await,
     }

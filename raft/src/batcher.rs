@@ -1,5 +1,5 @@
-//! Group commit: proposals that arrive while one log entry is being synced are packed into the next entry.
-//! The queue is bounded and ordered, and every submission gets exactly one answer.
+//! Implements group commit. While one log entry is being synced, new proposals are collected for the next
+//! entry. The queue is bounded and ordered, and every submission gets exactly one answer.
 
 mod record;
 

@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 pub(crate) use self::correction::Correction;
 use crate::{store::StateReader, ticker::Ticks};
 
-/// Sets how fast the cluster time catches up with a wall clock that is ahead. The cluster time gains one
-/// extra millisecond in every period of this many milliseconds.
+/// Sets how fast the cluster time catches up with a wall clock that is ahead. The gain is the elapsed time
+/// divided by this number.
 const CATCH_UP_DIVISOR: u32 = 2_000;
 /// A warning is logged if the wall clock and the cluster time differ by more than this.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ const CLOCK_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// This node's view of the cluster time.
 pub struct Clock {
     reader: StateReader,
-    /// Whether this node already had a state when it started.
+    /// Whether this node started with existing data.
     restarted: bool,
     reported: Mutex<ReportedTime>,
 }
@@ -80,8 +80,8 @@ impl Clock {
         // ignored, and the caller asks again.
         if reported.known_at_skipped != Some(asked.skipped) && now.skipped == asked.skipped {
             let own = self.guess_after(*reported, now);
-            // A guess may have aged while this node waited for unresponsive nodes, so add the time that has
-            // passed since the guess arrived.
+            // Add the time that has passed since each guess arrived. This node may have spent that time
+            // waiting for unresponsive nodes.
             let mut guesses: Vec<Duration> =
                 guesses.iter().map(|guess| guess.at(now.counted)).chain([own]).collect();
             guesses.sort_unstable();

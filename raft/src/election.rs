@@ -46,7 +46,7 @@ struct View {
     leads: bool,
     /// Whether the candidate that received this node's vote has won the election.
     follows: bool,
-    /// The time since this node last received a message from a leader or candidate, or started an election.
+    /// The time since this node last started an election or heard from a leader or candidate.
     silence: Duration,
     membership: Arc<EffectiveMembership<u64, Member>>,
 }
@@ -154,7 +154,8 @@ impl Elections {
         true
     }
 
-    /// While a leader yields, it grants pre-votes. Another voter can then take over if the successor stalls.
+    /// Makes the leader grant pre-votes during a leadership transfer. Another voter can then take over if the
+    /// chosen successor stalls.
     pub fn set_yielding(&self, is_yielding: bool) {
         self.is_yielding.store(is_yielding, Ordering::Relaxed);
     }

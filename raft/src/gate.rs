@@ -1,5 +1,5 @@
 //! The quorum gate implements CheckQuorum, which openraft 0.9 lacks. If no majority answers the leader, the
-//! gate closes and the leader stops sending, so that the other nodes can elect a new leader. The gate changes
+//! gate closes and the leader stops sending. The other nodes can then elect a new leader. The gate changes
 //! neither votes nor logs.
 //!
 //! If the followers' logs are shorter than the old leader's, they may be unable to elect a replacement. The
@@ -35,8 +35,8 @@ struct Sample {
     stuck_for: Duration,
     /// Whether a majority of the voters answers pings.
     quorum_reachable: bool,
-    /// Whether a majority answers and one of its voters is receiving a snapshot. That voter acknowledges no
-    /// appends, and another leader would have to start the transfer again.
+    /// Whether the leader can reach a majority that includes a voter receiving a snapshot. That voter cannot
+    /// acknowledge appends yet. Electing another leader would only restart the transfer.
     awaits_snapshot: bool,
 }
 

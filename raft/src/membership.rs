@@ -31,7 +31,8 @@ const LAG_MAX: u64 = 1_000;
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// How long a removal waits for the remaining voters to acknowledge the whole log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
-/// The removal of a voter that is down waits longer, because the others may be recovering from its failure.
+/// The longer timeout for removing a voter that is down. The remaining voters may still be recovering from
+/// that voter's failure.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long a learner may be silent before the leader logs its address.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
@@ -232,8 +233,8 @@ impl Members {
         }
     }
 
-    /// Waits until a majority of these voters has every entry that is in the log now. A new membership counts
-    /// as soon as it is appended, so writes would stop until that majority had caught up.
+    /// Waits until a majority of these voters has every entry that is in the log now. A new membership takes
+    /// effect as soon as it is appended. Without this wait, writes would stall while the voters catch up.
     async fn wait_for_majority(
         &self,
         voters: &BTreeSet<u64>,
@@ -309,7 +310,8 @@ impl Members {
         }
     }
 
-    /// Logs each unreachable learner once. `silent` holds the start of each silence until it is logged.
+    /// Logs each unreachable learner once. `silent` records when each learner stopped responding, or `None`
+    /// once the warning has been logged.
     fn log_unreachable(&self, silent: &mut BTreeMap<u64, Option<Instant>>) {
         let stored = self.raft.server_metrics().borrow().membership_config.clone();
         let learners = stored.membership().learner_ids();

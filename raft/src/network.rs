@@ -104,8 +104,8 @@ pub struct Route {
 }
 
 /// An append whose response is pending. openraft times out an append after one heartbeat interval and then
-/// retries it. Instead of sending the entries again, the retry waits for the original response, because a
-/// slow append would never finish if it were sent again each time.
+/// retries it. The retry waits for the original response instead of resending the entries. Otherwise, a slow
+/// append would keep restarting and never finish.
 struct Sent {
     vote: Vote,
     after: Option<LogId>,
@@ -128,12 +128,13 @@ enum HeldBack {
 #[error("the other node cannot do this: {0}")]
 struct Unable(String);
 
-/// The id of a follower's last entry once it has accepted the request.
+/// The log id at which the follower's log will end after it accepts the request.
 pub fn last_id(rpc: &AppendRequest) -> Option<LogId> {
     rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
 }
 
-/// Whether the entries follow `prev_log_id` without a gap, and none is from a later leader than the sender.
+/// Checks that the entries follow `prev_log_id` without a gap. Also checks that no entry comes from a leader
+/// newer than the sender.
 pub fn is_consistent(rpc: &AppendRequest) -> bool {
     let first = rpc.prev_log_id.map_or(0, |id| id.index + 1);
     let mut ids = rpc.entries.iter().map(|entry| entry.log_id).zip(first..);
@@ -141,8 +142,9 @@ pub fn is_consistent(rpc: &AppendRequest) -> bool {
 }
 
 impl Route {
-    /// openraft keeps replicating after a leader has stepped down, from a log that the next leader may have
-    /// changed. The new vote is stored before any such change, so a check after the read is enough.
+    /// Fails if this node may no longer act as leader. openraft keeps replicating after a leader steps down,
+    /// even though the next leader may have changed the log. The new leader's vote is stored before any such
+    /// change. It is therefore enough to check the vote after reading the entries.
     fn check_leads(&self, vote: Vote) -> Result<(), Unreachable> {
         if self.gate.is_closed() {
             return Err(Unreachable::new(&HeldBack::QuorumGateClosed));
@@ -390,7 +392,7 @@ mod tests {
         LogEntry { log_id, payload: Payload::Blank }
     }
 
-    /// Returns a route to a slow follower, from a log with four entries.
+    /// Creates a log with four entries, and returns a route that replicates it to a slow follower.
     async fn route(folder: &std::path::Path) -> (Route, Arc<Slow>, Server) {
         let mut log = open(folder, OpenOptions::new(1)).unwrap().log;
         log.blocking_append([0, 1, 2, 3].map(id).map(blank)).await.unwrap();

@@ -1,5 +1,5 @@
-//! Remembers what other nodes have proved to be on their disks. A node that later has less runs on an older
-//! copy of its data folder (`docs/internals/decisions/025`).
+//! Records the votes and log entries that other nodes have confirmed as synced. If a node later lacks this
+//! data, it must be running on an older copy of its data folder (`docs/internals/decisions/025`).
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,8 +12,9 @@ use crate::{
     types::{LeaderId, LogId, Vote},
 };
 
-/// A vote and a log entry that a node has synced. An intact node never falls below its promise in the derived
-/// order: only a later leader can remove the entry, and the node stores that leader's vote first.
+/// A vote and a log entry that a node has synced. Promises are ordered by vote and then by entry. In this
+/// order, a node with intact data never moves backwards. Only a newer leader can remove the entry, and the
+/// node stores that leader's vote first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Promise {
     pub leader: LeaderId,
@@ -21,19 +22,21 @@ pub struct Promise {
 }
 
 impl Promise {
-    /// Entries of earlier leaders do not count. A node may remove those just before it installs a snapshot.
+    /// Ignores an entry from an earlier leader, because a node may remove such entries just before installing
+    /// a snapshot.
     pub fn new(vote: Vote, entry: Option<LogId>) -> Promise {
         Promise { leader: vote.leader_id, entry: entry.filter(|id| id.leader_id == vote.leader_id) }
     }
 
     pub fn is_kept_by(self, log: &LogStore) -> bool {
-        // Read the vote last. If a new leader has truncated the log, its vote is then visible too.
+        // Read the vote last. If a new leader has truncated the log, this order ensures that the new vote is
+        // seen too.
         let entry = log.last();
         self <= Promise { leader: log.vote().unwrap_or_default().leader_id, entry }
     }
 }
 
-/// The highest promise of each data folder, by incarnation. Clones share the promises.
+/// The highest [`Promise`] of each data folder, keyed by the folder's random id. Clones share the same map.
 #[derive(Clone, Default)]
 pub struct Promises {
     folders: Arc<Mutex<BTreeMap<Uuid, Known>>>,
@@ -56,7 +59,7 @@ impl Promises {
         self.folders.lock().get(&incarnation).map(|known| known.promise).unwrap_or_default()
     }
 
-    /// Returns `true` at the first call for a folder.
+    /// Records that a data folder has lost synced data. Returns `true` if the loss was not known before.
     pub fn mark_broken(&self, incarnation: Uuid) -> bool {
         !std::mem::replace(&mut self.folders.lock().entry(incarnation).or_default().is_broken, true)
     }

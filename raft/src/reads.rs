@@ -1,5 +1,5 @@
 //! Linearizable reads (ReadIndex). Concurrent callers share one check that this node is still the leader. A
-//! caller only gets the result of a check that started after its call.
+//! caller never joins a check that is already in progress.
 
 use std::{future::Future, sync::Arc, time::Duration};
 

@@ -1,6 +1,6 @@
 //! Measures elapsed time with the monotonic clock, and skips leaps. A leap is an unusually long gap between
 //! two readings of the clock. Either the process was suspended or the clock jumped, and the process cannot
-//! tell which. A sleep of the whole machine is a leap too, although the monotonic clock does not show it.
+//! tell which. System sleep also counts as a leap, although the monotonic clock stops during sleep.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,7 @@ pub(crate) struct Ticker {
 #[derive(Debug, Clone, Copy)]
 struct Reading {
     at: Instant,
-    /// The uptime of the machine, which includes its sleep.
+    /// The uptime of the machine, including time spent in system sleep.
     uptime: Duration,
     ticks: Ticks,
 }
@@ -61,7 +61,8 @@ impl Ticker {
         let mut ticks = seen.ticks;
         let awake = now.saturating_duration_since(seen.at);
         let with_sleep = uptime.saturating_sub(seen.uptime);
-        // The two clocks are not read at the same instant. Always taking the longer step would gain time.
+        // Use the uptime only after a long gap. The two clocks are read at slightly different moments, so
+        // always using the larger interval would make the ticker run fast.
         let step = if with_sleep > STEP_MAX { awake.max(with_sleep) } else { awake };
         if step > STEP_MAX {
             ticks.skipped += step;

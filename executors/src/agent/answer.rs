@@ -112,8 +112,8 @@ fn invalid(why: &str) -> TaskError {
     TaskError::new(codes::INVALID_OUTPUT, format!("the answer does not fit outputSchema: {why}"))
 }
 
-/// Parses the whole text as JSON. If that fails, parses the last fenced `json` block in the text. A long
-/// integer stays a number, because the schema decides the types.
+/// Parses the whole text as JSON. If that fails, parses the last fenced `json` block in the text. Large
+/// integers are not converted to strings, because the schema defines the types.
 fn json_in(text: &str) -> Option<Value> {
     serde_json::from_str(text.trim()).ok().or_else(|| serde_json::from_str(&last_block(text)?).ok())
 }

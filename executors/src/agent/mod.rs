@@ -33,12 +33,12 @@ const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// outputSchema?, env?, timeout?}`.
 ///
 /// The agent reads the prompt from its standard input. Its working directory is a temporary folder unless
-/// `workdir` is set. The agent gets the same environment as a `run` script, plus the worker's variables that
-/// begin with `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`, its proxy settings, and the variables of the cloud that
-/// it selects for Claude Code. The payload's fields are also passed in the environment variables
-/// `ORC_AGENT_PROMPT`, `ORC_AGENT_MODEL`, `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS`
-/// (separated by commas) and `ORC_AGENT_OUTPUT_SCHEMA`. A variable is omitted if its value is missing or
-/// longer than 64 KiB.
+/// `workdir` is set. The agent gets the same environment as a `run` script. It also inherits the worker's
+/// proxy settings and all variables that begin with `ANTHROPIC_`, `CLAUDE_` or `OPENAI_`. If the worker
+/// selects a cloud provider for Claude Code, that provider's variables are inherited too. The payload's
+/// fields are also passed in the environment variables `ORC_AGENT_PROMPT`, `ORC_AGENT_MODEL`,
+/// `ORC_AGENT_MAX_TURNS`, `ORC_AGENT_ALLOWED_TOOLS` (separated by commas) and `ORC_AGENT_OUTPUT_SCHEMA`. A
+/// variable is omitted if its value is missing or longer than 64 KiB.
 ///
 /// Standard output and standard error both go to the attempt's log. If the agent prints `stream-json`, the
 /// log shows the agent's messages and tool calls. The answer is then the `result` field of the last `result`

@@ -13,7 +13,8 @@ use super::providers::CLAUDE_CODE;
 /// An agent inherits the worker's environment variables with these prefixes. These variables hold the agent's
 /// API keys and settings.
 const INHERITED_PREFIXES: [&str; 3] = ["ANTHROPIC_", "CLAUDE_", "OPENAI_"];
-/// The variables that an agent needs to reach its API from a company network. They match in either case.
+/// The variables that an agent needs to reach its API from a company network. Their names are matched
+/// case-insensitively.
 const NETWORK_VARIABLES: [&str; 7] = [
     "HTTP_PROXY",
     "HTTPS_PROXY",
@@ -23,8 +24,9 @@ const NETWORK_VARIABLES: [&str; 7] = [
     "SSL_CERT_FILE",
     "SSL_CERT_DIR",
 ];
-/// The switch that selects a cloud, and the prefixes of that cloud's variables. Cloud credentials open more
-/// than a model, so an agent inherits them only if the switch is on in the worker's own environment.
+/// Each pair holds the variable that enables a cloud provider, and the prefixes of that provider's variables.
+/// Cloud credentials grant access to more than just models. An agent therefore inherits them only if the
+/// worker's own environment enables the provider.
 const CLOUDS: [(&str, &[&str]); 3] = [
     ("CLAUDE_CODE_USE_BEDROCK", &["AWS_"]),
     ("CLAUDE_CODE_USE_VERTEX", &["CLOUD_ML_", "CLOUDSDK_", "GCLOUD_", "GOOGLE_", "VERTEX_"]),

@@ -31,7 +31,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// An error message quotes at most this many bytes of a response.
 const QUOTE_BYTES_MAX: usize = 200;
 
-/// Uses the proxies that the worker's environment names.
+/// This client uses the proxies that are set in the worker's environment.
 static CLIENT: LazyLock<Client> = LazyLock::new(|| client(tls::http_builder()));
 static DIRECT_CLIENT: LazyLock<Client> = LazyLock::new(|| client(tls::http_builder().no_proxy()));
 
@@ -131,7 +131,8 @@ async fn send(mut request: reqwest::Request, expect: &[u16]) -> Result<Response,
     Err(redirect::refused(&format!("the limit is {REDIRECTS_MAX} redirects")))
 }
 
-/// Plain http usually goes to internal hosts, which a proxy may not reach. It uses a proxy only on request.
+/// Plain HTTP requests use a proxy only if `ORC_PROXY_PLAIN_HTTP=1` is set. They usually go to internal
+/// hosts, which a proxy may be unable to reach.
 fn may_use_proxy(url: &Url) -> bool {
     let is_requested = || std::env::var_os("ORC_PROXY_PLAIN_HTTP").is_some_and(|value| value == "1");
     !is_loopback(url) && (url.scheme() == "https" || is_requested())
@@ -147,7 +148,7 @@ async fn read(mut response: Response, max_bytes: usize) -> Result<Answer, TaskEr
     for name in response.headers().keys() {
         let values = response.headers().get_all(name).iter();
         let values: Vec<_> = values.map(|value| String::from_utf8_lossy(value.as_bytes())).collect();
-        // A comma cannot separate cookies, because their dates contain commas.
+        // Cookies cannot be joined with commas, because their expiry dates contain commas.
         headers.insert(name.to_string(), values.join(if name == SET_COOKIE { "\n" } else { ", " }));
     }
     let mut bytes = Vec::new();

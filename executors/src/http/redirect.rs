@@ -1,5 +1,6 @@
-//! Decides which request follows a redirect. Any header and the body may hold a credential, so another origin
-//! receives neither. The policy of `reqwest` would remove only standard headers such as `Authorization`.
+//! Builds the next request after a redirect. Custom headers and the body may contain credentials, so they are
+//! never sent to another origin. The redirect policy of `reqwest` would remove only standard headers such as
+//! `Authorization`.
 
 use orc_client::TaskError;
 use reqwest::header::{
@@ -8,7 +9,7 @@ use reqwest::header::{
 };
 use reqwest::{Method, Request, Response, Url};
 
-/// The only headers of a step that another origin receives.
+/// Only these request headers are kept in a redirect to another origin.
 const PUBLIC_HEADERS: [HeaderName; 4] = [ACCEPT, ACCEPT_LANGUAGE, RANGE, USER_AGENT];
 
 /// The address that a response redirects to, if any.
@@ -23,7 +24,7 @@ pub(super) fn follow(mut request: Request, status: u16, target: Url) -> Result<R
     if to != "https" && to != from {
         return Err(refused(&format!("it leads from {from} to {to}")));
     }
-    // A 301 keeps the method. Otherwise a POST to a moved address would succeed without having any effect.
+    // Keep the method after a 301. If a POST were turned into a GET, it would succeed but have no effect.
     let method = request.method();
     if (status == 303 && method != Method::HEAD) || (status == 302 && method == Method::POST) {
         *request.method_mut() = Method::GET;

@@ -106,8 +106,8 @@ async fn failures_have_codes() {
     assert_eq!(http(context().0, request).await.expect_err("not HTTP").code, "INVALID_REQUEST");
 }
 
-/// Answers one request with each of `heads`, which begin with the status. Returns the server's address and
-/// the requests that it received.
+/// Starts a server that sends the responses in `heads`, one per request. Each response begins with its
+/// status. Returns the server's address and the requests that it received.
 async fn serve(heads: Vec<String>) -> (String, tokio::task::JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));

@@ -1,14 +1,15 @@
 //! Acts as the init process of a container. PID 1 inherits the processes that scripts leave behind, and must
-//! reap them. The worker cannot do this itself, because waiting for any child would take away the exit status
-//! of its scripts. It therefore runs as a child of PID 1.
+//! reap them. If the worker reaped arbitrary children, it could lose the exit statuses of its own scripts.
+//! The worker therefore runs as a child of PID 1.
 
 use std::{env, io, process};
 
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, wait};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// As PID 1, runs the same command line in a child process and exits with its status. In any other process,
-/// returns at once. Call this function first, because the child repeats everything before it.
+/// If this process is PID 1, runs the same command line in a child and exits with the child's status.
+/// Otherwise, returns immediately. Call this function first, because any earlier code runs again in the
+/// child.
 ///
 /// # Errors
 /// If the child process cannot be started or awaited.

@@ -110,8 +110,8 @@ impl From<Stopped> for TaskError {
 }
 
 /// Runs a program until it exits, is cancelled, or times out. In every case, its descendant processes are
-/// killed too. An environment variable marks these processes so that they can be found. Its value includes
-/// the name of `folder` to make it unique.
+/// killed too. An environment variable marks these processes so that they can be found. The variable's value
+/// is unique because it includes the name of `folder`.
 pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Result<Finished, Stopped> {
     let unique = folder.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
     let marker = format!("{}.{}.{unique}", ctx.task_id(), ctx.token());

@@ -15,7 +15,7 @@ use crate::cut::Cutter;
 
 const CHUNK_BYTES: usize = 16 * 1024;
 /// Limits how much output is still read after the program has exited. The reader task alternates between
-/// reading a chunk and logging it, and may switch this many times. That is enough to empty the pipe.
+/// reading a chunk and logging it. This number of switches is enough to empty the pipe.
 const SWITCHES_MAX: u32 = 256;
 
 /// The last bytes of a stream.
@@ -38,7 +38,8 @@ impl Tail {
         self.truncated || self.bytes.len() > count
     }
 
-    /// Returns up to `count` bytes from the end of the stream, as text. It does not begin inside a secret.
+    /// Returns up to `count` bytes from the end of the stream, as text. The text never begins in the middle
+    /// of a secret.
     pub(crate) fn last(&self, count: usize) -> String {
         let text = self.untrimmed(count);
         if self.is_longer_than(count) { self.cutter.after_cut(&text).to_owned() } else { text }
@@ -103,8 +104,8 @@ impl Reader {
     }
 
     /// Waits for the end of the stream and returns its tail. The wait continues while lines are being logged.
-    /// The method gives up if no data arrives for `grace`, because a descendant process that escaped being
-    /// killed may be keeping the stream open.
+    /// The method gives up if no data arrives for `grace`, because a surviving descendant process may be
+    /// keeping the stream open.
     pub(super) async fn finish(mut self, grace: Duration) -> Tail {
         let begun = self.switches.load(Ordering::Relaxed);
         let mut before = begun;

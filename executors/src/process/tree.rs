@@ -1,9 +1,8 @@
 //! Finds and kills all processes of one attempt. The search reads `/proc`, so it works only on Linux.
 //!
-//! A process belongs to the attempt if it is in the attempt's process group, if it was started with the
-//! attempt's marker variable in its environment, or if its parent belongs to the attempt. The marker catches
-//! processes that left the group with `setsid` or a double fork. A process that escapes all three checks can
-//! be found only with elevated privileges.
+//! The attempt's processes are recognized in three ways: by process group, by parent, or by a marker variable
+//! in their initial environment. The marker catches processes that left the group with `setsid` or a double
+//! fork. A process that escapes all three checks can be found only with elevated privileges.
 
 use std::collections::HashSet;
 use std::fs;

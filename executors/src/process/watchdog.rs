@@ -1,8 +1,8 @@
-//! Ends an attempt whose worker was killed. A shell waits on a pipe that only the worker holds open, and
-//! cleans up when the kernel closes that pipe.
+//! Cleans up after an attempt if its worker is killed. The watchdog is a shell that reads from a pipe held
+//! open by the worker. When the worker dies, the pipe closes and the cleanup starts.
 //!
-//! `PR_SET_PDEATHSIG` would reach only the program itself, and none of its descendants. The watchdog is a
-//! shell script because any program can link this crate, so the worker's own binary cannot take the role.
+//! `PR_SET_PDEATHSIG` would reach only the program itself, and none of its descendants. The worker's own
+//! binary cannot act as the watchdog, because this crate may be linked into any program.
 
 use std::path::Path;
 use std::process::Stdio;

@@ -115,7 +115,7 @@ impl Reader<'_> {
         } else {
             text.strip_prefix("localhost:").map_or_else(|| text.clone(), |port| format!("127.0.0.1:{port}"))
         };
-        // A host name stands for its first IPv4 address, if it has one.
+        // A host name is resolved to its first IPv4 address, if it has one.
         let found = full.to_socket_addrs().ok().and_then(|all| all.min_by_key(SocketAddr::is_ipv6));
         found.unwrap_or_else(|| {
             let origin = self.layers.get(key).map_or(key, |(_, origin)| origin);

@@ -34,8 +34,8 @@ pub struct ServerConfig {
     pub start: Start,
     /// Initial settings of a cluster that this node bootstraps.
     pub cluster: ClusterConfig,
-    /// The newest version of the rules that this node supports. If the node bootstraps a cluster, the cluster
-    /// starts with this version.
+    /// The newest version of the state machine's rules that this node supports. If the node bootstraps a
+    /// cluster, the cluster starts with this version.
     pub rules: Rules,
     pub limits: Limits,
     pub raft: RaftTimings,
@@ -56,7 +56,7 @@ pub struct ServerConfig {
     pub secrets_file: Option<PathBuf>,
     /// Controls which web pages may call this node.
     pub browsers: Browsers,
-    /// The proxies whose `X-Forwarded-For` header names the client.
+    /// The proxies that are trusted to report the client's address in `X-Forwarded-For`.
     pub trusted_proxies: Vec<Network>,
 }
 
@@ -91,7 +91,8 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Warns if a body may be larger than a log entry. Such a body is accepted if only a part is stored.
+    /// Warns if the body limit exceeds the maximum size of a log entry. A larger request is accepted only if
+    /// the data that it stores fits into one entry.
     fn note(&self) -> Option<String> {
         let most = BATCH_BYTES_MAX >> 20;
         (self.body > BATCH_BYTES_MAX)
@@ -188,8 +189,8 @@ impl ServerConfig {
 }
 
 impl Reader<'_> {
-    /// Reads `advertise`, and puts an IPv6 address in brackets. A name is not resolved, because it may be
-    /// registered only after the node has started.
+    /// Reads `advertise`, and puts an IPv6 address in brackets. Host names are not resolved here, because
+    /// their DNS records may not exist until the node has started.
     fn advertised_host(&mut self) -> Option<String> {
         let host = self.text("advertise")?;
         let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(&host);
@@ -536,7 +537,7 @@ mod tests {
 
     #[test]
     fn a_listen_address_may_have_a_host_name() {
-        // Only the resolver knows this spelling.
+        // The mixed case ensures that the name goes through the system's resolver.
         let config = configured(vec![flags(&PLAIN), flags(&[("listen", "LocalHost:7421")])]);
         assert_eq!(config.listen.to_string(), "127.0.0.1:7421");
     }

@@ -84,8 +84,8 @@ async fn back_up(replica: &Replica, folder: &Path, room: DiskSpace) -> io::Resul
     Ok(())
 }
 
-/// Checks that the disk has space for a new backup, because a node stops when its disk is full. The new
-/// backup must fit alongside the backup that it replaces, which is deleted only afterwards.
+/// Checks that the disk has space for a new backup, because a node stops when its disk is full. The old
+/// backup is deleted only after its replacement is written, so both must fit.
 fn fits(size: u64, room: DiskSpace) -> io::Result<()> {
     if room.is_known() && room.free < room.low.saturating_add(size) {
         let message = format!("{room}, too little for another backup of {size} bytes");

@@ -1,5 +1,5 @@
-//! Raises the limit on open files to the maximum that the system allows, and fits the limits on connections
-//! to it.
+//! Raises the open-file limit to the system's maximum. Lowers the connection limits if there are still too
+//! few file descriptors.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tracing::warn;

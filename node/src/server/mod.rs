@@ -176,7 +176,7 @@ fn announce(config: &ServerConfig, node: &Node) {
             line.to_string()
         }
     };
-    // If stdout has no reader, the node runs without this line.
+    // Ignore write errors, so that the node keeps running if stdout is closed.
     writeln!(std::io::stdout().lock(), "{line}").ok();
 }
 

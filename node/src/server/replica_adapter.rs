@@ -27,7 +27,7 @@ pub struct ReplicaAdapter {
 }
 
 impl ReplicaAdapter {
-    /// Spawns a task that forwards changes of leadership until the node stops.
+    /// Spawns a task that forwards leadership changes. The task runs until the node stops.
     pub fn new(cluster: Cluster, catalog: Arc<Catalog>) -> Arc<ReplicaAdapter> {
         let replica = cluster.replica().clone();
         let mut theirs = replica.leadership();

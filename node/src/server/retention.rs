@@ -19,8 +19,8 @@ use orc_gateway::replica::Cluster;
 
 /// How long to pause after a search that found nothing to delete.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How often the search for expired rows restarts from the beginning. Without restarts, the search would miss
-/// rows that reach the disk after it has moved past their position.
+/// How often the search for expired rows restarts from the beginning. Restarting finds rows that were written
+/// behind the search cursor.
 const RESTART_AFTER: Duration = Duration::from_secs(60);
 
 /// How far the search for expired runs and tasks has advanced.

@@ -177,7 +177,7 @@ async fn a_shortage_of_file_descriptors_is_logged_when_it_begins_and_ends() {
     allow_files(3);
     let mut stream = connect(&process.client()).await;
     until(|| async { (lines("cannot be accepted") > 0).then_some(()) }).await;
-    // The node tries several more times during this pause.
+    // During this pause, the node makes several more attempts to accept the connection.
     tokio::time::sleep(Duration::from_millis(400)).await;
     allow_files(1_000);
     assert_eq!(ask(&mut stream, "GET /healthz", "").await, 200);

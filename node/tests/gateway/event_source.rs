@@ -1,4 +1,5 @@
-//! Streams as a browser's `EventSource` uses them: it reconnects after every 200, with the last id that it saw.
+//! Tests streams with a client that behaves like a browser's `EventSource`. Whenever a 200 response ends, the
+//! client reconnects and sends the last event id that it received.
 
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -28,7 +29,7 @@ async fn an_event_source_is_asked_to_come_back_when_the_node_is_full() {
 
 #[tokio::test]
 async fn an_event_source_is_asked_to_come_back_while_the_node_starts() {
-    // The node keeps starting, because the member that it joins never answers.
+    // The node never finishes starting, because its join request is never answered.
     let member = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let member_address = member.local_addr().expect("an address");
     // No other test listens on this address.

@@ -144,7 +144,8 @@ fn wrapped(wrapper: &[&str], inner: &Command) -> Command {
     command
 }
 
-/// The tests themselves may run under `nohup` or in the background, where these signals are ignored.
+/// Restores the default handling of SIGHUP and SIGQUIT. These signals may be ignored if the tests run under
+/// `nohup` or in the background.
 const DEFAULT_SIGNALS: [&str; 2] = ["env", "--default-signal=HUP,QUIT"];
 
 /// Starts a process that is killed when the test ends.
@@ -260,7 +261,8 @@ async fn a_stopping_node_does_not_wait_for_a_stalled_upload() {
     let (mut upload, status) = open(&node, request);
     assert_eq!(status, "100");
     signal(&node, "-TERM");
-    // The trickle keeps the upload from timing out. The node must close the connection itself.
+    // Keep sending single bytes, so that the upload does not time out. The node must close the connection
+    // itself.
     let mut sent = 0;
     while upload.write_all(b" ").is_ok() {
         sent += 1;

@@ -261,7 +261,7 @@ async fn a_batch_applies_its_action_to_every_matching_run() {
     let first = node.read(&format!("/runs/{}", live[0])).await.ok(200);
     assert_eq!(first["error"]["message"], "because");
 
-    // A batch deletes only ended runs.
+    // A batch deletion skips runs that have not ended.
     let delete = body("delete", json!({"workflow": "batched"}), false);
     let headers = [("idempotency-key", "lists-batch")];
     let started = node.call_with(Method::POST, "/batches", &delete, &headers).await;
@@ -270,7 +270,7 @@ async fn a_batch_applies_its_action_to_every_matching_run() {
     let done = ended(started.json()["id"].as_str().expect("an id")).await;
     assert_eq!((&done["matched"], &done["changed"]), (&json!(2), &json!(2)));
     assert_eq!(listed(&node, "workflow=batched").await, [live[3].clone(), live[1].clone()]);
-    // A batch retries only runs that did not complete.
+    // A batch retry skips completed runs.
     let broken =
         json!({"name": "batch-broken", "steps": [{"id": "fails", "condition": "false", "onFalse": "fail"}]});
     let failed = node.post("/runs?wait=20000", &json!({"definition": broken}).to_string()).await.ok(201);

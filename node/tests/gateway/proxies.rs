@@ -1,5 +1,5 @@
-//! What proxies and load balancers need from a node: pooled connections, health checks at the connection limit,
-//! and limits for each client behind them.
+//! Tests the features that proxies and load balancers rely on: connection pooling, per-client limits, and
+//! health checks at the connection limit.
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -12,11 +12,11 @@ use crate::{
     node::{WAIT_TIMEOUT, until},
 };
 
-/// The answer has no body, so the connection is idle afterwards.
+/// A request whose response has no body. The connection is idle once the response headers are read.
 const SHORT: &str = "HEAD /api/v1/info";
 const STREAM: &str = "GET /api/v1/events/stream";
 
-/// Sends a request, reads the head of its answer, and returns the status.
+/// Sends a request, reads the response headers, and returns the status.
 pub async fn ask(stream: &mut TcpStream, line: &str, headers: &str) -> u16 {
     let request = format!("{line} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n");
     stream.write_all(request.as_bytes()).await.expect("the connection is open");
@@ -96,7 +96,7 @@ async fn idle_connections_do_not_delay_a_shutdown() {
     assert_eq!(ask(&mut idle, SHORT, "").await, 200);
     process._stdin = None;
     assert_eq!(rest(&mut idle).await, "");
-    // The node still waits for the upload, so it was not its exit that closed the idle connection.
+    // The upload still gets a response. This proves that the node closed the idle connection before exiting.
     busy.write_all(b"{}").await.expect("the connection is open");
     assert!(rest(&mut busy).await.starts_with("HTTP/1.1 "));
 }

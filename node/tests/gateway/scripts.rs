@@ -107,7 +107,7 @@ async fn a_script_can_call_orc() {
     assert_eq!(fixture.client.read("/state/keys/last.release").await.ok(200)["value"], "v7");
 }
 
-/// The command of a worker in its own process group. `launcher` is the program that starts it.
+/// Builds the command that starts a worker through the program `launcher`, in a new process group.
 fn worker(fixture: &Fixture, launcher: &[&str]) -> Command {
     let mut command = Command::new(launcher[0]);
     command.args(&launcher[1..]).arg(env!("CARGO_BIN_EXE_orc"));
@@ -166,7 +166,7 @@ async fn a_worker_as_pid_1_leaves_no_zombies() {
     assert!(launcher.wait().await.expect("it ends").success());
 }
 
-/// Answers every request with its target. Prints a port for http and a port for https.
+/// A web server that echoes the target of each request. It prints its HTTP and HTTPS ports.
 const WEB_SERVER: &str = "
 import http.server, ssl, threading
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -207,7 +207,8 @@ async fn http_steps_use_the_workers_certificates_and_proxy() {
                 worker(&fixture, &["env", "-i", "SSL_CERT_FILE=none", "SSL_CERT_DIR=none", &proxy, variable]);
             command.args(["--label", &format!("kind={kind}")]).current_dir(&folder).spawn().expect("starts")
         });
-    // A proxy receives the whole address as its target. This address does not count as loopback.
+    // A request through a proxy has the full URL as its target. `0.0.0.0` can be proxied, because it does not
+    // count as loopback.
     let proxied = format!("http://0.0.0.0:{plain}/a");
     for (kind, url, expected) in [
         ("trusting", format!("https://127.0.0.1:{secure}/a"), "/a"),

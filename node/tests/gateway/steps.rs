@@ -306,7 +306,7 @@ async fn a_step_calls_a_stored_workflow_by_name() {
     let task = worker.take().await;
     node.post(&format!("/runs/{run}/cancel"), "").await.ok(200);
     worker.finish(&task, json!({"x": 1})).await;
-    // The run is cancelled, but its step counts as completed, because the task finished within the
+    // The run is cancelled, but its step counts as completed. The step's task finished within the
     // cancellation's grace period.
     check(&ended(&node, &run).await, "cancelled", &[("call", "completed")]);
 

@@ -1,4 +1,4 @@
-//! Tests runs that wait for an approval, a signal, or a slot in a concurrency group.
+//! Tests how runs wait for an approval, a signal, or a slot in a concurrency group.
 
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -241,7 +241,7 @@ async fn a_delivery_is_recognized_after_its_idempotency_key_has_expired() {
     let node = shared().await;
     store_workflow(&node, "Late", "TEST_HOOK").await;
     let first = run_of(&node, &call(&node, "late/github", OPENED, &delivery).await).await;
-    // A second cluster stands for a later day: it has the ended run, but not the idempotency key.
+    // Simulate an expired idempotency key with a second cluster, which has the ended run but not the key.
     let mut command = server(1, None);
     command.args(["--bootstrap", "--preset", "testing"]).env("ORC_SECRET_TEST_HOOK", "s3cret");
     let later = start(command).await;

@@ -36,7 +36,7 @@ pub fn name_prefix(cluster: Uuid) -> String {
 pub async fn remove_unfinished(folder: &Path, node: u64) -> Result<(), BackupError> {
     let (prefix, path) = (unfinished_prefix(node), folder.to_owned());
     let remove = move || {
-        // Backups of older versions are readable by all users.
+        // Restrict access to the folder, because older releases made backups readable by all users.
         orc_runtime::exclude_other_users(&path);
         let names = if path.exists() { file_names(&path)? } else { Vec::new() };
         let mut left = names.iter().filter(|name| name.starts_with(&prefix) && name.ends_with(UNFINISHED));

@@ -10,7 +10,8 @@ use std::{
 use super::{BackupEnd, BackupError, BackupManifest, BackupPart, MAGIC, end_length, error::file};
 use crate::codec::{self, HEADER, Stored};
 
-/// No valid manifest reaches this size, because a database has only a few thousand files.
+/// The size limit for a manifest. Valid manifests are smaller, because a database has only a few thousand
+/// files.
 const ENVELOPE_MAX: u32 = 64 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
 

@@ -55,7 +55,7 @@ pub(super) enum Verdict {
 
 impl Verdict {
     /// Determines the status of a proposed entry, or returns `None` if the status is unknown. An error from
-    /// openraft is ambiguous if this node's vote has changed: the entry may have been rejected, or appended
+    /// openraft is ambiguous if this node's vote has changed. The entry may have been rejected, or appended
     /// and then truncated.
     fn of(mut applied: Applied, has_voted: bool) -> Option<Verdict> {
         match applied.try_recv() {
@@ -67,9 +67,9 @@ impl Verdict {
     }
 }
 
-/// Proposes a log entry to openraft. An error proves that the entry will never be applied only if the entry
-/// was not appended to the log. Even if a new leader truncates an entry on this node, the entry may survive
-/// on another node and be committed there.
+/// Proposes a log entry to openraft. Once the entry is in the log, it may be applied even if openraft returns
+/// an error. Even if a new leader truncates an entry on this node, the entry may survive on another node and
+/// be committed there.
 pub(super) async fn propose(raft: &Raft, batch: Batch) -> oneshot::Receiver<Verdict> {
     let (sender, verdict) = oneshot::channel();
     let vote = raft.server_metrics().borrow().vote;

@@ -1,8 +1,8 @@
-//! Corrects a cluster time that restarted from a wrong wall clock.
+//! Corrects the cluster time if it was taken from an incorrect wall clock after a restart.
 //!
-//! After an outage, the first leader must choose a time before all nodes are up and before their clocks are
-//! synchronized. It therefore keeps comparing the wall clocks for a few minutes. If a majority of restarted
-//! voters agrees on a much later time, the cluster time jumps to it.
+//! After an outage, the first leader must choose the cluster time. Some nodes may still be down, or their
+//! clocks may not be synchronized yet. The leader therefore keeps comparing the wall clocks for a few
+//! minutes. The cluster time jumps ahead if a majority of restarted voters agrees on a much later time.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -26,10 +26,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// Wall clocks agree if they differ by no more than this.
 const SPREAD_MAX: Duration = Duration::from_secs(2);
-/// A smaller lag is made up slowly, because a jump ends running timers early.
+/// The cluster time jumps only if it lags by more than this. Smaller lags are corrected gradually,
+/// because a jump makes timers fire early.
 const LAG_MIN: Duration = Duration::from_secs(60);
-/// The request for a wall clock. It travels as [`Request::Ask`], because older nodes close the connection
-/// when they receive an unknown variant of [`Request`].
+/// The request for a node's wall-clock time. It is sent as [`Request::Ask`], because older nodes close the
+/// connection when they receive an unknown variant of [`Request`].
 const WALL_CLOCK: &[u8] = b"orc wall clock";
 
 pub(crate) struct Correction {
@@ -40,7 +41,7 @@ pub(crate) struct Correction {
 }
 
 impl Correction {
-    /// Ends [`PERIOD`] after the restart, or immediately on a new node.
+    /// Corrects the time until [`PERIOD`] has passed since the restart. Returns immediately on a new node.
     pub async fn run(self) {
         let mut outdated = BTreeSet::new();
         while self.clock.restarted_recently() {
@@ -54,7 +55,8 @@ impl Correction {
         }
     }
 
-    /// `outdated` collects the nodes that do not know the request, because they log a warning for each one.
+    /// Nodes that do not support the wall-clock request are added to `outdated`. They are not asked again,
+    /// because they would log a warning each time.
     async fn compare_wall_clocks(&self, outdated: &mut BTreeSet<u64>) {
         let stored = self.raft.server_metrics().borrow().membership_config.clone();
         let (mut calls, me) = (JoinSet::new(), self.peers.local().node);
@@ -86,7 +88,8 @@ impl Correction {
         }
     }
 
-    /// Asks the leader for the time, because an idle cluster has no log entries that would show a jump.
+    /// Asks the leader for the time. In an idle cluster, a follower cannot learn of a time jump from log
+    /// entries.
     async fn follow(&self, leader: u64) {
         if let Ok(Response::Time(time)) = self.peers.call(leader, &Request::Time, REQUEST_TIMEOUT).await {
             self.clock.reader.adopt_time(time);
@@ -109,7 +112,8 @@ impl Clock {
     }
 }
 
-/// Returns the time on which the wall clocks of a majority agree, if the cluster time `now` is far behind it.
+/// Returns the wall-clock time that a majority agrees on. Returns `None` unless that time is far ahead of the
+/// cluster time `now`.
 fn corrected(now: Duration, clocks: &[(u64, Duration)], membership: &Membership) -> Option<Duration> {
     let is_agreed = |earliest: &Duration| {
         let close = clocks.iter().filter(|(_, time)| (*earliest..=*earliest + SPREAD_MAX).contains(time));

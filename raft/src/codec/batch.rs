@@ -10,7 +10,7 @@ use crate::types::Batch;
 pub const BATCH_COUNT_MAX: usize = 4_096;
 /// The maximum size of a batch, chosen so that a batch fits into one transport frame.
 pub const BATCH_BYTES_MAX: usize = 3 << 20;
-/// The maximum size of an encoded proposal, which then fills a batch by itself.
+/// The maximum size of an encoded proposal. A proposal of this size fills a whole batch.
 pub const PROPOSAL_BYTES_MAX: usize = BATCH_BYTES_MAX - HEADER - 4;
 
 const FORMAT: u8 = 1;

@@ -32,7 +32,7 @@ use crate::{
 
 /// The approximate size limit of one read for replication. The entries must fit into one transport frame.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// How long an append waits if its entries follow a snapshot that is still being installed.
+/// How long an append waits for the preceding snapshot to finish installing.
 const INSTALL_MAX: Duration = Duration::from_secs(60);
 
 pub struct OpenedLog {
@@ -49,8 +49,8 @@ impl OpenedLog {
         Ok(OpenedLog { disk, found })
     }
 
-    /// Fails if the log has lost entries that this node has applied or knew to be committed. Entries up to
-    /// `installed` may be missing, because a snapshot replaced them.
+    /// Fails if an entry is missing that was applied or known to be committed. Entries up to `installed` may
+    /// be missing, because a snapshot replaced them.
     pub fn check(&self, applied: Option<u64>, installed: Option<u64>) -> Result<(), StartError> {
         let reached = self.found.reached();
         let short = |reached_before, what| StartError::LogShort {
@@ -324,7 +324,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let purge = if follows { None } else { self.purge_before(first).await? };
         for entry in &entries {
             if let Payload::Membership(membership) = &entry.payload {
-                // An outdated report may have named a truncated membership again.
+                // A stale update from openraft may have restored a membership whose log entry was truncated.
+                // Discard that membership first.
                 self.shared.quorum_of_one.truncate(entry.log_id.index);
                 self.observe_membership(Some(entry.log_id.index), membership);
             }
@@ -357,7 +358,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Immediately hides the entries up to `log_id` from readers, but deletes them only if the state is
+    /// Immediately hides the entries up to `log_id` from readers. They are deleted only if the state is
     /// durable up to `log_id`. While a snapshot is being installed, the state is not durable yet. In that
     /// case, the entries are deleted by the next append or purge.
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {

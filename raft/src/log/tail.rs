@@ -62,8 +62,8 @@ impl Tail {
         self.purged
     }
 
-    /// Whether an entry can be appended at `index` without leaving a gap on the disk. If a purge has hidden
-    /// entries without deleting them, that purge is ignored, because it is not recorded on disk yet.
+    /// Whether an entry can be appended at `index` without leaving a gap on the disk. The check ignores any
+    /// purge that is not recorded on disk yet, even if its entries are already hidden.
     pub fn is_next(&self, index: u64) -> bool {
         match self.last.or(self.deleted) {
             Some(id) => id.index + 1 == index,

@@ -68,14 +68,15 @@ pub(super) struct Core {
     pub handing_over: tokio::sync::Mutex<()>,
     /// Whether this node has applied all entries that were committed before it started.
     pub caught_up: AtomicBool,
-    /// A random id of this start of the node.
+    /// A random id that changes each time the node starts.
     pub process: Uuid,
     pub promises: Promises,
     /// The addresses that other members have advertised in surveys.
     pub advertised: Mutex<BTreeMap<u64, String>>,
-    /// Whether this node has rejected an append since its last survey, because it lacked the preceding entry.
+    /// Set when this node rejects an append because the preceding entry is missing. The next survey of the
+    /// other members clears the flag.
     pub lacked_entry: AtomicBool,
-    /// Whether the checks at the start have found no reason to exclude this node.
+    /// Whether this node has passed the startup checks that could exclude it from the cluster.
     pub checked: AtomicBool,
     pub exclusion: watch::Sender<Option<Exclusion>>,
     pub disk_room: DiskRoom,

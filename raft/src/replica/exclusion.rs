@@ -1,5 +1,6 @@
-//! Decides whether this node must stay out of the cluster (`docs/internals/decisions/025`). Each reason needs
-//! an answer that proves it. Silence never excludes a node.
+//! Decides whether this node must stay out of the cluster (`docs/internals/decisions/025`). A node is
+//! excluded only if a response from another node proves that there is a problem. A missing response is never
+//! enough.
 
 use std::{
     collections::BTreeSet,
@@ -27,10 +28,11 @@ use crate::{
     },
 };
 
-/// Marks a folder that was set back. The proof is only in the memory of other nodes, which may restart.
+/// This file marks a data folder that was rolled back to an older copy. Other nodes keep the evidence only in
+/// memory, and lose it when they restart.
 const MARKER: &str = "SET-BACK";
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// How long a node has no leader before it logs the likely cause.
+/// After this long without a leader, a node logs the likely cause.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 const EXPLAIN_EVERY: Duration = Duration::from_secs(60);
 
@@ -68,7 +70,7 @@ impl Exclusion {
     }
 }
 
-/// Fails if an earlier process found that the data folder was set back.
+/// Fails if an earlier process found that the data folder was rolled back to an older copy.
 pub(super) fn check_marker(data: &Path) -> Result<(), Exclusion> {
     if data.join(MARKER).exists() { Err(Exclusion::SetBack { path: data.to_owned() }) } else { Ok(()) }
 }
@@ -93,13 +95,15 @@ impl Checks {
         foreign.map_or(Ok(()), |address| self.check_foreign(address))
     }
 
-    /// Repeats the checks whenever this node has reason to. A healthy cluster sends no surveys.
+    /// Repeats the checks whenever there are signs of a problem. In a healthy cluster, this sends no
+    /// requests.
     pub(super) async fn repeat(mut self) -> Exclusion {
         let core = self.core.clone();
         let mut explain_at = Instant::now() + EXPLAIN_AFTER;
         loop {
             sleep(CHECK_EVERY).await;
-            // A node that founded a cluster by mistake may start before the nodes that it should join.
+            // This node may have created its own cluster by mistake. Keep checking the join addresses,
+            // because the nodes there may start later.
             if self.is_alone()
                 && core.started.elapsed() < core.timings.join_timeout
                 && let Some(address) = self.foreign_join().await
@@ -145,8 +149,9 @@ impl Checks {
         Ok(reports)
     }
 
-    /// Of two processes with one identity, the one at the recorded address keeps it. However, a process that
-    /// is still starting never displaces one that runs.
+    /// Whether this node must give up its identity to a duplicate process at `address`. Normally, the process
+    /// at the address recorded in the membership wins. However, a process that is still starting never
+    /// displaces an active member.
     async fn has_duplicate_at(&self, address: &str) -> bool {
         let core = &self.core;
         let reports = survey::ask_all(core, BTreeSet::from([address.to_owned()])).await;
@@ -166,7 +171,8 @@ impl Checks {
         exclusion
     }
 
-    /// Returns a join address that leads to another cluster, unless one of them leads to this cluster.
+    /// Returns a join address that belongs to another cluster. Returns `None` if any join address reaches a
+    /// peer in this cluster.
     async fn foreign_join(&self) -> Option<String> {
         let local = self.core.peers.local();
         let mut calls = JoinSet::new();
@@ -186,8 +192,9 @@ impl Checks {
         foreign
     }
 
-    /// Only a node without other members stops. Otherwise the fault may be at the other address: the node
-    /// there may have lost its disk and founded a new cluster.
+    /// Handles a join address that belongs to another cluster. This node stops only if it is the sole member
+    /// of its own cluster. Otherwise, the remote node may be at fault, for example if it lost its disk and
+    /// created a new cluster.
     fn check_foreign(&self, address: String) -> Result<(), Exclusion> {
         if !self.is_alone() {
             tracing::warn!(%address, "--join names a node of another cluster; this node stays in the cluster of its data");

@@ -20,7 +20,8 @@ use crate::{
 const TRY_EVERY: Duration = Duration::from_millis(250);
 const JOIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
-/// Nodes that start together need a moment to find each other, which is not worth a warning.
+/// Early failures are not logged as warnings, because nodes that start together need a moment to find each
+/// other.
 const LOG_AFTER: Duration = Duration::from_secs(1);
 const LOG_EVERY: Duration = Duration::from_secs(15);
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
@@ -87,7 +88,7 @@ struct Attempts {
     started: Instant,
     time_limit: Duration,
     last: String,
-    /// When the next failure of each address is logged.
+    /// For each address, the earliest time at which another failure may be logged.
     log_at: BTreeMap<String, Instant>,
 }
 

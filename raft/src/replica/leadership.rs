@@ -47,7 +47,7 @@ pub(super) struct Observer {
 
 impl Observer {
     pub(super) async fn run(mut self) {
-        // Dropping the set stops the correction together with the observer.
+        // The clock correction stops when this function ends and drops the task set.
         let mut tasks = JoinSet::new();
         tasks.spawn(self.correction().run());
         let mut server = self.raft.server_metrics();

@@ -149,8 +149,8 @@ impl Replica {
         self.inner.core.clock.ticks().since_leap
     }
 
-    /// The members that have been silent for at least `longer_than`, counting only the time since this node
-    /// became the leader. The list is empty unless this node is the leader.
+    /// The members that have been silent for at least `longer_than`. Only the time since this node became the
+    /// leader counts. The list is empty unless this node is the leader.
     pub fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId> {
         let core = &self.inner.core;
         let Some(leading_for) = core.leading_for() else { return Vec::new() };

@@ -27,7 +27,8 @@ pub struct ReplicaOptions {
     pub peer_advertise: Option<String>,
     /// The base URL at which clients reach this node. Other nodes show it in the cluster status.
     pub http_addr: String,
-    /// What to do if the data folder is empty. A node with data uses join addresses to find members.
+    /// What to do if the data folder is empty. If the folder has data, the join addresses are used to locate
+    /// the other members.
     pub mode: Mode,
     pub timings: Timings,
     pub limits: Limits,

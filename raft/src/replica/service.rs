@@ -202,8 +202,8 @@ impl NodeService {
         Ok(installed?.vote)
     }
 
-    /// Handles a request to join the cluster. The leader admits the new node directly. Any other node
-    /// forwards the request to the leader, but only if it comes from the joining node itself.
+    /// Handles a request to join the cluster. The leader admits the new node directly. Other nodes forward
+    /// the request to the leader, unless the request has already been forwarded.
     async fn admit_joiner(&self, from: u64, joiner: Joiner) -> Result<(), MembershipError> {
         match self.core.leader_route() {
             LeaderRoute::To(leader) if from == joiner.node && leader != joiner.node => {
@@ -239,7 +239,7 @@ impl NodeService {
         Ok(vote)
     }
 
-    /// The installation links the received tables instead of copying them, so they need room only once.
+    /// Installing the snapshot needs no extra disk space for its table files, because they are hard-linked.
     fn check_room(&self, offer: &Offer) -> io::Result<()> {
         let needed = offer.files.values().copied().fold(0, u64::saturating_add);
         let too_little = (self.core.disk_room)().filter(|room| *room < needed);

@@ -66,7 +66,7 @@ pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailu
     Ok(replica)
 }
 
-/// Returns a node that answers surveys, but does not vote or accept log entries yet.
+/// Returns a node that answers its peers' survey requests, but does not vote or accept log entries yet.
 async fn assemble(options: &ReplicaOptions) -> Result<Replica, StartFailure> {
     let config = raft_config(&options.timings, &options.limits)?;
     let address = options.peer_listen;
@@ -132,7 +132,8 @@ async fn assemble(options: &ReplicaOptions) -> Result<Replica, StartFailure> {
 
 async fn take_part(inner: &Inner, options: &ReplicaOptions, is_new: bool) -> Result<(), StartFailure> {
     let core = &inner.core;
-    // The checks read the stored membership, which openraft has published by the time that it answers.
+    // The checks below need the stored membership. Once this call returns, openraft has published that
+    // membership.
     let is_member =
         core.raft.is_initialized().await.map_err(|error| StartFailure::Raft(error.to_string()))?;
     let mut checks = Checks::new(core.clone(), options);

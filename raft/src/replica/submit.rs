@@ -1,5 +1,5 @@
-//! Sends proposals to the leader, either by queuing them locally or by forwarding them to another node. If a
-//! proposal is known not to have been executed, it is retried for a short time.
+//! Sends proposals to the leader, either by queuing them locally or by forwarding them to another node. A
+//! failed proposal is retried for a short time, but only if it definitely had no effect.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ enum Sent {
     Here(oneshot::Receiver<JobResult>),
     There(Answer),
     Failed(Unavailable),
-    /// The job is one proposal that fits into no log entry.
+    /// The job is a single proposal that is too large for a log entry.
     TooLarge {
         bytes: usize,
     },
@@ -94,7 +94,7 @@ async fn conclude(core: &Core, job: Vec<Bytes>, mut sent: Sent, until: Instant) 
 async fn answer(core: &Core, sent: Sent, until: Instant) -> JobResult {
     match sent {
         Sent::Failed(why) => Err(why),
-        // This is a rejection, because callers would retry an `Unavailable` forever.
+        // Reject the proposal instead of returning `Unavailable`, which callers would retry forever.
         Sent::TooLarge { bytes } => {
             let why = format!(
                 "this change is too large: it has {bytes} bytes, and the limit is {PROPOSAL_BYTES_MAX}"

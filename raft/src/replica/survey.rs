@@ -1,5 +1,6 @@
-//! Asks the other members what they know about this node, and finds members at new addresses. A survey needs
-//! no leader. It uses connections of its own, because older programs close a connection on this request.
+//! A survey asks the other members what they know about this node. It also finds members whose addresses have
+//! changed, and works without a leader. Surveys use separate connections, because older releases close the
+//! connection when they receive a survey request.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +21,8 @@ use crate::{
     types::LogId,
 };
 
-/// A member that does not answer delays the start of this node by this long.
+/// How long to wait for a member's response. An unresponsive member can delay this node's startup by this
+/// long.
 pub(super) const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One node's answer to a survey.
@@ -34,7 +36,7 @@ pub struct Report {
     pub address: String,
     /// Whether the node has passed its own checks and takes part in consensus.
     pub participates: bool,
-    /// The addresses that other members have advertised to the node.
+    /// The addresses that other members have advertised to the responding node.
     pub advertised: BTreeMap<u64, String>,
     pub caller: Standing,
 }
@@ -61,7 +63,7 @@ impl Standing {
     }
 }
 
-/// The answers to a survey, by the address that was asked.
+/// The responses to a survey, keyed by the address that each request was sent to.
 pub(super) type Reports = BTreeMap<String, Report>;
 
 /// Answers the survey of a node that advertises `address`.
@@ -81,7 +83,8 @@ pub(super) async fn answer(core: &Core, from: &Hello, address: String) -> Report
     }
 }
 
-/// Asks at `joins`, at every known address of the other members, and at the addresses that `earlier` names.
+/// Sends a survey request to the join addresses and to every known address of the other members. This
+/// includes addresses from the `earlier` reports.
 pub(super) async fn run(core: &Core, joins: &[String], earlier: &Reports) -> Reports {
     let mut addresses: BTreeSet<String> = joins.iter().cloned().collect();
     for (node, member) in core.members.others(core.node.0) {
@@ -113,7 +116,8 @@ pub(super) async fn ask_all(core: &Core, addresses: BTreeSet<String>) -> Reports
     reports
 }
 
-/// Redirects the traffic of each member that answers at its advertised address but not at its recorded one.
+/// Switches to a member's advertised address if the member responds only there, and not at the address in the
+/// membership.
 fn follow_moves(core: &Core, reports: &Reports) {
     for report in reports.values().filter(|report| is_other_member(core, report.node, report.incarnation)) {
         let (node, Some(member)) = (report.node, core.members.get(report.node)) else { continue };

@@ -144,9 +144,11 @@ impl Applier {
         BatchOutcome(outcomes)
     }
 
-    /// Loads the state on this thread, so that no job sees the empty state in between.
+    /// Replaces the state with the one on disk. Loading happens on the apply thread, so no job can see the
+    /// temporarily empty state.
     fn replace(&mut self, disk: &StateDisk) -> Result<Encoder, ReadError> {
-        // Only the view keeps the old rows from here on, so each row is freed when it is replaced.
+        // Drop the old state, so that only the readers' view refers to the old rows. Each old row is then
+        // freed as soon as it is replaced.
         self.state = State::default();
         let Loaded { state, encoder } = disk.load_over(&self.published.view)?;
         self.state = state;

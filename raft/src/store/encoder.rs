@@ -208,9 +208,8 @@ impl Encoder {
                     self.delete_live(batch, rows, key);
                     self.set_key(rows.archive, key);
                     codec::encode_into(&**row, &mut self.value);
-                    // If a definition falls out of use and is soon used again, it is archived only if a flush
-                    // happens in between. Nodes flush at different times, so archived definitions are not
-                    // hashed.
+                    // Archived definitions are not hashed, because they can differ between nodes. A briefly
+                    // unused definition is archived only on nodes that happen to flush during that time.
                     if rows.archive != keys::DEFINITIONS.archive {
                         self.remove_archived::<K, V>(disk, batch, rows, key)?;
                         self.count(row_hash(&self.key, &self.value));

@@ -1,5 +1,4 @@
-//! The methods of [`StateReader`] that subscribe to effects and events, report progress, and send requests to
-//! the store's threads.
+//! The [`StateReader`] methods for subscriptions, progress reports, and requests to the store's threads.
 
 use std::{path::PathBuf, sync::atomic::Ordering, time::Duration};
 
@@ -74,7 +73,7 @@ impl StateReader {
         self.core.published.applied.subscribe()
     }
 
-    /// Returns a log index that is at least as new as any data that was read before this call.
+    /// Returns an upper bound for the log index of all data read before this call.
     pub fn newest(&self) -> u64 {
         self.core.published.newest.load(Ordering::Acquire)
     }

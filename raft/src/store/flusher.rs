@@ -188,7 +188,7 @@ impl Flusher {
     async fn replace(&mut self, disk: Arc<StateDisk>, head: Head) -> Result<(), Stop> {
         self.published.announce(head.position.applied(), head.events_first);
         // Replace the database first, and then the rows in memory. Rows that disappear from memory may exist
-        // only in the new database, so a reader that started on the old database repeats its read.
+        // only in the new database. A reader that started on the old database therefore repeats its read.
         *self.disk.write() = disk.clone();
         self.encoder.release();
         let (done, replaced) = oneshot::channel();

@@ -65,7 +65,7 @@ impl Folders {
         self.group.join(POINTER)
     }
 
-    /// The folder of the current state, or `None` if the pointer does not exist.
+    /// The folder of the current state, or `None` if the pointer file does not exist.
     pub fn current(&self) -> Result<Option<PathBuf>, StartError> {
         let path = self.pointer();
         let name = match fs::read_to_string(&path) {
@@ -88,7 +88,8 @@ impl Folders {
         Ok(self.group.join(format!("{STATE}{}", self.last_number()?.map_or(0, |number| number + 1))))
     }
 
-    /// The highest number of a state folder. The first state has number 0, and later ones are from snapshots.
+    /// The highest number among the state folders. The initial folder has number 0, and later folders come
+    /// from installed snapshots.
     pub fn last_number(&self) -> io::Result<Option<u64>> {
         Ok(names(&self.group)?.iter().filter_map(|name| number_of(name)).max())
     }

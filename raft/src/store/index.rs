@@ -107,7 +107,7 @@ fn entries_of<V: Listed>(row: &V) -> Option<Entries> {
 /// Row counts are stored only for a row's first two groups: [`Group::ALL`] and its workflow or action.
 const COUNTED: usize = 2;
 
-/// Maps the database key of each row count to the adjustment that one batch makes to that count.
+/// One batch's adjustments to the row counts, keyed by each count's database key.
 pub type CountChanges = BTreeMap<Vec<u8>, i64>;
 
 impl Entries {

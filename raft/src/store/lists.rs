@@ -24,7 +24,7 @@ pub struct Page<K, V> {
     pub next: Option<K>,
 }
 
-/// Returns the rows in a span that pass the filter, in descending key order and up to `limit` rows.
+/// Returns at most `limit` rows of a key range that pass the filter, in descending key order.
 pub(super) fn page<K: RowKey, V: Stored + Clone>(
     view: &Shards<K, V>,
     disk: &StateDisk,

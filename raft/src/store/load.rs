@@ -1,8 +1,8 @@
 //! Reads the live rows of the state database into memory. All calls block.
 //!
-//! A node may not have the memory for two states. When it installs a snapshot, each new row therefore
-//! replaces the old one in the readers' view as soon as it is read. Readers see either the old or the new
-//! form of each row meanwhile.
+//! A node may not have enough memory for two copies of the state. Installing a snapshot therefore replaces
+//! the rows in the readers' view one at a time. During the installation, readers may see a mix of old and new
+//! rows.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -33,8 +33,9 @@ impl StateDisk {
         self.load_rows(None)
     }
 
-    /// Like [`StateDisk::load`], but also replaces the rows of an older state in `view`. Rows that free
-    /// memory go first, so the view never needs more memory than the larger of the two states.
+    /// Like [`StateDisk::load`], but also replaces the rows of an older state in `view`. Rows that were
+    /// deleted or have shrunk are handled first. As a result, the view never needs more memory than the
+    /// larger of the two states.
     pub(super) fn load_over(&self, view: &View) -> Result<Loaded, ReadError> {
         Pass { disk: self, step: Step::Shrink }.tables(&mut State::default(), Some(view))?;
         self.load_rows(Some(view))
@@ -73,14 +74,14 @@ enum Step<'a> {
 }
 
 impl Pass<'_> {
-    /// Visits a table before the tables that refer to it, so that readers can follow the references.
+    /// Referenced tables are loaded first, so that readers can follow the references in newly loaded rows.
     fn tables(&mut self, state: &mut State, view: Option<&View>) -> Result<(), ReadError> {
         self.table(keys::DEFINITIONS, &mut state.definitions, view.map(|view| &view.definitions))?;
         self.table(keys::FOREACH_ITEMS, &mut state.foreach_items, view.map(|view| &view.foreach_items))?;
         self.table(keys::RUNS, &mut state.runs, view.map(|view| &view.runs))?;
         self.table(keys::TASKS, &mut state.tasks, view.map(|view| &view.tasks))?;
-        // A component must never be newer than the tasks. The coordinator compares a new session with them,
-        // and would cancel attempts that are still valid.
+        // Load the components after the tasks. If the coordinator compared a component's new session with
+        // outdated tasks, it would cancel attempts that are still valid.
         if matches!(self.step, Step::Restore(_)) {
             self.table(keys::COMPONENTS, &mut state.components, view.map(|view| &view.components))?;
         }
@@ -187,8 +188,8 @@ mod tests {
         let freed =
             ["changed", "shrunk", "vanished"].map(|name| Arc::downgrade(&reader.key(&key(name)).unwrap()));
 
-        // Rows are loaded in key order, so the lock stops the installation halfway. The other keys are in
-        // later shards, so the final replacement of the view cannot free them either.
+        // Rows are loaded in key order, so the lock stops the installation halfway. The lock also keeps the
+        // final replacement of the view from freeing the other rows, which are in later shards.
         let halfway = reader.core.published.view.keys.hold(&key("created"));
         let installed =
             tokio::spawn(async move { machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await });

@@ -87,8 +87,9 @@ impl Core {
 }
 
 /// Queues work for a thread. If the queue is full, a spawned task waits for a free slot on the caller's
-/// behalf. If the caller waited itself, it could reserve a slot and never use it, because its future is not
-/// polled while its client stalls. The number of spawned tasks is bounded by the limit on pending calls.
+/// behalf. The caller must not wait itself, because its future is not polled while its client stalls. Such a
+/// future could reserve a slot and never use it. The number of spawned tasks is bounded by the limit on
+/// pending calls.
 fn enqueue<T: Send + 'static>(
     core: &Arc<Core>,
     queue: fn(&Core) -> &mpsc::Sender<T>,

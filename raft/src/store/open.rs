@@ -106,7 +106,8 @@ pub fn open(data: &Path, options: OpenOptions) -> Result<Opened, StartError> {
     Ok(Opened { identity, log, machine, reader: StateReader { core, snapshots } })
 }
 
-/// Keeps other processes from opening the folder at the same time. Once the log is open, its lock takes over.
+/// Keeps other processes from opening the folder at the same time. Once the log is open, the log's own lock
+/// protects the folder.
 fn lock(data: &Path) -> Result<File, StartError> {
     let folder = create_folder(data).and_then(|()| File::open(data)).map_err(start_error(data))?;
     match folder.try_lock() {
@@ -125,7 +126,8 @@ fn open_log(folders: &Folders, identity: &Identity, has_pointer: bool) -> Result
         check_database(&folder)?;
     }
     let log = OpenedLog::open(&folder, identity.incarnation, last_state.is_none())?;
-    // Without a pointer, all states count as leftovers. They may be deleted only if the log can rebuild them.
+    // If the pointer file is missing, the cleanup deletes all state folders. That is safe only if the state
+    // can be rebuilt from the log.
     if !has_pointer && (last_state > Some(0) || log.check(None, None).is_err()) {
         return Err(StartError::Pointer { path: folders.pointer() });
     }

@@ -387,7 +387,7 @@ impl StateReader {
 
 /// These methods read from disk on a shared thread pool. Long operations get a dedicated thread instead.
 impl StateReader {
-    /// Calls `read` on a small shared thread pool, so `read` may wait only for the disk.
+    /// Calls `read` on a small shared thread pool. `read` must not block on anything except the disk.
     pub(super) async fn blocking<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Core, &StateDisk) -> Result<T, ReadError> + Send + 'static,

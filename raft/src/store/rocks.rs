@@ -47,8 +47,8 @@ pub fn state_options() -> Options {
     base(DBRecoveryMode::PointInTime, 64 << 20)
 }
 
-/// In a simulation, waits until RocksDB's own threads are idle, so that the set of files does not depend on
-/// their speed.
+/// In a simulation, waits until RocksDB's background threads are idle. Otherwise, thread timing would affect
+/// which files exist.
 pub fn settle(db: &DB) -> Result<(), rocksdb::Error> {
     if !SIMULATED {
         return Ok(());

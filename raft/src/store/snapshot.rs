@@ -108,7 +108,8 @@ impl Snapshots {
     }
 
     /// Finds the table files that a checkpoint shares with the newest snapshot. They never change, so they
-    /// need not be read or synced again. Equal names are not enough, because databases reuse them.
+    /// need not be read or synced again. Comparing file names is not enough, because different databases use
+    /// the same names.
     fn unchanged_files(&self, checkpoint: &Path) -> BTreeMap<String, ManifestFile> {
         let Some((_, newest)) = self.current.lock().clone() else { return BTreeMap::new() };
         let known = read_manifest(&newest).map(|manifest| manifest.files).unwrap_or_default();

@@ -79,7 +79,7 @@ impl Hello {
     }
 }
 
-/// The message of the other side, or its refusal.
+/// The peer's handshake message, or the reason why the peer refused the connection.
 pub type Greeting<T> = io::Result<Result<T, Refusal>>;
 
 /// The caller's side of the handshake.

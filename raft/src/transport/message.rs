@@ -59,8 +59,9 @@ pub enum Request {
     PostponeElection,
     /// Asks for the cluster time.
     Time,
-    /// Asks what the receiver knows about the sender, which advertises `address`. Older programs close the
-    /// connection instead of answering, so send this request only with [`ask_once`](super::ask_once).
+    /// Asks what the receiver knows about the sender. `address` is the sender's advertised address. Older
+    /// releases close the connection instead of answering, so send this request only with
+    /// [`ask_once`](super::ask_once).
     Survey {
         address: String,
     },

@@ -28,7 +28,7 @@ use super::{
 
 /// Raft requests above this size use a separate connection, so that heartbeats and votes can overtake them.
 const SHORT_MAX: usize = 32 << 10;
-/// Keeps a dead address from using up the time of a request that may take long.
+/// Connecting has its own short timeout, so that requests to an unreachable address fail quickly.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The connections to all other nodes. Clones share them.
@@ -46,7 +46,8 @@ struct Inner {
 
 struct Peer {
     target: Arc<Target>,
-    /// The address in the membership. The target has another one while the node is redirected.
+    /// The address that is recorded in the membership. While the node is redirected, `target` holds a
+    /// different address.
     recorded: Mutex<String>,
     /// The connections, keyed by class and by whether they carry large requests.
     links: Mutex<BTreeMap<(Class, bool), Link>>,
@@ -119,7 +120,8 @@ impl Peers {
         }
     }
 
-    /// Uses this address for a node until the membership records a new one. Returns whether that is a change.
+    /// Uses this address for a node until the membership records a new one. Returns whether the address has
+    /// changed.
     pub fn redirect(&self, node: u64, address: &str) -> bool {
         self.inner.peers.read().get(&node).is_some_and(|peer| peer.move_to(address))
     }

@@ -24,7 +24,7 @@ use crate::types::{Snapshot, SnapshotFolder, SnapshotMeta, Vote};
 
 const CHUNK: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(15);
-/// After this long without a chunk, the sender has given up.
+/// If no chunk arrives for this long, the receiver assumes that the sender has given up.
 pub const ABANDONED_AFTER: Duration = CHUNK_TIMEOUT.saturating_mul(2);
 /// How long to wait for the receiver to install a snapshot. Installing is slow, because the receiver verifies
 /// all files and opens a database. A dead receiver is detected earlier, by the pings of the connection.

@@ -14,7 +14,8 @@ use super::{
     reachability::slow_proxy,
 };
 
-/// Returns a cluster, and a stopped follower that lacks entries which every other node has purged.
+/// Returns a cluster and a stopped follower. All other nodes have purged log entries that the follower still
+/// needs.
 async fn with_one_behind(size: u64) -> (Cluster, usize) {
     let mut cluster = Cluster::tuned(size, |options| {
         options.limits.snapshot_every = 20;

@@ -121,7 +121,7 @@ async fn a_leader_stays_if_its_successor_cannot_lead() {
     assert_eq!(asked.transfer_leadership(None).await, Ok(asked.node()), "the running follower is chosen");
 }
 
-/// Acknowledges heartbeats, but never starts the election that it is asked for.
+/// A fake peer that acknowledges heartbeats, but never starts an election when asked to.
 struct Stalled;
 
 impl Service for Stalled {

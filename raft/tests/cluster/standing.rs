@@ -1,4 +1,4 @@
-//! Tests with nodes that were removed, copied, set back, moved or pointed at another cluster.
+//! Tests with nodes that were removed, copied, rolled back, moved or pointed at another cluster.
 
 use std::{
     path::{Path, PathBuf},

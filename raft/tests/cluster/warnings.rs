@@ -1,4 +1,4 @@
-//! Tests that a node which waits for another node logs the address and the cause.
+//! Tests that a node logs the peer's address and the cause of the delay while it waits for a peer.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use tokio::net::TcpSocket;
 
 use super::harness::{Cluster, TestNode, eventually};
 
-/// The runtime has one thread, so the subscriber of that thread receives the events of all nodes.
+/// All nodes run on one thread, so a thread-local `tracing` subscriber captures all their logs.
 #[tokio::test]
 async fn unreachable_addresses_are_logged() {
     let cluster = Cluster::of(1).await;

@@ -249,7 +249,7 @@ async fn a_missing_file_does_not_make_a_node_delete_its_state() {
         let path = |name: &str| folder.path().join("group-0").join(name);
         let aside = |name: &str| folder.path().join(name.replace('/', "-"));
         missing.iter().for_each(|name| fs::rename(path(name), aside(name)).unwrap());
-        // A supervisor starts a failed node again.
+        // Try twice, because a supervisor would restart the node after the first failure.
         for _ in 0..2 {
             assert_eq!(refused(folder.path()).exit_code(), 74, "{missing:?}");
         }

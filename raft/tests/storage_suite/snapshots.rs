@@ -284,7 +284,8 @@ async fn a_snapshot_does_not_read_unchanged_tables_again() {
     let table = first.join(table.unwrap().name);
     node.add_history(3, 1).await;
     node.reader.flush().await.unwrap();
-    // If the next snapshot read the table, it would record the checksum of the wrong content.
+    // Overwrite the table file with zeros. If the next snapshot rereads the file, it will record a wrong
+    // checksum.
     let content = fs::read(&table).unwrap();
     fs::write(&table, vec![0; content.len()]).unwrap();
     let second = build(&mut node).await.snapshot.path;

@@ -31,7 +31,7 @@ async fn check(node: &NodeClient, types: &str, expected: &[(&str, &str, Value)])
     assert!(missing.is_empty(), "{}", missing.join("\n"));
 }
 
-/// Whether a value contains all of `part`; `"*"` matches anything.
+/// Whether `part` is a subset of the value. The string `"*"` matches anything.
 fn holds(value: &Value, part: &Value) -> bool {
     match part {
         Value::Object(part) => {

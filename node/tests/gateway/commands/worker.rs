@@ -1,4 +1,4 @@
-//! Tests how `orc worker` connects, and how the programs that it runs work with the cluster.
+//! Tests how `orc worker` connects, and how its child programs interact with the cluster.
 
 use tokio::{
     net::{TcpSocket, TcpStream},
