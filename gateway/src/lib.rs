@@ -54,8 +54,8 @@ pub use runs::progress;
 const CALLS_BYTES_MAX: usize = 64 << 20;
 /// The maximum memory for the stream buffers of all readers, in bytes.
 const STREAMS_BYTES_MAX: usize = 32 << 20;
-/// The maximum number of exports in progress. Each holds a thread of the blocking pool, which Raft needs,
-/// too.
+/// The maximum number of concurrent exports. Each export occupies a thread in the blocking pool, and Raft
+/// depends on the same pool.
 const EXPORTS_MAX: usize = 16;
 
 /// The context of all handlers.

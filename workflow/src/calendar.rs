@@ -40,8 +40,8 @@ impl Calendar {
         }
     }
 
-    /// Creates the calendar of a stored schedule. Older releases accept some malformed patterns, and their
-    /// schedules must keep running.
+    /// Creates the calendar of a stored schedule. Older releases accepted some malformed patterns, and
+    /// schedules with those patterns must keep running.
     pub fn stored(pattern: &str, zone: &str) -> Result<Calendar, CalendarError> {
         Calendar::parse(pattern, zone)
             .or_else(|error| Calendar::parse(&repaired(pattern), zone).or(Err(error)))
@@ -78,8 +78,9 @@ fn named(text: &str) -> String {
     text.chars().take(80).collect()
 }
 
-/// Rewrites a malformed pattern to the meaning that it has in older releases. There, a name is a number in
-/// any field. Empty list entries, text after `W` and a weekday `L` are ignored.
+/// Rewrites a malformed pattern so that it means what it did in older releases. Those releases read day and
+/// month names as numbers in any field. They ignore empty list entries, text after `W`, and a lone `L` in the
+/// weekday field.
 fn repaired(pattern: &str) -> String {
     let days = "SUN MON TUE WED THU FRI SAT".split(' ').zip(0..);
     let months = "JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC".split(' ').zip(1..);
@@ -90,7 +91,7 @@ fn repaired(pattern: &str) -> String {
     let field = |(place, field): (usize, &str)| {
         let entries = field.split(',').filter_map(|entry| entry.split_inclusive('W').next());
         let entries: Vec<&str> = entries.filter(|entry| (place, *entry) != (4, "L")).collect();
-        // If one day field is empty, the other one decides alone.
+        // If the day-of-month or day-of-week field is empty, only the other field restricts the date.
         if entries.is_empty() && matches!(place, 2 | 4) {
             "*".to_owned()
         } else {
@@ -130,7 +131,7 @@ fn other_form(pattern: &str) -> Option<String> {
         [_, _, "*", _, weekday] if weekday.starts_with('+') => {
             Some("`+` combines a weekday with a day of the month: name that day, or remove `+`".to_owned())
         }
-        // A leader of an older release could not plan this form.
+        // A leader that runs an older release cannot schedule a pattern with a wildcard inside a list.
         _ if fields
             .iter()
             .any(|field| field.contains(',') && field.split(',').any(|entry| matches!(entry, "*" | "?"))) =>

@@ -28,12 +28,12 @@ pub fn parse(text: &str) -> serde_json::Result<Value> {
     if copied == 0 {
         return serde_json::from_str(text);
     }
-    // The added quotes must not make invalid JSON valid.
+    // Validate the original text, because quoting the long integers could hide a syntax error.
     serde_json::from_str::<IgnoredAny>(text)?;
     serde_json::from_str(&(quoted + &text[copied..]))
 }
 
-/// Whether the text is an integer that neither 64 bits nor a double can reproduce.
+/// Whether the text is an integer that does not fit in 64 bits and would lose digits as a double.
 pub(crate) fn is_long_integer(text: &str) -> bool {
     text.strip_prefix('-').unwrap_or(text).bytes().all(|byte| byte.is_ascii_digit())
         && text.parse::<i64>().is_err()

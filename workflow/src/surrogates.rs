@@ -1,5 +1,5 @@
 //! Repairs JSON that contains half of a UTF-16 surrogate pair. JavaScript writes such JSON when a string is
-//! cut in the middle of an emoji, and UTF-8 cannot represent it.
+//! cut in the middle of an emoji. UTF-8 cannot represent a lone surrogate.
 
 use std::borrow::Cow;
 

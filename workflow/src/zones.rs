@@ -1,5 +1,6 @@
 //! Looks up IANA time zones for schedules and expressions. The program contains a copy of the zone data. It
-//! uses the system's copy instead if that copy is newer, so a change of law needs no new release.
+//! uses the system's copy instead if that copy is newer. Changes to time zone rules therefore do not require
+//! a new release.
 
 use std::{
     fs,

@@ -98,8 +98,8 @@ impl Gateway {
 /// Converts the status of a node to its API form. If the node is down, only its name and addresses are known.
 pub fn show_node(node: &NodeStatus, leader_log: Option<u64>) -> ClusterNode {
     let up = node.role != Role::Down;
-    // A state hash is valid for only one log index. If the node reports a hash, that index is therefore shown
-    // as the node's applied index.
+    // A state hash is valid for only one log index. If the node reports a hash, show the hash's log index as
+    // the applied index.
     let applied = node.state_hash.map(|(index, _)| index).or(node.applied);
     ClusterNode {
         id: NodeId(node.id).to_string(),

@@ -1,6 +1,6 @@
 //! Finds out which nodes have which secrets. Nodes exchange only the names of secrets, never their values. A
-//! task gets its secrets from the node that its worker is connected to, so a run may start if at least one
-//! node has the secrets.
+//! task gets its secrets from the node that its worker is connected to. A run may therefore start if at least
+//! one node has the secrets.
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
@@ -53,13 +53,13 @@ impl fmt::Display for MissingSecret {
 }
 
 impl Gateway {
-    /// Refuses to start a run if no node has a secret that its workflow declares. Workflows that the run
-    /// always calls are checked, too.
+    /// Refuses to start a run if its workflow declares a secret that is missing on every node. The check also
+    /// covers child workflows that are called unconditionally.
     pub async fn refuse_without_secrets(&self, definition: &Definition) -> Result<(), Refusal> {
         self.require_declared_secrets(definition).await?;
         let (mut calls, mut checked) = (unconditional_calls(definition), BTreeSet::new());
         while let Some((name, version)) = calls.pop() {
-            // A workflow that does not exist yet may be stored before the run reaches the call.
+            // Ignore a missing workflow, because it may still be created before the run calls it.
             if checked.insert((name.clone(), version))
                 && let Ok(called) = self.catalog.stored(&name, version).await
             {
@@ -125,8 +125,9 @@ impl Gateway {
     }
 }
 
-/// The names and versions of the workflows that must succeed for a run to succeed. The search stops at the
-/// first step that can be skipped or can skip others, because a run may not reach the calls after it.
+/// Returns the name and version of each child workflow that is required for a successful run. The search
+/// stops at the first step that can be skipped or can skip other steps, because later steps may never
+/// execute.
 fn unconditional_calls(definition: &Definition) -> Vec<(WorkflowName, Option<u64>)> {
     let certain = definition.steps.iter().enumerate().take_while(|(index, step)| {
         let needs_later_step = step.needs.iter().any(|need| usize::from(*need) > *index);

@@ -1,6 +1,6 @@
-//! Splits a frame from a component into messages. A component resends a result until it gets an answer, so
-//! ending the session for a malformed result would disable the component. Such a result fails its attempt
-//! instead.
+//! Splits a component's WebSocket frame into messages. A malformed task result fails the attempt but does not
+//! end the session. Otherwise, the component would resend the unanswered result and lose every new session,
+//! too.
 
 use std::fmt;
 
@@ -31,10 +31,12 @@ pub fn messages(mut frame: &str) -> impl Iterator<Item = Result<ComponentMessage
     })
 }
 
-/// Converts a malformed result to a failure, if the fields before the error identify the attempt.
+/// Converts a malformed task result to a failure message. This works only if the fields that identify the
+/// attempt come before the parse error.
 fn failed_attempt(text: &str, error: &Error) -> Option<ComponentMessage> {
     let mut header = Header::default();
-    // The caller already knows the error. Only the fields before it are needed here.
+    // Ignore the parse error, which the caller already has. Only the fields parsed up to that point are
+    // needed.
     let _ = Deserializer::from_str(text).deserialize_map(&mut header);
     if !matches!(header.kind.as_deref(), Some("complete" | "fail")) {
         return None;

@@ -13,8 +13,8 @@ use crate::{Gateway, render};
 
 impl Gateway {
     /// Builds the message that delivers an attempt to its component, with secrets filled in. Returns `None`
-    /// if the attempt has ended. If the run or a secret is missing on this node, the function fails the
-    /// attempt and returns `None`.
+    /// if the attempt has ended. If this node lacks the run or a secret, the attempt is marked as failed and
+    /// the result is also `None`.
     pub fn task_order(&self, delivery: &Delivery) -> Option<TaskOrder> {
         let (id, place) = (delivery.task.id, self.step_of(delivery.task.id));
         if id.step().is_some() && place.is_none() {

@@ -18,9 +18,9 @@ use crate::{
 };
 
 const WAIT: Duration = Duration::from_secs(30);
-/// A poll may receive a task before this node has applied the creation of the task's run. This timeout limits
-/// how long the poll waits for the node to catch up. It must be less than 5 s, because the client gives up 5
-/// s after its requested `wait` has elapsed.
+/// If this node lags, a poll may receive a task whose run is still unknown here. This timeout limits how long
+/// the poll waits for the node to catch up. It must be less than 5 s, because the client gives up 5 s after
+/// its requested `wait` has elapsed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 
@@ -43,9 +43,9 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
         () = draining => orc_actors::Polled::default(),
     };
     if polled.tasks.iter().any(|delivery| gateway.lacks_step_of(delivery.task.id)) {
-        // This node does not know the run of an assigned task yet, so catch up with the leader. Refusing the
-        // poll instead would lose the other tasks and messages that it has taken. The barrier is retried so
-        // that an election does not cost the task an attempt.
+        // An assigned task belongs to a run that this node does not know yet, so catch up with the leader.
+        // Returning an error would lose the other tasks and messages in this poll. Retry the read barrier, so
+        // that a leader election does not make the task's attempt fail.
         let catch_up = async {
             while gateway.cluster.read_barrier().await.is_err() {
                 sleep(CATCH_UP_PAUSE).await;

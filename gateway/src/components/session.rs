@@ -51,8 +51,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 /// the size in bytes.
 const COALESCE_MAX: usize = 64;
 const FRAME_BYTES: usize = 256 * 1024;
-/// The queue of orders to a component holds one task and one cancellation for each of the component's slots,
-/// plus this many further orders.
+/// Extra capacity in the queue of orders to a component. The base capacity is one task and one cancellation
+/// per slot.
 const ORDERS_SPARE: usize = 256;
 /// The maximum number of answers that can wait to be sent to the component.
 const ANSWERS_MAX: usize = 256;
@@ -68,8 +68,8 @@ pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::ready(response.into_response()))
 }
 
-/// Returns the WebSocket upgrade of a call. A call that requests no upgrade is refused with the hint
-/// `otherwise`, which suggests an alternative to a WebSocket.
+/// Returns the WebSocket upgrade of a call. Fails if the call did not request an upgrade. The error then
+/// includes the hint in `otherwise`, which suggests an alternative.
 pub fn upgrade_of(upgrade: Option<Ws>, otherwise: &str) -> Result<Ws, Refusal> {
     let missing = || {
         let refusal = Refusal::bad_request("this is a WebSocket: ask for an upgrade").status(426);

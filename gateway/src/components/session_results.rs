@@ -78,9 +78,9 @@ impl Results {
             let Ok(proposer) = gateway.actors().map(|actors| actors.proposer.clone()) else { return };
             let outcome = proposer.decide(Command::Message(command), || !answers.is_closed()).await;
             let Some(outcome) = outcome else { return };
-            // If the cluster no longer knows the message, report success. Either the message was already
-            // acknowledged, perhaps by an earlier proposal of this command, or the cluster gave up delivering
-            // it.
+            // If the cluster no longer knows the message, report success. The message may have been
+            // acknowledged already, for example by an earlier proposal of this command. Otherwise, the
+            // cluster has given up on delivery.
             let is_stale = matches!(outcome.result, Err(Rejection::StaleDelivery { .. }));
             // If the session has ended, the component misses this answer. That is safe, because the cluster
             // redelivers any message that was not acknowledged.

@@ -27,8 +27,8 @@ use crate::{
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
-/// How long a stream waits for the leader to confirm the end of the log. Stale reads must work without a
-/// leader.
+/// How long a stream waits for the leader to confirm the end of the log. The wait is limited because stale
+/// reads must work without a leader.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of events that are rendered in one batch.
 const BATCH_MAX: usize = 128;
@@ -70,11 +70,12 @@ impl Gateway {
     pub async fn feed(self: Arc<Self>, call: &Call, mut wanted: EventFilter, mut after: u64) -> Answered {
         let mut opening = sse::RETRY.to_owned();
         let resumes = call.text_header(headers::LAST_EVENT_ID)?.is_some_and(|id| !id.is_empty());
-        // Other programs may wait for a future event on purpose.
+        // Reset the position only for an `EventSource`. Other clients may deliberately wait for a future
+        // event.
         if resumes && sse::is_event_source(&call.headers) && self.is_ahead_of_log(call, after).await? {
-            // The id is from another cluster at this address, or from before a backup was restored. The
-            // client may have seen the stored events, so it gets only new ones. The heartbeat replaces its
-            // id.
+            // The client's last event id predates a restore from backup, or comes from another cluster at
+            // this address. Send only new events, because the client may have seen the stored ones. The
+            // heartbeat gives the client a valid event id.
             (after, wanted.above_rev) = (self.cluster.last_seq(), 0);
             opening.extend([sse::reset(after + 1), sse::heartbeat(after)]);
         }
@@ -92,13 +93,13 @@ impl Gateway {
         Ok(sse::response(move |context| body.poll_next(context)))
     }
 
-    /// Whether the cluster has no event `seq` yet. It is not enough that this node lacks it, since it may
-    /// lag.
+    /// Whether `seq` is beyond the cluster's latest event. Checking the local state is not enough, because
+    /// this node may lag behind the leader.
     async fn is_ahead_of_log(&self, call: &Call, seq: u64) -> Result<bool, Refusal> {
         if seq <= self.cluster.last_seq() {
             return Ok(false);
         }
-        // The handler of a linearizable call has passed a barrier already.
+        // For a linearizable call, the handler has already waited for a read barrier.
         let is_current = call.consistency()? == Consistency::Linearizable
             || matches!(timeout(CONFIRM_TIMEOUT, self.cluster.read_barrier()).await, Ok(Ok(())));
         Ok(is_current && seq > self.cluster.last_seq())

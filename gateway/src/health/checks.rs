@@ -14,9 +14,9 @@ use crate::health::{
     report::{Check, Subject},
 };
 
-/// The health limit for the number of log entries that are committed but not yet applied. An entry holds up
-/// to a few hundred commands and takes a few milliseconds to apply. A node at this limit is therefore several
-/// seconds behind.
+/// The maximum number of committed but unapplied log entries on a healthy node. An entry holds up to a few
+/// hundred commands and takes a few milliseconds to apply. A node at this limit is therefore several seconds
+/// behind.
 pub const APPLY_LAG_MAX: u64 = 1_000;
 /// The maximum number of components listed in a message.
 const NAMED_MAX: usize = 5;
@@ -57,8 +57,8 @@ pub fn apply_lag(progress: &Progress) -> Check {
     subject.at_most(lag, format!("applied up to entry {applied} of {committed} committed"))
 }
 
-/// Checks whether the disk syncs a write fast enough for an election. A vote is synced before it is sent,
-/// and a late vote does not count.
+/// Checks whether the disk syncs a write fast enough for an election. A node must sync its vote to disk
+/// before sending it, so a slow disk can make the vote arrive too late.
 pub fn disk_latency(probed: &DiskProbe, limit: Duration) -> Check {
     let subject = Subject::new(DISK_LATENCY, micros(limit), "us");
     match &probed.sync {
@@ -94,7 +94,7 @@ pub fn memory(found: &Memory) -> Check {
 
 /// Checks whether components send heartbeats. The check fails only if more than half of the components are
 /// silent, because then the cause is probably this node or its network. A single silent component does not
-/// indicate a fault in this node: the component's session expires, and its tasks are assigned to other
+/// indicate a fault in this node. That component's session expires, and its tasks are assigned to other
 /// components.
 pub fn heartbeats(found: &Heartbeats) -> Check {
     let subject = Subject::new("heartbeats", count(found.expected / 2), "components");

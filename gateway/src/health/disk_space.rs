@@ -14,8 +14,8 @@ use tokio::{sync::watch, time::sleep};
 /// disks, the node cannot fill that reserve within one interval, even at 300 MiB/s.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The thresholds at which free disk space counts as low or as exhausted. A configured threshold applies as
-/// it is. `None` selects a default that fits the size of the disk.
+/// The thresholds at which free disk space counts as low or as exhausted. Configured thresholds are used
+/// unchanged. `None` selects a default that fits the size of the disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskLimits {
     /// Free space counts as low when it falls below this percentage of the disk or below `low_bytes`,
@@ -30,11 +30,12 @@ pub struct DiskLimits {
 impl DiskLimits {
     pub const LOW_PERCENT: u64 = 10;
     pub const OUT_PERCENT: u64 = 3;
-    /// A node has two databases whose write-ahead logs may each grow to 256 MiB.
+    /// The default for `low_bytes`. It leaves room for the node's two write-ahead logs of up to 256 MiB each.
     const LOW_BYTES: u64 = 512 << 20;
-    /// The largest default threshold for stopping. A node does not write faster on a larger disk.
+    /// Caps the default threshold at which the node stops. A larger disk needs no larger reserve, because the
+    /// write rate is the same.
     const OUT_BYTES_MAX: u64 = 2 << 30;
-    /// The largest default distance between the two thresholds.
+    /// Caps the default gap between the thresholds for low and exhausted space.
     const GAP_BYTES_MAX: u64 = 3 << 30;
 }
 
@@ -80,7 +81,8 @@ impl DiskSpace {
         Ok(DiskSpace::new(bytes(found.f_bavail), bytes(found.f_blocks), limits))
     }
 
-    /// Whether the file system reports its size. Some, such as ramfs, report 0 of 0 blocks.
+    /// Whether the file system reports its size. Some file systems, such as ramfs, report zero total and zero
+    /// free blocks.
     pub fn is_known(&self) -> bool {
         self.total > 0
     }

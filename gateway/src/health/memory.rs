@@ -21,8 +21,8 @@ pub struct Memory {
     /// The configured maximum in bytes.
     pub max: u64,
     /// The node rejects new work while it uses more than this number of bytes. The limit normally equals
-    /// `max`. Once exceeded, it stays 5 % lower until memory use falls below it, so the node does not keep
-    /// switching between accepting and rejecting work.
+    /// `max`. After exceeding `max`, memory use must fall 5 % below `max` before work is accepted again. This
+    /// hysteresis prevents flapping.
     pub limit: u64,
 }
 
@@ -65,8 +65,9 @@ pub fn default_memory_max() -> u64 {
     (limits.fold(machine, u64::min) / 4 * 3).max(DEFAULT_MIN)
 }
 
-/// Returns the lowest memory limit of a control group and its ancestors, for a line of `/proc/self/cgroup`
-/// in version 1 or 2. In a container, the named folders may be missing, and the root has the limit.
+/// Returns the lowest memory limit among a cgroup and its ancestors. `line` comes from `/proc/self/cgroup`,
+/// in v1 or v2 format. In a container, the cgroup's folder may be missing, and the limit is then read from
+/// the root cgroup.
 fn group_limit(mounts: &Path, line: &str) -> Option<u64> {
     let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
     let (root, file) = match controllers {

@@ -7,24 +7,25 @@ use orc_runtime::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::warn;
 
-/// The pause after a failure, in which other connections can close.
+/// The delay before retrying a failed `accept`. It gives other connections time to close.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// A shortage has ended after this long without a failure. One success proves little, because every closed
-/// connection allows one.
+/// A shortage of file descriptors is considered over after this long without a failure. One successful
+/// `accept` is not enough, because each closed connection briefly frees a descriptor.
 const RECOVERY: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub struct Acceptor {
-    /// The time of the latest failure, while a shortage lasts.
+    /// When `accept` last failed. `None` unless there is a shortage of file descriptors.
     failed_at: Option<Instant>,
 }
 
 impl Acceptor {
-    /// Waits for the next connection. Dropping the future loses no connection.
+    /// Waits for the next connection. Cancellation safe: no connection is lost if the future is dropped.
     pub async fn next(&mut self, socket: &TcpListener) -> (TcpStream, SocketAddr) {
         loop {
             if self.failed_at.take_if(|at| at.elapsed() >= RECOVERY).is_some() {
-                // This line has the level of the failure, so that every log with one of them has both.
+                // Log the recovery at the same level as the failure, so that a log filter shows both or
+                // neither.
                 warn!("HTTP connections are accepted again");
             }
             let accepted = match self.failed_at {

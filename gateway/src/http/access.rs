@@ -39,8 +39,8 @@ impl Gateway {
         self.await_min_index(call).await?;
         match call.consistency()? {
             Consistency::Linearizable => Ok(self.cluster.read_barrier().await?),
-            // While a snapshot is loaded, old and new rows are mixed. Otherwise, there is nothing to wait
-            // for.
+            // A stale read normally does not wait here. It does wait while the node is loading a snapshot,
+            // because the state then mixes old and new rows.
             Consistency::Stale => Ok(self.cluster.wait_applied(self.cluster.newest()).await?),
         }
     }

@@ -1,6 +1,6 @@
 //! Tracks whether a connection is receiving headers, answering or idle, and applies the timeout of that
-//! phase. hyper has only one timeout for headers and idle time. Headers need a short one, while an idle
-//! connection must stay open longer than a proxy keeps it in its pool.
+//! phase. This is needed because hyper uses the same timeout for headers and for idle connections. The header
+//! timeout must be short, but the idle timeout must exceed that of a proxy's connection pool.
 
 use std::{
     future::poll_fn,
@@ -30,7 +30,7 @@ enum Phase {
     Headers {
         since: Instant,
     },
-    /// With no `pending` answer, the last bytes are still in the write buffer.
+    /// Requests are being answered. If `pending` is 0, only the write buffer remains to be flushed.
     Answering {
         pending: usize,
     },
@@ -65,7 +65,8 @@ impl Activity {
             }
             timer.as_mut().poll(context)
         });
-        // Only polling the connection changes the phase. The timer is polled next, so it needs no wake-up.
+        // The phase changes only while the connection is being polled. The timer is polled right afterwards,
+        // so it sees each change without a separate wake-up.
         tokio::select! {
             biased;
             served = connection => Some(served),

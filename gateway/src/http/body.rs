@@ -40,7 +40,7 @@ impl Default for BodyLimits {
 }
 
 impl BodyLimits {
-    /// The limits for webhooks. GitHub sends up to 25 MB and does not repeat a refused delivery.
+    /// The limits for webhooks. GitHub sends up to 25 MB and does not retry a rejected delivery.
     pub fn for_hooks(self) -> BodyLimits {
         let length_max = self.length_max.saturating_mul(25).min(25 << 20).max(self.length_max);
         BodyLimits { length_max, ..self }

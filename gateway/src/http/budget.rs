@@ -16,11 +16,11 @@ use crate::http::problem::Refusal;
 
 /// The `Retry-After` of calls refused for lack of memory.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The most that one answer counts against the budget. A run can be larger than the whole budget, and must
-/// still be readable. At most three such answers fit at a time.
+/// The maximum number of bytes charged to the budget for one answer. This cap lets clients read a run that is
+/// larger than the whole budget. The budget has room for at most three answers of this size.
 pub const ANSWER_SHARE_MAX: usize = 16 << 20;
-/// A share reaches this size only while much of the budget is free. It may then grow further than other
-/// shares, since the body of a large webhook would never fit otherwise.
+/// Shares of at least this size have a higher growth limit, so that large webhook bodies can fit. A share can
+/// reach this size only while much of the budget is free.
 const LARGE_SHARE: usize = 8 << 20;
 
 /// A memory budget, which tracks the number of free bytes.
@@ -78,8 +78,8 @@ impl Share {
     }
 
     /// Grows the share to the given size, or returns false if the budget has no room. A non-empty share may
-    /// grow to at most a quarter of the free bytes, and a large one until it equals the bytes that remain
-    /// free.
+    /// grow to at most a quarter of the free bytes. After reaching `LARGE_SHARE`, it may grow until it is as
+    /// large as the remaining free space.
     #[must_use]
     pub fn grow(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);

@@ -32,9 +32,10 @@ use crate::{
 
 /// A client that accepts no data for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
-/// An answer with more bytes than this is written by itself, and gets more time.
+/// Answers above this size in bytes are flushed immediately and get a longer write timeout.
 const SHORT_ANSWER_MAX: usize = 256 << 10;
-/// The lowest speed at which a client may read a long answer. The listener disconnects a client that stalls.
+/// The minimum rate at which a client must read a large answer. The listener's own write timeout handles
+/// clients that stop reading entirely.
 const BYTES_PER_SECOND_MIN: u64 = 16 << 10;
 /// Calls beyond the channel's concurrency limit are refused. Once this many refusals are waiting to be sent,
 /// the node stops reading from the channel.
@@ -148,7 +149,7 @@ async fn next(messages: &mut SplitStream<WebSocket>) -> Option<Message> {
     }
 }
 
-/// Starts a call. Returns its id and its future for [`InFlight`].
+/// Starts a call. Returns the call's id and a future to add to [`InFlight`].
 fn begin(
     gateway: &Arc<Gateway>,
     message: &Bytes,
@@ -193,7 +194,8 @@ async fn send_answers<C: Future<Output = (u64, Bytes)>>(
     let mut ready = Some(first);
     while let Some(answer) = ready {
         if answer.len() > SHORT_ANSWER_MAX {
-            // The share limits further long answers. This one is sent in any case: it may report a write.
+            // Charge this answer to the memory budget, which limits other large answers. Send it even if the
+            // budget is full, because it may confirm a completed write.
             let _share = gateway.calls.take(answer.len().min(ANSWER_SHARE_MAX));
             let limit = WRITE_TIMEOUT + Duration::from_secs(answer.len() as u64 / BYTES_PER_SECOND_MIN);
             write_within(limit, sink.send(Message::binary(answer))).await?;

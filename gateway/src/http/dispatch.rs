@@ -51,8 +51,8 @@ pub struct Arrived {
 
 /// The metrics label of requests for unknown paths.
 const UNMATCHED: &str = "unmatched";
-/// The longest answer to a read on a channel, in bytes. Older clients accept no longer frame, and a channel
-/// keeps a buffer as large as its longest answer.
+/// The maximum size of a read response on a call channel, in bytes. Older clients reject larger frames. The
+/// limit also bounds the channel's buffer, which never shrinks.
 const CHANNEL_ANSWER_MAX: usize = 16 << 20;
 
 impl Gateway {

@@ -35,10 +35,10 @@ use crate::{
 /// The maximum number of unsent bytes that the kernel buffers for a connection. The kernel's default is up to
 /// 4 MiB.
 const UNSENT_MAX: u32 = 256 << 10;
-/// Beyond the limits, this many connections may send one request, because it may be a health check. A load
-/// balancer would otherwise remove a node that is only busy.
+/// The number of spare connections allowed beyond the connection limits. Each may send one request, so that
+/// health checks still get through. Otherwise, a load balancer would remove a busy but healthy node.
 const SPARE_MAX: usize = 32;
-/// How long a connection beyond the limits may take to begin its request, and then to finish its headers.
+/// How long a spare connection may take to send its first byte. The same timeout then applies to its headers.
 const SPARE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone)]
@@ -128,7 +128,8 @@ impl Connection {
                 } else if let Some(value) = keep_alive {
                     response.headers_mut().insert(HeaderName::from_static("keep-alive"), value);
                 }
-                // The closure keeps the answer pending until hyper has taken the whole body.
+                // This closure owns `pending`, so the connection stays busy until hyper has consumed the
+                // whole body.
                 let keep_pending = move |error: warp::Error| {
                     let _held = &pending;
                     error

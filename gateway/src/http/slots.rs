@@ -1,6 +1,6 @@
-//! Counts open connections, in total and by client address. At a limit, the connection that has been idle for
-//! the longest time makes room for a new one. A request normally locks only the state of its own connection.
-//! The list of idle connections is corrected when an eviction needs it.
+//! Counts open connections, in total and by client address. When a limit is reached, a new connection evicts
+//! the one that has been idle longest. A request normally locks only the state of its own connection. The
+//! shared list of idle connections can therefore be outdated, and is corrected during eviction.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,15 +18,15 @@ use tokio::{
     time::Instant,
 };
 
-/// A connection is not evicted before it has been idle for this long. Its next request is probably on the
-/// way, and the client could not tell whether that request was executed.
+/// The minimum idle time before a connection can be evicted. On a recently used connection, the next request
+/// is probably in transit. After an eviction, the client could not tell whether that request was executed.
 const IDLE_MIN: Duration = Duration::from_secs(1);
 
 pub struct Slots {
     total_max: usize,
     per_client_max: usize,
     table: Mutex<Table>,
-    /// Each slot holds a receiver.
+    /// Each slot holds a receiver of this channel, so the channel closes when all slots are released.
     in_use: watch::Sender<()>,
 }
 
@@ -35,7 +35,7 @@ impl Slots {
         Arc::new(Slots { total_max, per_client_max, table: Mutex::default(), in_use: watch::Sender::new(()) })
     }
 
-    /// Takes a slot for a new connection. A connection of a trusted proxy has no `client`.
+    /// Takes a slot for a new connection. `client` is `None` if the peer is a trusted proxy.
     pub fn take(self: &Arc<Self>, client: Option<IpAddr>) -> Option<Arc<Slot>> {
         let mut table = self.table.lock();
         if table.count(client) >= self.per_client_max {
@@ -75,7 +75,8 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// Whether the current request exceeds a connection limit. Only health checks are answered then.
+    /// Whether the current request exceeds a connection limit. If so, the request is refused unless it is a
+    /// health check.
     pub fn is_over_limit(&self) -> bool {
         self.over_limit.load(Ordering::Relaxed)
     }
@@ -88,7 +89,7 @@ impl Slot {
         self.of_proxy
     }
 
-    /// Counts a proxy's connection for the client of its current request.
+    /// Counts this proxy connection against the limit of the client that sent the current request.
     pub fn forward_for(&self, client: Option<IpAddr>) {
         let mut table = self.slots.table.lock();
         let mut counted = self.forwarded_for.lock();
@@ -99,7 +100,7 @@ impl Slot {
         self.over_limit.store(!fits, Ordering::Relaxed);
     }
 
-    /// Allows the eviction of the connection.
+    /// Marks the connection as idle, which allows it to be evicted.
     pub fn set_idle(&self, since: Instant) {
         if self.of_proxy {
             self.slots.table.lock().decrement(self.forwarded_for.lock().take());
@@ -133,7 +134,7 @@ impl Drop for Slot {
     }
 }
 
-/// What a slot shares with the table. If both are locked, the table is locked first.
+/// The data shared between a slot and the table. Lock order: first the table, then `state`.
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
@@ -143,7 +144,7 @@ struct Shared {
 #[derive(Default)]
 struct State {
     idle_since: Option<Instant>,
-    /// The time under which the table lists the connection as idle. It may have been used since.
+    /// The table's copy of `idle_since`. It is outdated if the connection has been used in the meantime.
     listed_since: Option<Instant>,
     is_evicted: bool,
 }
@@ -153,7 +154,8 @@ struct Table {
     last_id: u64,
     open: BTreeMap<u64, Entry>,
     counts: BTreeMap<IpAddr, usize>,
-    /// The idle connections of each client, oldest first. All of them are also listed under `None`.
+    /// The idle connections of each client, oldest first. The key `None` lists the idle connections of all
+    /// clients.
     idle: BTreeSet<(Option<IpAddr>, Option<Instant>, u64)>,
 }
 
@@ -168,7 +170,8 @@ impl Table {
         client.and_then(|client| self.counts.get(&client).copied()).unwrap_or(0)
     }
 
-    /// Evicts the oldest idle connection of a client, or of all clients. Returns `None` if there is none.
+    /// Evicts the client's longest-idle connection. If `client` is `None`, all connections are considered.
+    /// Returns `None` if no connection can be evicted.
     fn evict(&mut self, client: Option<IpAddr>) -> Option<()> {
         loop {
             let &(found, since, id) = self.idle.range((client, None, 0)..).next()?;
@@ -187,7 +190,7 @@ impl Table {
         }
     }
 
-    /// Makes the list of idle connections agree with the state of one connection.
+    /// Updates a connection's entry in the idle list to match its current state.
     fn relist(&mut self, id: u64, state: &mut State) {
         let Some(entry) = self.remove(id) else { return };
         state.listed_since = state.idle_since;

@@ -19,8 +19,8 @@ use crate::http::reply::Reply;
 /// Tells clients to reconnect 2 s after a disconnect.
 pub const RETRY: &str = "retry: 2000\n\n";
 
-/// Whether the request comes from a standard `EventSource`, which reconnects after every 200 and after no
-/// other status. Other programs also accept event streams, but they act on the status themselves.
+/// Whether the request comes from a standard `EventSource`. Such a client reconnects only if the previous
+/// response had status 200. Other clients of event streams handle the status themselves.
 pub fn is_event_source(request: &HeaderMap) -> bool {
     let has = |name: &str, start: &str| {
         request.get(name).is_some_and(|value| value.as_bytes().starts_with(start.as_bytes()))
@@ -31,7 +31,8 @@ pub fn is_event_source(request: &HeaderMap) -> bool {
         && (has("sec-fetch-mode", "cors") || has("user-agent", "Mozilla/"))
 }
 
-/// An empty stream. It replaces a temporary refusal, after which an `EventSource` would never reconnect.
+/// Returns an empty stream, which makes an `EventSource` reconnect later. It is sent instead of a temporary
+/// error, because an error status would stop the client from reconnecting.
 pub fn retry_later() -> Reply {
     Reply::bytes(headers::EVENT_STREAM, Bytes::from_static(RETRY.as_bytes()))
         .header(header::CACHE_CONTROL, "no-store")
@@ -57,7 +58,8 @@ pub fn heartbeat(upto: u64) -> String {
     format!(": heartbeat\nid: {upto}\n\n")
 }
 
-/// Tells the client that the stream cannot continue at its position, and continues at `first_seq` instead.
+/// Renders a reset event. It tells the client that the requested position is unavailable and that the stream
+/// continues at `first_seq`.
 pub fn reset(first_seq: u64) -> String {
     let data = serde_json::to_string(&StreamReset { first_seq }).expect("numbers have a JSON form");
     format!("event: {STREAM_EVENT_RESET}\ndata: {data}\n\n")

@@ -23,8 +23,8 @@ pub const EVENTS_MAX: usize = orc_runtime::bound(1_000, 32);
 pub const BYTES_MAX: usize = 4 << 20;
 /// A reader that accepts no data for this long is disconnected.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The maximum number of bytes passed to the connection at a time. Even a slow reader consumes this amount
-/// often enough to avoid being mistaken for a stalled reader.
+/// The maximum number of bytes passed to the connection at a time. Small chunks make the progress of a slow
+/// reader visible, so it is not mistaken for a stalled reader.
 const SLICE: usize = 64 << 10;
 /// How often to check whether other streams have released shared memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -149,8 +149,8 @@ impl StreamWriter {
         if is_empty { self.try_reserve(bytes, 1) } else { None }
     }
 
-    /// Waits for room. Even an empty buffer may have to wait, because all streams share one memory budget.
-    /// The reader then receives a heartbeat after each `interval`.
+    /// Waits until space can be reserved. This can take time even if the buffer is empty, because all streams
+    /// share one memory budget. In that case, the reader receives a heartbeat after each `interval`.
     pub async fn reserve(
         &self,
         bytes: usize,

@@ -43,7 +43,7 @@ pub async fn of_task(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub struct Log {
     /// The runs or tasks under which the lines are stored.
     pub owners: Vec<Owner>,
-    /// The run or task whose end marks the end of the log.
+    /// The log ends when this run or task ends.
     pub subject: Subject,
     /// The definition of each run, used to look up step names.
     definitions: BTreeMap<RunId, Arc<Definition>>,
@@ -221,8 +221,8 @@ impl Gateway {
     }
 
     async fn log_page(&self, mut log: Log, wanted: &LineFilter, mut cursor: LogCursor) -> Answered {
-        // Check whether the run or task has ended before reading its lines. In this order, a page that
-        // reports the end cannot miss lines stored between the two operations.
+        // Check whether the run or task has ended before reading its lines. In the opposite order, the final
+        // page could miss lines that were stored between the read and the check.
         let ended = self.log_has_ended(&log).await?;
         let gathered = gather(&self.cluster, &self.logs, &log.owners, wanted, &mut cursor).await;
         self.load_part_names(&mut log, &gathered).await?;

@@ -76,8 +76,8 @@ impl Gateway {
         self.cluster.task(&task).filter(|task| task.is_current(Token(token))).map(|task| task.attempts)
     }
 
-    /// Returns the run or task whose log receives the lines of a live task, and the step that those lines are
-    /// attributed to.
+    /// Determines where the log lines of a live task belong. Returns the log's owner (a run or task) and the
+    /// step to record with each line.
     fn log_owner(&self, task: TaskId) -> (Owner, Option<StepIx>) {
         let Some((mut run, step)) = task.step() else { return (Owner::from(task), None) };
         let mut place = Some(step);
@@ -136,8 +136,8 @@ impl LogIntake {
         LogIntake { gateway, known: BTreeMap::new(), overloaded: false }
     }
 
-    /// Stores log lines. An attempt may keep logging after it has ceased to be the task's current attempt,
-    /// for example while its worker is stopping it. Lines of unknown attempts are dropped.
+    /// Stores log lines. An attempt may keep logging when it is no longer current, for example while the
+    /// worker is stopping the program. Lines of unknown attempts are dropped.
     pub async fn take(&mut self, log: Log) {
         let Ok(task) = log.task_id.parse::<TaskId>() else { return };
         if self.known.get(&task).is_none_or(|known| known.token != log.token) {

@@ -25,8 +25,9 @@ use crate::{
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
 const HEARTBEAT_TEXT: &str = ": heartbeat\n\n";
-/// Ends the id of the last page for an `EventSource`, which reconnects until it gets 204. The id remains a
-/// valid cursor, because cursors ignore empty entries.
+/// A suffix for the event id of a log's last page. If an `EventSource` reconnects with such an id, it gets
+/// status 204 and stops reconnecting. The id is still a valid cursor, because the cursor parser ignores empty
+/// entries.
 const END_MARK: &str = "~";
 /// How long a node waits for new lines before it sends an empty answer.
 const WAIT: Duration = Duration::from_secs(5);

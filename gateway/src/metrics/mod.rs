@@ -42,7 +42,7 @@ pub struct Metrics {
     leader_changes: IntCounter,
     event_counters: EventCounters,
     gauges: Gauges,
-    /// Scrapes take turns, because each one empties and refills the gauges that have labels.
+    /// Prevents concurrent scrapes, because each scrape clears and refills the labelled gauges.
     scrape: Mutex<()>,
     storage: Storage,
     actions: LabelValues,

@@ -41,7 +41,7 @@ pub fn priority(priority: Priority) -> orc_api::Priority {
     orc_api::Priority::from_level(priority.level().into()).unwrap_or_default()
 }
 
-/// The stored status, which can differ from `Run::shown_status`.
+/// Converts a run's stored status to its API form. The result can differ from `Run::shown_status`.
 pub fn run_status(status: RunStatus) -> orc_api::RunStatus {
     orc_api::RunStatus::from(status.name())
 }

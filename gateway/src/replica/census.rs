@@ -19,8 +19,7 @@ use crate::replica::Cluster;
 
 /// How long the counts are cached.
 const CENSUS_AGE_MAX: Duration = Duration::from_millis(100);
-/// When a concurrency limit is reached, explanations list at most this many of the runs or tasks that count
-/// against it.
+/// The maximum number of runs or tasks to list when explaining why a concurrency limit has been reached.
 const HOLDERS_MAX: usize = 5;
 
 /// A census that several callers can await. It yields `None` if the node is stopping.

@@ -441,8 +441,8 @@ impl Cluster {
         Ok(children)
     }
 
-    /// Finds the run that stores the items of a `foreach` step, and returns it with the number of items. If a
-    /// retry or rerun reused the step, the items are stored with an earlier run.
+    /// Finds where the items of a `foreach` step are stored. Returns the owning run and the number of items.
+    /// If a retry or rerun reused the step, the items are stored with an earlier run.
     pub async fn run_with_items(
         &self,
         run: &Run,

@@ -1,4 +1,4 @@
-//! Upgrades the version of the rules by which a cluster applies commands. Each member is first asked which
+//! Upgrades the cluster's rules, which define how commands are applied. Each member is first asked which
 //! version it supports, and a command then raises the version. A member that is too old to understand the
 //! question blocks the upgrade.
 

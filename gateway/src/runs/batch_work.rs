@@ -237,8 +237,8 @@ impl Gateway {
         let refused = |refusal: Refusal| CommandError::Refused(refusal.detail().to_owned());
         self.has_room().map_err(refused)?;
         let (create, definition) = self.plan_retry(run, true).await.map_err(refused)?;
-        // The proposal may be repeated, so an idempotency key ensures that only one new run starts. If the
-        // caller sent a key, this key is derived from it, so the caller can also safely repeat the batch on
+        // The proposal may be repeated, so an idempotency key ensures that only one new run starts. The key
+        // is derived from the caller's key, if there is one. This lets the caller safely repeat the batch on
         // another node.
         let key = match &batch.wanted.idempotency {
             Some(call) => combined_key(&call.key, run),

@@ -103,7 +103,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     })
 }
 
-/// `DELETE /runs/{id}`: removes an ended run with its child runs.
+/// `DELETE /runs/{id}`: deletes a finished run and its child runs.
 pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = call.run_id()?;
     gateway.await_consistency(&call).await?;

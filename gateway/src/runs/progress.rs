@@ -15,7 +15,7 @@ use crate::{
 /// The maximum total size of the reused results, which must fit into one log entry.
 const REUSED_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// How many earlier runs are searched for the child run of a retried `workflow` step.
+/// How many earlier runs to search when a retried `workflow` step looks for its previous child run.
 const EARLIER_MAX: usize = 100;
 
 /// The results that a new run reuses from an earlier run.
@@ -112,8 +112,8 @@ async fn completed_items(
     Ok(items)
 }
 
-/// Marks `foreach` items as unfinished if a false condition ended them early, so that the new run executes
-/// them again. Reusing them as completed would bypass the condition.
+/// Finds the `foreach` items that a false condition ended early, and marks them as unfinished. The new run
+/// must execute these items again, because reusing them would bypass the condition.
 async fn reopen_gated_items(cluster: &Cluster, items: &mut [ForEachItem]) -> Result<(), Refusal> {
     for item in items {
         let Some(run) = item.run.filter(|_| item.outcome.is_some()) else { continue };

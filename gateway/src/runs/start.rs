@@ -281,8 +281,8 @@ impl Gateway {
         let mut earlier = create.and_then(|create| create.earlier);
         if accepted.replayed {
             // A repeated call generates a fresh run id, so the id comparison above would always report
-            // deduplication. Instead, check whether the run was created by a log entry other than the
-            // original call's.
+            // deduplication. Compare log indexes instead: the call was deduplicated if its original log entry
+            // did not create the run.
             self.cluster.wait_applied(accepted.rev).await?;
             let run = self.cluster.find_run(id).await?;
             deduplicated = run.as_ref().is_some_and(|run| run.created_rev != accepted.rev);

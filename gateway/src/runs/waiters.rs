@@ -16,7 +16,7 @@ pub enum Subject {
     Task(TaskId),
 }
 
-/// Dropping a sender wakes all receivers that wait for its subject.
+/// One sender for each awaited run or task. Dropping the sender wakes the waiting calls.
 type Waiting = BTreeMap<Subject, watch::Sender<()>>;
 
 /// The API calls that are waiting on this node.

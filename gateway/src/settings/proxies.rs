@@ -8,7 +8,7 @@ use warp::http::HeaderMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Network {
     address: IpAddr,
-    /// The number of bits at the end of an address that may differ.
+    /// The number of host bits, which follow the network prefix.
     host_bits: u32,
 }
 
@@ -33,7 +33,7 @@ impl Network {
 }
 
 /// The last address in `X-Forwarded-For` that is not a trusted proxy. Each proxy appends the address of its
-/// peer, so the client itself may have written all earlier entries.
+/// peer. Entries before the returned address are ignored, because the client could have forged them.
 pub fn forwarded_client(headers: &HeaderMap, proxies: &[Network]) -> Option<IpAddr> {
     let lines = headers.get_all("x-forwarded-for").iter().rev();
     for entry in lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')) {

@@ -145,8 +145,7 @@ fn in_base64(value: &str) -> Vec<String> {
     let mut forms = vec![whole.clone()];
     for before in 0..3 {
         let text = STANDARD_NO_PAD.encode([&[0; 3][..before], value.as_bytes()].concat());
-        // Leave out the base64 characters at either end that also encode bits of the surrounding bytes,
-        // because they vary with the surrounding text.
+        // Drop the base64 characters at both ends that depend on the surrounding bytes.
         let (start, end) = ((before * 8).div_ceil(6), (before + value.len()) * 8 / 6);
         forms.push(text[start..end].to_owned());
     }
@@ -369,8 +368,8 @@ mod tests {
                     [standard.replace('+', "-").replace('/', "_"), standard.replace('/', r"\/"), standard]
                 {
                     let redacted = finder.redact(&text).expect(&text);
-                    // Of the encoded secret, only the base64 characters that also encode bits of the
-                    // surrounding text may remain.
+                    // A base64 character may stay unredacted only if it also encodes bits of the surrounding
+                    // text.
                     let left = redacted.replacen("***", "", 1).len();
                     assert!(left <= (before.len() + after.len()) * 8 / 6 + 2, "{text}: {redacted}");
                 }

@@ -43,7 +43,8 @@ const PIECES_MAX: usize = 4;
 const TTL_MAX: Duration = Duration::from_secs(10 * 366 * 86_400);
 /// A client is disconnected if it stops reading an export for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long an export waits for its turn. The wait lets a burst of short exports succeed.
+/// How long an export waits if too many others are in progress. Waiting lets a burst of short exports
+/// succeed.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `POST /state/txn`
@@ -219,7 +220,8 @@ fn line(piece: &mut BytesMut, row: &KeyRecord) {
     if let Some(shown) = entry(row)
         && let Ok(mut text) = serde_json::to_vec(&shown)
     {
-        // A value keeps the layout in which it was written. In JSON, a line break is never part of a string.
+        // Stored values keep their original formatting and may span several lines. Removing the line breaks
+        // is safe, because JSON strings cannot contain raw line breaks.
         text.retain(|byte| !matches!(byte, b'\n' | b'\r'));
         piece.put_slice(&text);
         piece.put_u8(b'\n');

@@ -9,8 +9,8 @@ pub struct Source<T> {
     pub more: bool,
 }
 
-/// Returns the first `limit` lines of all sources, and whether there are more. Merging stops early if a
-/// source with `more` set runs out of fetched lines. That source's next line could be older than the lines
+/// Returns the first `limit` lines of all sources, and whether there are more. Merging stops early when a
+/// partially fetched source has no fetched lines left. That source's next line could be older than the lines
 /// left in the other sources.
 pub fn merge<T>(mut sources: Vec<Source<T>>, limit: usize, at: impl Fn(&T) -> u64) -> (Vec<T>, bool) {
     let mut merged = Vec::new();

@@ -117,7 +117,8 @@ pub(super) fn read(
             }
         }
     }
-    // The rest is a partial line or a deleted file. A follower that stayed before it would ask again at once.
+    // Any remaining bytes belong to a partial line or a deleted file. Skip them, or a client that follows the
+    // log would request them again in a busy loop.
     lines.upto = files.last().map_or(0, LogFile::end);
     Ok(lines)
 }

@@ -30,7 +30,7 @@ const BURST_MAX: usize = 256;
 const FILES_PER_LOG: usize = 2;
 
 pub(super) enum WriteCommand {
-    /// Write these lines. The second field is the number of bytes that they count against the queue's limit.
+    /// Write these lines. The second field is their size in bytes, as charged to the queue.
     Append(Batch, usize),
     /// Reply when all earlier commands are done.
     Flush(oneshot::Sender<()>),
@@ -159,8 +159,8 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Opens a file for appending. If another program deleted or shortened it, padding takes the place of the
-    /// lost lines, so that the offsets of readers stay valid.
+    /// Opens a file for appending. If another program deleted or truncated the file, it is padded to its
+    /// former length. This keeps the readers' offsets valid.
     fn open(&self, owner: Owner, file: &LogFile) -> io::Result<File> {
         let path = file.path(&self.folder, owner);
         let mut open = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;

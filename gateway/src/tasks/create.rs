@@ -156,7 +156,7 @@ fn retry_of(requested: &WireRetry, default: &Retry, pointer: &str) -> Result<Ret
 
 impl Gateway {
     /// Proposes the tasks. If the cluster rejects a dependency as unknown, that dependency may have just
-    /// ended and moved to the archive, so it is looked up there again.
+    /// ended and moved to the archive. The archive is then searched again.
     async fn create_tasks(
         &self,
         call: &Call,

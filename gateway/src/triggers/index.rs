@@ -24,7 +24,7 @@ pub(super) struct TriggerIndex {
     workflows: BTreeMap<WorkflowName, Arc<TriggeredWorkflow>>,
     /// Keyed by the pattern's text.
     patterns: BTreeMap<Text, Listeners>,
-    /// Maps each workflow to the workflows that are triggered by the end of its runs.
+    /// Maps each workflow to its downstream workflows, which are triggered when one of its runs ends.
     after: BTreeMap<WorkflowName, BTreeSet<WorkflowName>>,
     waits: BTreeMap<(RunId, StepIx), Text>,
 }
@@ -257,8 +257,8 @@ fn is_slot_event(event: &Event) -> bool {
     matches!(event, Event::RunWaits { .. } | Event::RunContinued { .. })
 }
 
-/// Whether events of this type can be caused by a run without saying which run. Such events must not start
-/// runs, because loop detection needs to trace each event back to its cause.
+/// Whether this event may have been caused by a run but does not identify that run. Such events must not fire
+/// triggers, because loop detection needs to trace each event back to its cause.
 fn has_unknown_chain(event: &Event) -> bool {
     matches!(
         event,

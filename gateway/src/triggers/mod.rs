@@ -39,8 +39,8 @@ use crate::{
 /// The maximum number of events and bytes to read at a time when catching up.
 const PAGE_EVENTS: usize = 1_024;
 const PAGE_BYTES: usize = 4 << 20;
-/// The maximum number of reactions to events (starting a run or waking a step) that are evaluated
-/// concurrently. The same limit applies to pending proposals.
+/// The maximum number of reactions that are evaluated concurrently. A reaction starts a run or wakes a step
+/// in response to an event. The same limit applies to pending proposals.
 const IN_FLIGHT_MAX: usize = 64;
 /// The initial delay before an unanswered proposal is retried.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -98,7 +98,7 @@ struct Follower<'g> {
 impl<'g> Follower<'g> {
     /// Resumes reading at the cursor in the replicated state, which marks the last handled event. The cursor
     /// advances only while a trigger or a waiting step exists, so it can be far behind. If there are no
-    /// triggers, the events that no waiting step can receive are skipped.
+    /// triggers, events are skipped up to the first one that a waiting step could receive.
     async fn begin(gateway: &'g Gateway) -> Result<Self, Stop> {
         let following = gateway.cluster.following().await?;
         let (followed, last) = (following.followed, following.last);
@@ -256,8 +256,8 @@ impl<'g> Follower<'g> {
         Ok(())
     }
 
-    /// Stores the position of the last handled event in the replicated state, along with reports about runs
-    /// that triggers could not start.
+    /// Records the position of the last handled event in the replicated state. Also records any failures to
+    /// start a triggered run.
     async fn record_progress(&mut self) -> Result<(), Stop> {
         let Some((upto, skipped)) = self.progress.take_unrecorded() else { return Ok(()) };
         for report in &skipped {

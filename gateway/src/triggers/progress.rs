@@ -6,8 +6,8 @@ use std::{collections::BTreeMap, time::Duration};
 use orc_domain::{EventCursor, Recorded, SkippedStartCause, SkippedStarts, Text, WorkflowName};
 use tokio::time::Instant;
 
-/// How soon the position in the event log is recorded after an event has started a run or woken a step. After
-/// a leader change, all events past the recorded position are handled again.
+/// Once an event has started a run or woken a step, the read position is recorded within this time. After a
+/// leader change, all events past the recorded position are handled again.
 const RECORD_AFTER: Duration = Duration::from_millis(200);
 /// How soon the position is recorded if no event has started a run or woken a step.
 const RECORD_IDLE_AFTER: Duration = Duration::from_secs(5);

@@ -36,7 +36,7 @@ struct Start<'a> {
 }
 
 impl Gateway {
-    /// Starts a run for an event trigger. A workflow ignores events that its own runs caused, unless a step
+    /// Starts a run for an event trigger. A workflow ignores events caused by its own runs, unless a step
     /// emitted the event explicitly.
     pub(super) async fn start_by_event(
         &self,

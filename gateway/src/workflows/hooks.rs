@@ -31,8 +31,8 @@ use delivery::Delivery;
 use payload::Payload;
 use signature::{Scheme, SignatureError, SignedRequest};
 
-/// The label that identifies the delivery of a run. Idempotency keys expire after a day, but services repeat
-/// deliveries for longer.
+/// The label that records which webhook delivery started a run. Idempotency keys alone cannot detect all
+/// duplicates, because they expire after a day and senders may retry later than that.
 const DELIVERY_LABEL: &str = "orc.delivery";
 
 /// Starts a run that receives the webhook request as its `trigger`, unless the hook's filter excludes the
@@ -65,7 +65,8 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
     match hook.filter.as_ref().map_or(Ok(true), |filter| expression::filter(filter, &trigger)) {
         Ok(true) => {}
         Ok(false) => return Ok(Reply::json(&HookAnswered { started: false, run_id: None })),
-        // One hook receives events of many shapes, and services disable hooks that keep failing.
+        // The filter uses a field that this event lacks, which is normal if a hook receives several event
+        // types. Report success, because senders disable webhooks that keep failing.
         Err(error @ ExpressionError::UnknownName { .. }) if delivery.payload.omitted.is_empty() => {
             return Ok(ignored(&format!("the filter does not apply: {error}")));
         }
@@ -97,7 +98,7 @@ fn run_reply(id: RunId) -> Reply {
     Reply::json(&answered).created(&paths::fill(paths::RUN, &id.to_string()))
 }
 
-/// The sender shows the reason in its list of deliveries.
+/// Builds the reply for an ignored delivery. The sending service shows `reason` in its delivery history.
 fn ignored(reason: &str) -> Reply {
     Reply::json(&json!({"started": false, "reason": reason}))
 }
@@ -116,7 +117,8 @@ impl Gateway {
             )
             .hint(how_to_set(name))
         })?;
-        // The sender signs the time of its wall clock, and the cluster's time can differ from that.
+        // Use the system clock, because the signed timestamp is wall-clock time. The cluster's clock can
+        // differ from wall-clock time.
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         SignedRequest { headers: &call.headers, body: &call.body }.verify(secret, now).map_err(|error| {
             Refusal::new(codes::UNAUTHENTICATED, error.to_string()).hint(match error {

@@ -167,8 +167,8 @@ impl Gateway {
         )))
     }
 
-    /// Recomputes the inputs and the concurrency group of each schedule that was created for this workflow
-    /// through the API. The inputs get the defaults of the new version.
+    /// Updates the workflow's schedules that were created through the API. Their inputs and concurrency
+    /// groups are recomputed with the defaults of the new version.
     fn others(
         &self,
         name: &WorkflowName,

@@ -66,7 +66,8 @@ impl InputKind {
         }
     }
 
-    /// Gives a number the form that this type needs. As in JSON Schema, `5.0` is an integer.
+    /// Converts a number to the representation for this input type. As in JSON Schema, `5.0` counts as an
+    /// integer.
     fn normalize(self, value: &Json) -> Json {
         let number = match (self, value) {
             (InputKind::Integer, Json::Number(_)) => expression::whole_number_of(value),

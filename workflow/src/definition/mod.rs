@@ -133,8 +133,8 @@ impl<'c> Compiler<'c> {
         self.read(text, false)
     }
 
-    /// Compiles a stored document that may have been accepted by an earlier release. Checks that only newer
-    /// releases perform produce warnings instead of errors.
+    /// Compiles a stored document that may have been accepted by an earlier release. Newer checks report
+    /// warnings instead of errors.
     pub fn stored(&self, text: &str) -> Result<Compiled, DefinitionErrors> {
         self.read(text, true)
     }

@@ -1,6 +1,6 @@
-//! Checks that the names in expressions refer to inputs, earlier steps or their outputs. If the outputs of an
-//! earlier step are not known at compile time, any unqualified name could be one of those outputs and is
-//! therefore accepted.
+//! Checks that the names in expressions refer to inputs, earlier steps or their outputs. The outputs of some
+//! steps are unknown at compile time. After such a step, every unqualified name is accepted, because it could
+//! be one of those outputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -64,9 +64,9 @@ pub(super) struct Reader<'c> {
     pub(super) for_task: bool,
     /// The field that contains the steps being read. `None` for top-level steps.
     pub(super) within: Option<&'static str>,
-    /// Tags for the compiler changes that make this document compile differently than in older releases. The
-    /// tags are hashed into the definition's id, so a workflow stored by an older release gets a new version
-    /// when it is applied again. Never reword a tag, because that would change the id.
+    /// One tag for each change in compiler behaviour that affects this document. The tags are hashed into the
+    /// definition's id. As a result, reapplying a workflow from an older release creates a new version. Never
+    /// reword a tag, because that would change the id.
     pub(super) revisions: BTreeSet<&'static str>,
 }
 

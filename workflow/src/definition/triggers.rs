@@ -19,7 +19,7 @@ use super::{
 
 /// The maximum number of triggers of one kind.
 const TRIGGERS_MAX: usize = 20;
-/// The default limit on how long after its scheduled time a run may still start.
+/// The default limit on how late a scheduled run may start.
 pub const CATCH_UP: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, Default, PartialEq)]

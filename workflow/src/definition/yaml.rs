@@ -15,8 +15,8 @@ use super::{
 
 /// The maximum number of values in a document. Aliased values count once for each use.
 const NODES_MAX: usize = 100_000;
-/// When a YAML alias copies a string, each chunk of this many bytes counts as one additional value towards
-/// [`NODES_MAX`].
+/// A string copied by a YAML alias counts as extra values towards [`NODES_MAX`]. This is the number of bytes
+/// per extra value.
 const TEXT_BYTES_PER_NODE: usize = 64;
 /// The maximum combined size of all JSON pointers in a document, in bytes.
 const POINTERS_MAX: usize = 32 << 20;

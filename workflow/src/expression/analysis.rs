@@ -14,7 +14,8 @@ pub(super) const STATUS: [(&str, &str); 3] =
 
 /// The maximum nesting depth of an expression.
 const DEPTH_MAX: usize = 128;
-/// The additional depth of a call whose operands the rewriter wraps in further calls.
+/// The rewriter wraps the operands of some calls in further calls. This is the nesting depth that the
+/// wrapping adds.
 const WRAPPED_DEPTH: usize = 3;
 
 /// Names of types, which an expression may compare with `type(x)`.

@@ -26,11 +26,11 @@ enum Parameter {
     Number,
     Double,
     Index,
-    /// A list whose elements are converted, or a single element.
+    /// Converts each element of a list. An operand that is not a list is converted as a single element.
     Each(&'static Parameter),
 }
 
-/// The functions by their parameters. The target of a method is its first parameter.
+/// The extension functions, grouped by parameter types. A method's receiver counts as its first parameter.
 const FUNCTIONS: [(&[&str], &[Parameter]); 10] = [
     (&["lowerAscii", "upperAscii", "trim", "reverse", "format", "strings.quote"], &[Text]),
     (&["charAt", "substring"], &[Text, Index, Index]),
@@ -61,9 +61,10 @@ const FUNCTIONS: [(&[&str], &[Parameter]); 10] = [
     (&["math.@max", "math.@min"], &[Parameter::Each(&Number), Number]),
 ];
 
-/// Searches can take quadratic time. Comparing this many bytes costs as much as one iteration.
+/// Searches can take quadratic time, so they are charged to the budget. Comparing this many bytes counts as
+/// one iteration.
 const COMPARED_BYTES_PER_ITERATION: u64 = 10_000;
-/// The longest text that `format` makes of a number.
+/// The maximum number of bytes that `format` produces for one number.
 const FORMATTED_BYTES_MAX: u64 = 512;
 
 pub(super) fn register(env: &mut Env) -> Result<(), DeclarationError> {
@@ -104,7 +105,7 @@ pub(super) fn bind(name: &str, value: IdedExpr, result: IdedExpr) -> Expr {
 
 #[derive(Clone, Copy)]
 pub(super) struct Extension {
-    /// The name with its namespace, if it has one.
+    /// The function's name, including any namespace.
     pub(super) name: &'static str,
     parameters: &'static [Parameter],
 }
@@ -125,7 +126,7 @@ impl Extension {
         })
     }
 
-    /// Whether the target of the call is a value. Otherwise it is a namespace.
+    /// Whether the call's target is a value rather than a namespace.
     pub(super) fn is_method(self) -> bool {
         !self.name.contains('.')
     }
@@ -163,7 +164,7 @@ fn convert<'v>(value: &(dyn Val + 'v), to: Parameter) -> Result<Box<dyn Val + 'v
     Ok(converted.into_owned())
 }
 
-/// Charges for memory and time that can far exceed the size of the operands.
+/// Charges the budget for functions that can use far more memory or time than their operand sizes suggest.
 fn charge(function: &str, operands: &[Box<dyn Val + '_>]) -> Result<(), ExecutionError> {
     let Some(first) = operands.first().map(|first| first.as_ref()) else { return Ok(()) };
     let text = |place: usize| {

@@ -195,7 +195,8 @@ fn iterate<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     }
     let elements = range.as_sizer().map_or(0, |sizer| u64::try_from(*sizer.size().inner()).unwrap_or(0));
     budget::iterate(elements, weight(range.as_ref()))?;
-    // The order of a hash map differs between evaluations, but a retried `foreach` needs the same items.
+    // Sort the keys, because a hash map's order varies between evaluations. A retried `foreach` must get its
+    // items in the same order.
     if let Some(map) = range.downcast_ref::<CelMap>() {
         let mut keys: Vec<_> = map.inner().keys().collect();
         keys.sort();

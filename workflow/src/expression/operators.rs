@@ -55,11 +55,12 @@ fn arithmetic<'b, 'v>(args: Vec<CowVal<'b, 'v>>, operation: Arithmetic) -> Outco
         Arithmetic::Add => budget::weigh(weight(lhs) + weight(rhs))?,
         _ => budget::tick()?,
     }
-    // Integers beyond 64 bits arrive as strings, but they must still calculate as numbers.
+    // Integers beyond 64 bits are stored as strings, but arithmetic must still treat them as numbers.
     let long = [lhs, rhs].map(|value| {
         value.downcast_ref::<CelString>().is_some_and(|text| crate::json::is_long_integer(text.inner()))
     });
-    // `+` concatenates two other strings. In all other cases, strings are converted to numbers if possible.
+    // `+` concatenates two strings unless both are long integers. In all other cases, strings are converted
+    // to numbers if possible.
     let about_numbers =
         operation != Arithmetic::Add || number(lhs).or(number(rhs)).is_some() || long == [true; 2];
     if let Some((lhs, rhs)) = read_number(lhs).zip(read_number(rhs)).filter(|_| about_numbers) {
@@ -184,10 +185,10 @@ fn truth<'b, 'v>(value: bool) -> Outcome<'b, 'v> {
     Ok(CowVal::owned(CelBool::from(value)))
 }
 
-/// Implements `a == b`. The third argument is true if one operand has an explicit type, meaning that it is a
-/// non-string literal or an input declared as a number or boolean. In that case, a string on the other side
-/// is converted to the same type. Otherwise, a string is compared with the other operand as text, so `3.1`
-/// does not equal `3.10`.
+/// Implements `a == b`. The third argument is true if one operand has an explicit type. This applies to
+/// non-string literals and to inputs declared as numbers or booleans. A string on the other side is then
+/// converted to that type. Without an explicit type, a string is compared with the other operand as text, so
+/// `3.1` does not equal `3.10`.
 pub(super) fn equal<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     budget::tick()?;
     truth(are_equal(args[0].as_ref(), args[1].as_ref(), is_true(&args[2])))

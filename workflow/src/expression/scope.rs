@@ -177,8 +177,8 @@ impl<'a> Scope<'a> {
     }
 
     /// Whether a missing path evaluates to null instead of causing an error. A declared input or output is
-    /// null if it has no value. A field of `trigger` is null if only other kinds of trigger provide it. While
-    /// `outputs` are being evaluated, every missing step output is null.
+    /// null if it has no value. A field of `trigger` is null if it belongs to a different kind of trigger.
+    /// While `outputs` are being evaluated, every missing step output is null.
     fn is_null(&self, path: &Path, gap: &MissingSegment<'_>) -> bool {
         let of_output = match path.root() {
             "inputs" | "trigger" => {

@@ -10,18 +10,20 @@ pub(crate) fn uses_status_function(expression: &str) -> bool {
     Program::compile(expression).is_ok_and(|program| program.status().next().is_some())
 }
 
-/// The state machine has no parser and searches the text of an `if`. That search misses `always( )` and finds
-/// `'failure()'` in a string. Returns an equivalent expression for which the search is right, if needed.
+/// Rewrites an `if` so that the state machine detects its status functions correctly. The state machine has
+/// no parser and uses a substring search. That search misses `always( )` and wrongly matches the string
+/// literal `'failure()'`. Returns `None` if no rewrite is needed or possible.
 pub(crate) fn respell_status(expression: &str) -> Option<String> {
     let is_called = Program::compile(expression).ok()?.status().any(|call| AFTER_FAILURE.contains(&call));
     let is_found = AFTER_FAILURE.iter().any(|call| expression.contains(call));
     match (is_called, is_found) {
-        // The line break ends a comment.
+        // The line break keeps a trailing comment from swallowing the closing parenthesis.
         (true, false) => Some(format!("always() && ({expression}\n)")),
         (false, true) => {
             let escaped =
                 expression.replace("failure()", r"failure\x28)").replace("always()", r"always\x28)");
-            // Raw strings have no escapes, so the replacement would change them.
+            // Check that the meaning is unchanged, because the escape `\x28` is not decoded inside a raw
+            // string.
             let tree = |text: &str| ENVIRONMENT.parser().parse(text).ok();
             (tree(&escaped) == tree(expression)).then_some(escaped)
         }

@@ -1,5 +1,6 @@
-//! Prepares the operands of CEL's time functions. The crate `cel` has its own, older zone data, and its
-//! getters keep the offset of a timestamp although the specification requires UTC.
+//! Prepares the operands of CEL's time functions, to work around two problems in the `cel` crate. The crate
+//! has its own, older time zone data. Its getters also use the timestamp's offset where the specification
+//! requires UTC.
 
 use cel::common::{
     types::{CelDuration, CelString, CelTimestamp},
@@ -13,12 +14,12 @@ use super::{
 };
 use crate::zones;
 
-/// The range of CEL's timestamps, the years 1 to 9999, in seconds since 1970.
+/// CEL timestamps cover the years 1 to 9999. These bounds are in seconds since 1970.
 const SECONDS_MIN: f64 = -62_135_596_800.0;
 const SECONDS_END: f64 = 253_402_300_800.0;
 
-/// Converts a number to a timestamp. A number that is too large for seconds counts milliseconds, as
-/// `run.startedAt` does. Other values are unchanged.
+/// Converts a number of seconds to a timestamp. A number above the valid range, such as `run.startedAt`, is
+/// read as milliseconds. Non-numeric values are unchanged.
 pub(super) fn as_time<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let value = args.swap_remove(0);
     let Some(number) = read_number(&*value).map(|number| number.as_double()) else { return Ok(value) };
@@ -29,7 +30,7 @@ pub(super) fn as_time<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> 
     Ok(CowVal::owned(CelTimestamp::from(time.fixed_offset())))
 }
 
-/// Moves a timestamp into the zone that the second argument names. Other values are unchanged.
+/// Converts a timestamp to the time zone given by the second argument. Other values are unchanged.
 pub(super) fn in_zone<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let Some(time) = args[0].downcast_ref::<CelTimestamp>().map(|time| *time.inner()) else {
         return Ok(args.swap_remove(0));
@@ -53,7 +54,7 @@ fn offset_seconds(zone: &str, time: DateTime<FixedOffset>) -> Option<i32> {
     Some(zones::find(zone)?.to_offset(time).seconds())
 }
 
-/// Removes the whole seconds from a duration, for `getMilliseconds`. Other values are unchanged.
+/// Returns the sub-second part of a duration, as `getMilliseconds` requires. Other values are unchanged.
 pub(super) fn below_second<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let value = args.swap_remove(0);
     Ok(match value.downcast_ref::<CelDuration>().map(|whole| whole.inner().num_milliseconds()) {

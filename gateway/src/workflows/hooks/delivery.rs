@@ -31,7 +31,8 @@ impl Delivery<'_> {
     pub(super) fn idempotency(&self, workflow: &WorkflowName) -> Option<Idempotency> {
         let key = Sha256::digest(format!("hook\0{workflow}\0{}\0{}", self.hook, self.id()?));
         let request = match self.scheme {
-            // These bodies describe the attempt too, in `pending_webhooks` and `webhookTimestamp`.
+            // Do not hash the body, because it can change between retries. Stripe updates `pending_webhooks`,
+            // and Linear updates `webhookTimestamp`.
             Scheme::Stripe | Scheme::Linear => key,
             Scheme::GitHub | Scheme::GitLabToken | Scheme::Standard(_) => Sha256::digest(&self.call.body),
         };
@@ -65,7 +66,7 @@ impl Delivery<'_> {
         trigger
     }
 
-    /// If the scheme signs an id, only that id counts.
+    /// Returns the delivery id. If the signature covers an id, unsigned ids in other headers are ignored.
     fn id(&self) -> Option<&str> {
         let id = match self.scheme {
             Scheme::Stripe => self.payload.body["id"].as_str(),

@@ -1,5 +1,5 @@
-//! Reads the body of a delivery. The body becomes part of a log entry, so the largest fields of an oversized
-//! body are omitted. Refusing the body would lose the event, because GitHub does not repeat deliveries.
+//! Reads the body of a webhook delivery. The body must fit into a log entry. If it is too large, its largest
+//! fields are omitted. Rejecting the body would lose the event, because GitHub does not retry deliveries.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,10 @@ use serde_json::{Map, Value, value::RawValue};
 
 use crate::http::{call::Call, json, problem::Refusal};
 
-/// GitHub's default body format is a form with the JSON in its `payload` field.
+/// By default, GitHub sends a URL-encoded form whose `payload` field contains the JSON.
 const FORM: &str = "application/x-www-form-urlencoded";
-/// The maximum number of fields that are omitted or shortened. Each shortened object is parsed again.
+/// The maximum number of fields that are omitted or shortened. The limit bounds the work, because each
+/// shortened object must be parsed again.
 const OVERSIZED_MAX: usize = 32;
 
 pub(super) struct Payload {
@@ -52,7 +53,8 @@ struct Shortener {
 }
 
 impl Shortener {
-    /// Returns the value if it fits. Of a larger object, returns the fields that fit, smallest first.
+    /// Returns the value if it fits in the remaining space. An oversized object keeps as many fields as fit,
+    /// starting with the smallest.
     fn fit(&mut self, value: &RawValue, prefix: &str) -> Result<Option<Value>, Refusal> {
         if let Some(room) = self.room.checked_sub(value.get().len()) {
             self.room = room;
@@ -66,7 +68,8 @@ impl Shortener {
         let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(value.get()) else {
             return Ok(None);
         };
-        // A name is charged with its whole path, because `omitted` may have to store that path.
+        // Count the full path of each field against the size limit, because `omitted` may have to store that
+        // path.
         let names: usize = fields.keys().map(|name| prefix.len() + name.len() + r#""":,"#.len()).sum();
         let Some(room) = self.room.checked_sub(names) else { return Ok(None) };
         self.room = room;

@@ -7,17 +7,18 @@ use serde::Deserialize;
 use sha2::Sha256;
 use warp::http::HeaderMap;
 
-/// How far a signed time may be from this node's clock. The limit prevents replays of a captured request.
+/// The maximum difference between a signed timestamp and this node's clock. The limit prevents replays of a
+/// captured request.
 const TOLERANCE_SECONDS: u64 = 300;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scheme {
     GitHub,
-    /// Standard Webhooks, with the prefix of its header names.
+    /// The Standard Webhooks scheme. The string is the prefix of the header names.
     Standard(&'static str),
     Stripe,
     Linear,
-    /// The secret itself takes the place of a signature.
+    /// GitLab sends the secret itself instead of a signature.
     GitLabToken,
 }
 
@@ -60,7 +61,8 @@ impl SignedRequest<'_> {
                 };
             }
             error = SignatureError::Wrong(name);
-            // GitLab can send a standard signature and a token. The hook has the secret of only one of them.
+            // Except for GitHub, try the next scheme after a mismatch. GitLab can send both a standard
+            // signature and a token, and the hook's secret matches only one of them.
             if scheme == Scheme::GitHub {
                 break;
             }
@@ -82,7 +84,8 @@ impl SignedRequest<'_> {
             Scheme::Standard(prefix) => {
                 let [id, time] = ["id", "timestamp"].map(|name| self.header(&format!("{prefix}-{name}")));
                 let head = format!("{id}.{time}.");
-                // The standard gives the key in base64. Some services sign with the secret's text instead.
+                // Standard Webhooks specifies a base64-encoded key, but some services sign with the undecoded
+                // secret.
                 let decoded = from_base64(secret.strip_prefix("whsec_").unwrap_or(secret));
                 let mut keys = decoded.as_deref().into_iter().chain([key]);
                 keys.any(|key| {
@@ -118,7 +121,8 @@ impl SignedRequest<'_> {
     }
 }
 
-/// The entries of a list that have this prefix. A sender lists several signatures while it rotates a secret.
+/// Returns the list entries that start with the prefix. A sender lists several signatures while it rotates a
+/// secret.
 fn fields<'v>(list: &'v str, separator: char, prefix: &'static str) -> impl Iterator<Item = &'v str> {
     list.split(separator).filter_map(move |field| field.trim().strip_prefix(prefix))
 }
