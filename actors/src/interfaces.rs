@@ -43,7 +43,7 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn next_due(&self) -> watch::Receiver<Option<Timestamp>>;
     /// All effects that are still to be carried out.
     fn outstanding(&self) -> BoxFuture<'static, Vec<Effect>>;
-    /// Describes all deadlocked work. Returns `None` if nothing has changed since the last report.
+    /// Describes each stuck run or task. Returns `None` if nothing has changed since the last report.
     fn new_stuck_report(&self) -> BoxFuture<'static, Option<BTreeSet<Text>>>;
     /// Returns `None` if the run has ended.
     fn run(&self, id: &RunId) -> Option<Arc<Run>>;
@@ -69,8 +69,8 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId>;
     /// Whether this node is the leader but has not heard from a majority of voters for the duration `within`.
     fn lacks_majority(&self, within: Duration) -> bool;
-    /// How long this node has been running since its last pause, such as a suspension of the machine. No
-    /// component counts as silent for longer than this duration.
+    /// How long this node has been running without interruption. Suspending the machine, for example, resets
+    /// this duration. It is the upper bound when measuring how long a component has been silent.
     fn awake_for(&self) -> Duration;
     /// The cluster members known to this node, including the node itself.
     fn members(&self) -> Vec<NodeId>;

@@ -19,8 +19,8 @@ pub struct Options {
     pub sessions_max: usize,
     /// The maximum number of queued orders for one polling component.
     pub poll_orders_max: usize,
-    /// The maximum number of queued events for one subscriber. If the queue overflows, the subscription ends,
-    /// so the queue must be able to hold all events of a large log entry. Subscribers share the events in
+    /// The maximum number of queued events for one subscriber. An overflow ends the subscription. The queue
+    /// must therefore be big enough for all events of a large log entry. Subscribers share the events in
     /// memory.
     pub subscriber_events_max: usize,
     /// The maximum number of subscriptions on this node.
@@ -38,8 +38,8 @@ pub struct Options {
 
 type Listen = dyn Fn(&ComponentId, Duration) + Send + Sync;
 
-/// A callback that receives the response time whenever a component on this node replies to a message. The
-/// callback runs in the task that waited for the reply.
+/// A callback that is called with the response time whenever a component on this node replies to a message.
+/// The callback runs in the Tokio task that waited for the reply.
 #[derive(Clone)]
 pub struct ReplyListener(Arc<Listen>);
 

@@ -16,7 +16,7 @@ use crate::{interfaces::ReplicatedState, proposer::ProposerHandle};
 const IN_FLIGHT_MAX: usize = 64;
 /// Missed start times are counted only up to this number.
 const COUNTED_MAX: u64 = 10_000;
-/// The pause before a start time is planned again, if its proposal was rejected or abandoned.
+/// How long to wait before trying again after a proposal was rejected or abandoned.
 const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
@@ -50,8 +50,8 @@ impl Planner {
         }
     }
 
-    /// Returns false if a plan was abandoned because this node was not the leader. The node may become the
-    /// leader again immediately, so the caller must reload the outstanding plans.
+    /// Returns false if planning was abandoned because this node lost the leadership. The caller must then
+    /// check again which schedules need a start time, because the node may be re-elected immediately.
     async fn plan_all(&self, effects: &[Effect]) -> bool {
         let schedules = effects.iter().filter_map(|effect| match effect {
             Effect::PlanSchedule { schedule } => Some(schedule),
@@ -79,7 +79,7 @@ impl Planner {
             let outcome = self.proposer.decide(plan, || leadership.borrow().is_leader).await;
             match outcome.map(|outcome| outcome.result) {
                 // These rejections mean that the schedule was changed or deleted. No retry is needed, because
-                // a change triggers a new plan.
+                // a changed schedule is planned again anyway.
                 Some(Ok(_) | Err(Rejection::PlanNotAwaited { .. } | Rejection::ScheduleUnknown { .. })) => {
                     return true;
                 }

@@ -48,7 +48,7 @@ struct Shared {
     deadline: Duration,
 }
 
-/// While this guard exists, its owner is counted among the callers that wait for an answer.
+/// A guard that counts one proposal as unanswered until the guard is dropped.
 struct Unanswered<'a>(&'a AtomicUsize);
 
 impl<'a> Unanswered<'a> {
@@ -65,8 +65,9 @@ impl Drop for Unanswered<'_> {
 }
 
 impl ProposerHandle {
-    /// Proposes one command and waits for its outcome. Commands reach the log in call order, provided that
-    /// the caller awaits each command or that the commands are queued here together.
+    /// Proposes one command and waits for its outcome. Two commands reach the log in call order if the caller
+    /// awaits the first before proposing the second. The order is also kept if both are in the proposer's
+    /// queue at the same time.
     pub async fn propose(&self, proposal: impl Into<Proposal>) -> Result<Outcome, Unavailable> {
         if self.shared.closing.load(Ordering::Acquire) {
             return Err(Unavailable::ShuttingDown);
@@ -126,7 +127,8 @@ impl ProposerHandle {
     }
 }
 
-/// The state that survives a restart of the [`Proposer`]. It includes the queue, so no proposal is lost.
+/// The data that survives a restart of the [`Proposer`]. The queue is part of this data, so a restart loses
+/// no queued proposal.
 #[derive(Clone)]
 pub(crate) struct ProposerParts {
     queue: Arc<Mutex<mpsc::Receiver<Waiting>>>,

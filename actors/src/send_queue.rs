@@ -1,10 +1,12 @@
-//! Queues the messages of steps by recipient, so that a silent component delays only its own messages.
+//! Queues the messages that workflow steps send. Each recipient has its own queue, so an unresponsive
+//! component does not delay messages to other components.
 
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of unanswered messages to one recipient.
 const IN_FLIGHT_EACH_MAX: usize = 1_000;
-/// While this many messages are unanswered in total, each recipient gets only one message at a time.
+/// The threshold for unanswered messages across all recipients. At or above this number, each recipient gets
+/// only one message at a time.
 const IN_FLIGHT_MAX: usize = 4_000;
 
 /// The name of a component, or `None` for broadcasts.
@@ -25,7 +27,8 @@ impl<T> SendQueue<T> {
         self.waiting.entry(recipient).or_default().push_back(message);
     }
 
-    /// Takes a message that may be sent now. It counts as in flight until [`Self::finish`] is called.
+    /// Removes and returns the next message that may be sent. The message is in flight until [`Self::finish`]
+    /// is called.
     pub(crate) fn pop(&mut self) -> Option<(Recipient, T)> {
         let each_max = if self.in_flight_total < IN_FLIGHT_MAX { IN_FLIGHT_EACH_MAX } else { 1 };
         let has_room =

@@ -1,4 +1,4 @@
-//! Sends the message of a step to its component, and converts the reply to the step's result.
+//! Sends a step's message to a component, and converts the reply into the step's result.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::{
     send_queue::Recipient,
 };
 
-/// How often a message in flight checks whether its step still awaits the reply.
+/// How often to check whether a step is still waiting for the reply to its message.
 const STEP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The reply timeout for steps that do not set their own.
 const REPLY_WITHIN: Duration = Duration::from_secs(30);
@@ -93,7 +93,8 @@ async fn send(coordinator: &CoordinatorHandle, request: &Json, within: Duration)
     }
 }
 
-/// Rejects an oversized reply. The combined replies to a broadcast might not fit into a log entry.
+/// Rejects an oversized reply. Without this limit, the combined replies to a broadcast might not fit into a
+/// log entry.
 fn within_limit(reply: Json) -> Result<Json, Failure> {
     match reply.as_str().len() {
         0..=REPLY_BYTES_MAX => Ok(reply),

@@ -153,8 +153,8 @@ impl<A: Actor> ActorRef<A> {
         *self.address.write() = Some(address);
     }
 
-    /// Returns the actor's answer. The request runs in a separate task. Otherwise a caller whose future is no
-    /// longer polled would keep its semaphore permit and block other callers.
+    /// Sends a message to the actor and returns the answer. The request runs in a separate Tokio task.
+    /// Otherwise, a stalled caller would keep its semaphore permit and block other callers.
     pub(crate) async fn send<M>(&self, message: M, within: Duration) -> Result<M::Result, NoAnswer>
     where
         M: Message + Send + 'static,

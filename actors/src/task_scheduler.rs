@@ -1,6 +1,6 @@
 //! The timer of the cluster, which runs on the leader. It proposes `AdvanceTime` when the earliest deadline
-//! in the state is due, and runs the schedule planner. It also reports deadlocked work, which would indicate
-//! a bug.
+//! in the state is due, and runs the schedule planner. It also reports stuck runs and tasks, which would
+//! indicate a bug.
 
 use std::{sync::Arc, time::Duration};
 
@@ -41,7 +41,8 @@ impl TaskScheduler {
         TaskScheduler { clock, is_leader: watch::Sender::new(false) }
     }
 
-    /// Schedules the next search for deadlocked work. Only the leader searches, at the configured interval.
+    /// Schedules the next search for stuck runs and tasks. Only the leader searches, at the configured
+    /// interval.
     fn sweep_later(&mut self, ctx: &mut Context<Self>) {
         ctx.run_later(self.clock.state.config().deadlock_interval, |scheduler, ctx| {
             if *scheduler.is_leader.borrow() {
@@ -77,7 +78,7 @@ impl Clock {
         }
     }
 
-    /// Reports deadlocked work, unless nothing has changed since the last report.
+    /// Reports stuck runs and tasks, unless nothing has changed since the last report.
     async fn sweep(self) {
         let Some(found) = self.state.new_stuck_report().await else { return };
         for work in &found {
@@ -89,7 +90,8 @@ impl Clock {
         }
     }
 
-    /// Proposes `AdvanceTime`, then waits for the next deadline to change. The wait prevents a busy loop.
+    /// Proposes `AdvanceTime`, then waits until the state reports a new deadline. The wait prevents a busy
+    /// loop.
     async fn advance(&self, due: &mut watch::Receiver<Option<Timestamp>>) {
         count(&self.gauges.alarms);
         let pause = match self.proposer.propose(Command::AdvanceTime).await {

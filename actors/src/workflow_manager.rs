@@ -31,26 +31,28 @@ use crate::{
 /// The maximum number of concurrent evaluations. An evaluation spends most of its time waiting for its result
 /// to be committed.
 const EVALUATIONS_MAX: usize = 256;
-/// An evaluation is repeated if a state key that it read changes before the result is recorded. Repeated
-/// evaluations run one at a time, so that they do not conflict with each other.
+/// An evaluation may read state keys. If one of those keys changes before the result is recorded, the
+/// evaluation is repeated. Repeated evaluations run one at a time, so that they do not conflict with each
+/// other.
 const CONFLICTED_EVALUATIONS_MAX: usize = 1;
-/// How often queued messages of ended steps are removed. The number of live steps therefore bounds the queue.
+/// How often to discard queued messages whose steps have ended. This cleanup keeps the queue from growing
+/// without bound.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of queued evaluations. Further evaluations stay in the state and are read from
 /// there later.
 const WAITING_MAX: usize = 10_000;
-/// If a request is abandoned because leadership was lost, the actor waits this long and then reloads the
-/// outstanding requests from the state.
+/// The delay before the actor reloads the outstanding requests from the state. It applies after a request was
+/// abandoned because this node lost the leadership.
 const RELOAD_AFTER: Duration = Duration::from_secs(1);
 
-/// Work that a run needs the leader to do: evaluating expressions or sending a message.
+/// Work that the leader does for a run: evaluating expressions or sending a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Awaited {
     Evaluation(RunId, EvalPoint),
     Message(RunId, StepIx),
 }
 
-/// The queued evaluations of one lane, and the number in progress.
+/// A queue of evaluations, with a count of the evaluations in progress. Each `Lane` has one such queue.
 #[derive(Default)]
 struct Backlog {
     waiting: VecDeque<(RunId, EvalPoint)>,
@@ -114,7 +116,7 @@ impl WorkflowManager {
         }
     }
 
-    /// Takes the next queued evaluation, unless too many evaluations of that lane are in progress.
+    /// Takes the next evaluation from the queue of `lane`, unless the lane has reached its concurrency limit.
     fn next(&mut self, lane: Lane) -> Option<(RunId, EvalPoint)> {
         let backlog = self.backlog(lane);
         let max = match lane {
@@ -224,8 +226,8 @@ impl WorkflowManager {
         }));
     }
 
-    /// Reloads the outstanding requests after a request was abandoned because this node was not the leader.
-    /// The actor may not be notified of a brief loss of leadership.
+    /// Schedules a reload of the outstanding requests after a request was abandoned. The actor cannot rely on
+    /// leadership notifications for this, because a brief loss of leadership may go unreported.
     fn reload_later(ctx: &mut Context<Self>) {
         ctx.run_later(RELOAD_AFTER, |manager, ctx| {
             manager.missed = true;
@@ -251,7 +253,7 @@ impl WorkflowManager {
         step.is_some_and(|step| step.status == StepStatus::Evaluating && step.output.is_none())
     }
 
-    /// Returns a run and those of its ancestors that share its definition. Returns `None` if any of these
+    /// Returns a run together with the ancestors that use the same definition. Returns `None` if any of these
     /// runs has ended.
     fn family(&self, run: RunId) -> Option<(RunAncestry, ReadKeyVersions)> {
         let (state, read) = (self.state.clone(), ReadKeyVersions::default());

@@ -33,8 +33,8 @@ use crate::{
 const DUE_MAX: usize = 256;
 
 /// How many fencing tokens to skip after a restore from a backup, so that no token is issued twice. The old
-/// cluster cannot have issued this many tokens since the backup. The gap is a safeguard in case a wrong clock
-/// made the command's `token_min` too low.
+/// cluster cannot have issued this many tokens since the backup. Skipping them is a safeguard: the command's
+/// `token_min` comes from a clock and could be too low.
 const TOKENS_SKIPPED: u64 = 1 << 32;
 
 /// The result of applying one entry. The entry's events are appended to [`State::journal`].
@@ -84,14 +84,14 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
 /// the state, so all nodes still agree.
 fn write_without_event(state: &mut State, command: &Command) {
     match command {
-        // The token counter must be raised before the command's follow-ups issue new tokens. No event is
-        // recorded for this change, because an extra event would renumber the later events when an existing
-        // log is replayed.
+        // The token counter must be raised before the command's follow-ups issue new tokens. This change
+        // records no event. An extra event would shift the later sequence numbers when an existing log is
+        // replayed.
         Command::StartFromBackup { token_min } => {
             state.meta.token = (*token_min).max(Token(state.meta.token.0 + TOKENS_SKIPPED));
         }
-        // Moving the leader's event cursor records no event. Otherwise, every move would create another event
-        // to process, and the cursor would never catch up.
+        // No event is recorded when the leader's event cursor moves. Otherwise, every move would create
+        // another event to process, and the cursor would never catch up.
         Command::FollowEvents { upto, .. } => state.meta.followed = state.meta.followed.max(*upto),
         _ => {}
     }
@@ -156,7 +156,7 @@ impl Transition<'_> {
     }
 }
 
-/// Number of items that an event adds to `Answer::Count`.
+/// Returns how many items the event changed. These numbers add up to `Answer::Count`.
 fn affected(event: &Event) -> usize {
     match event {
         Event::StateChanged(_) | Event::Message(MessageEvent::Requeued(_)) => 1,

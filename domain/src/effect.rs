@@ -16,19 +16,17 @@ use crate::{
 /// Work that an actor must do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
-    /// Sends a task to a component. The node that holds the component's session does this.
+    /// The node that holds the component's session sends a task to the component.
     DeliverTask { component: ComponentId, task: TaskId, token: Token },
-    /// Asks a component to stop an attempt. The node that holds the component's session does this.
+    /// The node that holds the component's session asks the component to stop an attempt.
     CancelAttempt { component: ComponentId, task: TaskId, token: Token, reason: Text },
     /// The leader evaluates expressions and proposes the result.
     Evaluate { run: RunId, point: EvalPoint },
-    /// Closes a session that was replaced, or whose component was removed. The node that holds the session
-    /// does this.
+    /// A node closes one of its sessions, because the session was replaced or the component was removed.
     CloseSession { component: ComponentId, session: SessionId },
     /// The leader sends a step's message, and proposes a command that records the reply.
     SendMessage { run: RunId, step: StepIx },
-    /// Delivers the assigned durable messages to a component, in order. The node that holds the component's
-    /// session does this.
+    /// The node that holds the component's session delivers the assigned durable messages in order.
     DeliverMessages { component: ComponentId },
     /// The leader computes the next occurrence of a schedule and proposes it.
     PlanSchedule { schedule: ScheduleId },

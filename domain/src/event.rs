@@ -233,7 +233,7 @@ pub enum Event {
         job: Job,
         outcome: StepOutcome,
     },
-    /// The run was cancelled, so its pending handlers are skipped, except for `finally`.
+    /// The run was cancelled. All pending handlers except `finally` are skipped.
     HandlersDropped {
         run: RunId,
     },
@@ -271,13 +271,13 @@ pub enum Event {
     DeadlockDetected(Text),
     /// A run or task that was reported as stuck has ended or is making progress again.
     DeadlockResolved(Text),
-    /// Ended runs were deleted permanently.
+    /// Archived runs were deleted permanently.
     RunsDeleted {
         runs: Vec<RunId>,
         /// The keys of the rows that hold the `foreach` items of the deleted runs.
         foreach_items: Vec<ForEachItemsKey>,
     },
-    /// Ended tasks were deleted permanently.
+    /// Archived tasks were deleted permanently.
     TasksDeleted(Vec<TaskId>),
     Workflow(WorkflowEvent),
     Schedule(ScheduleEvent),

@@ -1,5 +1,5 @@
-//! The replicated state machine of the orchestrator. Its rules define how runs, tasks, components and state
-//! keys change. All nodes must compute the same state, so this crate uses no clock, randomness, IO, JSON
+//! The replicated state machine of the orchestrator. Its rules govern all changes to runs, tasks, components
+//! and state keys. All nodes must compute the same state, so this crate uses no clock, randomness, IO, JSON
 //! parser or floats.
 //!
 //! A run or task is *live* until it ends. A top-level run needs a *run slot* to execute, and the cluster has

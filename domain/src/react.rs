@@ -21,9 +21,9 @@ use crate::{
 /// A decision that must be made in response to an event.
 #[derive(Debug)]
 pub(crate) enum FollowUp {
-    /// Start all steps of a run that are ready.
+    /// Start every ready step of a run.
     StartSteps(RunId),
-    /// Start or skip the dependants of an ended step. After the last step, end the run.
+    /// A step ended: start or skip the steps that depend on it. After the last step, end the run.
     AfterStep(RunId, StepIx),
     /// End or cancel every open step of a run.
     WindDown(RunId),
@@ -52,7 +52,7 @@ pub(crate) enum FollowUp {
     ReportRun(RunId, Failure),
     /// Start the scheduled runs that were waiting for an earlier run to end.
     ReleaseSchedules,
-    /// Continue a suspended run that an event has woken.
+    /// Continue a suspended run after an event has woken it.
     ContinueRun(RunId),
     /// Continue the waiting children of a run.
     ContinueChildren(RunId),
@@ -118,8 +118,8 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             FollowUp::LoseAttempts { component: component.clone(), held: Vec::new() },
             FollowUp::ReturnMessages(component.clone()),
         ],
-        // The new settings may unblock steps. Each run gets its own follow-up, because its steps must see the
-        // state keys that the previous runs wrote.
+        // The new settings may unblock steps. Handle the runs in separate follow-ups, so that each run sees
+        // the state keys written by the runs before it.
         Event::Configured(_) => {
             let woken = state.runs.iter().filter(|(_, run)| run.status == RunStatus::Woken);
             let go_on = woken.map(|(run, _)| FollowUp::ContinueRun(*run));

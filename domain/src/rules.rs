@@ -1,5 +1,5 @@
-//! Versions of the state machine's rules. A log entry must have the same result in every release, because
-//! releases are mixed during an upgrade and an upgraded node may replay the end of its log. A changed rule
+//! Versions of the state machine's rules. A log entry must have the same result in every release. During an
+//! upgrade, nodes run different releases, and an upgraded node may replay the end of its log. A changed rule
 //! therefore applies only after the log entry that raises the version.
 
 use serde::{Deserialize, Serialize};
@@ -7,14 +7,15 @@ use serde::{Deserialize, Serialize};
 use crate::state::{Meta, State};
 
 /// A version of the rules. Each release also implements all older versions. Add new variants only at the end.
-/// An older release then fails to decode a switch to an unknown version, instead of misreading it.
+/// An unknown version then causes a decoding error in an older release, and cannot be mistaken for a known
+/// version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Rules {
     /// The rules of the first release. Newer commands and events are never written under this version.
     V0,
     /// Conditions, cleanup, groups and limits behave as described in `docs/reference/workflow-file.md`.
     V1,
-    /// When a run is retried, each workflow that the run called continues from its own failed steps.
+    /// When a run is retried, the workflows that it called also continue from their failed steps.
     V2,
 }
 

@@ -6,14 +6,15 @@ use std::{
     path::Path,
 };
 
-/// Closes an existing folder to all users except its owner and its group. The group keeps its permissions,
-/// because shared volumes rely on them. This call blocks.
+/// Restricts access to an existing folder, so that only its owner and its group can use it. The group keeps
+/// its permissions, because shared volumes rely on them. This call blocks.
 pub fn exclude_other_users(folder: &Path) {
     const OTHERS: u32 = 0o007;
     if let Ok(mode) = fs::metadata(folder).map(|found| found.permissions().mode())
         && mode & OTHERS != 0
     {
-        // The node must also run if the folder has another owner, or if its file system has no permissions.
+        // Ignore errors. The node must run even if another user owns the folder, or if the file system does
+        // not support permissions.
         let _ = fs::set_permissions(folder, Permissions::from_mode(mode & !OTHERS));
     }
 }

@@ -60,8 +60,8 @@ pub async fn reading<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'stati
         return blocking(read).await;
     }
     let (reply, result) = oneshot::channel();
-    // Concurrent reads are limited by the pool's queue rather than by a semaphore. A semaphore could give a
-    // permit to a future that is no longer polled because its client has stalled.
+    // Concurrent reads are limited by the pool's queue rather than by a semaphore. When a client stalls, its
+    // future is no longer polled and could hold a semaphore permit indefinitely.
     let read = move || {
         if !reply.is_closed() {
             // Sending fails if the caller has stopped waiting, which is harmless.

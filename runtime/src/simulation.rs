@@ -51,8 +51,8 @@ mod hooks {
         BROKEN.take()
     }
 
-    /// Sets the function that decides how long a disk write takes. It receives the id of the node's Tokio
-    /// runtime.
+    /// Sets the function that decides how long a disk write takes. That function receives the id of the
+    /// node's Tokio runtime.
     pub fn slow_disks(delay: impl Fn(Id) -> Duration + 'static) {
         DISK.set(Some(Box::new(delay)));
     }

@@ -40,7 +40,7 @@ impl SessionRegistry {
         self.poll_sessions.remove_ended_polls();
     }
 
-    /// Proposes one event for each component whose requests have timed out since the last check. The event
+    /// Proposes one event for each component that has had request timeouts since the last check. The event
     /// contains the number of timeouts.
     fn report_timeouts(&self) {
         for (component, count) in std::mem::take(&mut *self.timeouts.lock()) {
@@ -56,7 +56,7 @@ impl SessionRegistry {
         }
     }
 
-    /// Ends the session and returns true if the component has been silent for too long.
+    /// If the component has been silent for too long, ends its session and returns true.
     fn end_if_silent(
         self: &Arc<Self>,
         session: &Arc<Session>,
@@ -93,9 +93,9 @@ impl SessionRegistry {
         }
     }
 
-    /// Ends sessions that belong to this node according to the state, but are missing locally. Such a session
-    /// is left behind when a connection closes before its session is committed. A session is ended only if
-    /// two consecutive checks find it missing.
+    /// Ends orphaned sessions. A session is orphaned if the replicated state lists it on this node, but it
+    /// does not exist here. This happens when a connection closes before its session is committed. A session
+    /// is ended only if two consecutive checks find it missing.
     fn end_orphans(self: &Arc<Self>, held: &[Arc<Session>]) {
         let here = self.state.node();
         let is_orphan = |live: &&orc_domain::Session| {
@@ -115,8 +115,8 @@ impl SessionRegistry {
         }
     }
 
-    /// Closes or reconnects a session if the replicated state requires it. Differences are ignored until the
-    /// session has appeared in the local copy of the state, because that copy may lag behind.
+    /// Closes or reconnects a session if the replicated state requires it. This node's copy of the state may
+    /// lag, so a new session is left alone until it appears in that copy.
     fn reconcile(self: &Arc<Self>, session: &Arc<Session>) {
         let row = self.state.component(&session.component);
         let known = row.as_ref().and_then(|row| row.session.as_ref());
@@ -149,7 +149,7 @@ impl SessionRegistry {
         }
     }
 
-    /// Whether a request to this session awaits its reply.
+    /// Whether this session has an unanswered request.
     fn has_pending_request(&self, session: &Session) -> bool {
         self.pending.lock().values().any(|pending| pending.session == session.id)
     }
@@ -161,7 +161,7 @@ impl SessionRegistry {
         delivery.is_some_and(|delivery| delivery.session == session.id)
     }
 
-    /// Closes the session of a drained component, unless a task is still on its way to it.
+    /// Closes the session of a drained component, unless a task still has to be delivered to the component.
     fn close_if_drained(self: &Arc<Self>, session: &Arc<Session>) {
         if session.busy.swap(true, Ordering::AcqRel) {
             return;
@@ -190,7 +190,7 @@ impl SessionRegistry {
         });
     }
 
-    /// Waits until this node is a leader that can no longer reach a majority of voters.
+    /// Waits until this node, as the leader, loses contact with a majority of voters.
     pub(crate) async fn majority_lost(&self) {
         while !self.state.lacks_majority(UNREACHABLE_AFTER) {
             tokio::time::sleep(UNREACHABLE_AFTER / 10).await;

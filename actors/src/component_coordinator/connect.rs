@@ -1,4 +1,5 @@
-//! Connects and disconnects components. Also reconnects live sessions that the cluster has ended.
+//! Connects and disconnects components. Also restores a session if the cluster ended it while its connection
+//! was still open.
 
 use std::{
     sync::{Arc, Weak, atomic::Ordering},
@@ -22,7 +23,7 @@ use super::{
 /// How long to wait for this node to become ready for connections. The same timeout applies to each command
 /// that changes a session.
 const DECIDED_WITHIN: Duration = Duration::from_secs(10);
-/// The timeout of a whole connect request. It must be shorter than the 5 s after which a component retries.
+/// The timeout of a whole connect request. A component retries after 5 s, and this timeout must be shorter.
 /// Otherwise the original request could finish late and replace the session that the retry created.
 const CONNECT_WITHIN: Duration = Duration::from_secs(4);
 
@@ -109,8 +110,7 @@ impl SessionHandle {
         self.orders.try_recv().ok()
     }
 
-    /// Returns the half of the session that handles input. The task that reads the component's messages uses
-    /// this half.
+    /// Returns the input half of the session, for use by the Tokio task that reads from the component.
     pub fn link(&self) -> SessionLink {
         self.link.clone()
     }
@@ -189,7 +189,8 @@ impl SessionRegistry {
         Ok(())
     }
 
-    /// Reconnects a live session that the cluster has ended because this node was silent for too long.
+    /// Restores a session whose connection is still open. The cluster ended the session because this node was
+    /// silent for too long.
     pub(super) fn reconnect(self: &Arc<Self>, session: &Arc<Session>) {
         if session.busy.swap(true, Ordering::AcqRel) {
             return;

@@ -1,5 +1,5 @@
-//! Measures how long each component connected to this node has been silent, for use in health checks. The
-//! `check` module ends the sessions of silent components.
+//! Measures how long this node's components have been silent. Health checks use the result. The `check`
+//! module ends the sessions of silent components.
 
 use std::{sync::Arc, time::Duration};
 

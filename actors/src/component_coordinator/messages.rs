@@ -53,7 +53,7 @@ pub enum MessageError {
     /// No request awaits this reply. The reply is late, is a duplicate, or has an unknown identifier.
     #[error("no caller waits for a reply to message {message}")]
     MessageUnknown { message: String },
-    /// The node that sent the request cannot be reached. It may still have received the reply.
+    /// The node that sent the request is unreachable. The reply may or may not have arrived there.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
@@ -67,7 +67,7 @@ pub struct Outgoing {
     pub timeout: Duration,
 }
 
-/// A request that awaits its reply. Dropping the request notifies the caller that no reply will arrive.
+/// An unanswered request. Dropping this value notifies the caller that no reply will arrive.
 pub(super) struct Pending {
     pub(super) session: SessionId,
     reply: oneshot::Sender<Reply>,

@@ -43,7 +43,8 @@ pub struct CoordinatorHandle {
     registry: Arc<SessionRegistry>,
 }
 
-/// A weak handle for objects that the coordinator owns. A strong handle would create a reference cycle.
+/// A weak handle to the coordinator. Objects that the coordinator owns use this handle to avoid a reference
+/// cycle.
 #[derive(Clone)]
 pub struct WeakCoordinator(Weak<SessionRegistry>);
 
@@ -78,8 +79,8 @@ impl CoordinatorHandle {
     /// Returns the queued orders of a polling component, with at most `max` tasks. If the queue is empty,
     /// waits up to `wait` for an order. The component must be registered.
     ///
-    /// The first poll creates a session, which ends when `componentTimeout` passes without another poll.
-    /// After the loss of a node, the same attempt can be delivered again with the same token.
+    /// The first poll creates a session. The session ends if the component does not poll again within
+    /// `componentTimeout`. After a node failure, an attempt can be delivered again with the same token.
     pub async fn poll(
         &self,
         component: &ComponentId,
@@ -156,9 +157,9 @@ impl CoordinatorHandle {
     }
 }
 
-/// After each scan of the state, the actor pauses for the scan's duration multiplied by this factor. A scan
-/// reads all live data, so scans must be rare. Requests made during the pause share the next scan, so a
-/// thousand components that connect concurrently need only a few scans.
+/// The pause after a scan of the state, as a multiple of the scan's duration. Scans must be rare, because
+/// each one reads all live data. All callers that request a scan during the pause share the next scan. Even a
+/// thousand concurrent connects therefore need only a few scans.
 const SCAN_PAUSE_FACTOR: u32 = 20;
 const SCAN_PAUSE_MIN: Duration = Duration::from_millis(20);
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -174,8 +175,8 @@ impl ComponentCoordinator {
         ComponentCoordinator { registry, is_leader: false }
     }
 
-    /// Scans the state for outstanding effects whenever a scan is requested. Each scan is followed by a pause
-    /// that is proportional to its duration.
+    /// Scans the state for outstanding effects whenever a scan is requested. The longer a scan takes, the
+    /// longer the actor pauses afterwards.
     fn scan_on_request(&mut self, ctx: &mut Context<Self>) {
         let registry = self.registry.clone();
         let scanned = async move {

@@ -1,4 +1,4 @@
-//! The orders that a session delivers to its component, and the identifiers of messages.
+//! Defines orders, which are instructions from a node to a component. Also defines message identifiers.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -22,7 +22,7 @@ pub enum Order {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delivery {
-    /// A copy of the task from the time of its assignment.
+    /// A copy of the task, taken when the task was assigned.
     pub task: Arc<Task>,
     /// The fencing token, which the result must carry.
     pub token: Token,

@@ -33,7 +33,7 @@ pub(super) enum Request {
         component: ComponentId,
         max: usize,
         wait: Duration,
-        /// Identifies the poll, so that `Forgo` can cancel it. Older nodes do not send this field.
+        /// Identifies the poll, so that a `Forgo` request can cancel it. Older nodes do not send this field.
         #[serde(default = "Uuid::new_v4")]
         id: Uuid,
     },
@@ -55,7 +55,7 @@ pub(super) enum Response {
     Sent(Result<Json, MessageError>),
     SentToAll(Vec<(ComponentId, Result<Json, MessageError>)>),
     Replied(Result<(), MessageError>),
-    /// `None` if the component does not poll at this node.
+    /// `None` if the component has no polling session on this node.
     Polled(Option<Polled>),
     Forgone,
     Heard(bool),
@@ -63,7 +63,7 @@ pub(super) enum Response {
     NotUnderstood,
 }
 
-/// An allowance for network delay between nodes, which is added to the timeout of a request.
+/// Extra time that is added to a request's timeout to allow for network delay between nodes.
 const NETWORK_DELAY_MAX: Duration = Duration::from_secs(1);
 
 impl SessionRegistry {
@@ -81,7 +81,7 @@ impl SessionRegistry {
         })
     }
 
-    /// Answers a request of another node.
+    /// Answers a request from another node.
     pub(super) async fn answer(self: &Arc<Self>, request: &[u8]) -> Vec<u8> {
         let response = match serde_json::from_slice(request) {
             Ok(Request::Send { component, message }) => {

@@ -1,6 +1,6 @@
 //! Serves components that poll for their orders over plain HTTP. One node stores a component's session
-//! between polls, and the other nodes forward polls to that node. A polling component does not report its
-//! running attempts, so it is assumed to hold all attempts that were delivered to it.
+//! between polls, and the other nodes forward polls to that node. A polling component does not report which
+//! attempts it is executing. The node therefore assumes that the component still has every delivered attempt.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -83,14 +83,14 @@ impl Polled {
 
 type PollSession = Arc<tokio::sync::Mutex<Option<SessionHandle>>>;
 
-/// The sessions of polling components. Each is locked by one poll at a time.
+/// The sessions of polling components. Only one poll at a time can use a session.
 #[derive(Default)]
 pub(super) struct PollSessions {
     poll_sessions: Mutex<BTreeMap<ComponentId, PollSession>>,
     forwarded: Mutex<HashMap<Uuid, ForwardedPoll>>,
 }
 
-/// A poll that this node serves for another node.
+/// A poll that another node has forwarded to this node.
 enum ForwardedPoll {
     /// The poll is waiting for orders. Dropping the sender ends the poll.
     Waiting { _cancel_on_drop: oneshot::Sender<()> },
@@ -168,7 +168,7 @@ impl SessionRegistry {
         polled
     }
 
-    /// Polls a session on another node. If the caller stops waiting, that node is notified.
+    /// Forwards a poll to the node that has the session. If the caller stops waiting, that node is notified.
     async fn poll_at(
         self: &Arc<Self>,
         node: NodeId,
@@ -218,8 +218,8 @@ impl SessionRegistry {
         polled
     }
 
-    /// Cancels a forwarded poll. If the poll has already returned orders, the component may have missed them,
-    /// so they are delivered again in its next session.
+    /// Cancels a forwarded poll. If the poll has already returned orders, the component may have missed them.
+    /// Those orders are delivered again in the component's next session.
     pub(super) fn cancel_poll(self: &Arc<Self>, component: &ComponentId, id: Uuid) {
         let mut forwarded = self.poll_sessions.forwarded.lock();
         match forwarded.remove(&id) {
@@ -231,8 +231,8 @@ impl SessionRegistry {
         }
     }
 
-    /// Ends the session of a polling component, so that the component's outstanding orders are delivered
-    /// again in its next session.
+    /// Ends the session of a polling component. Outstanding orders are then delivered again in the
+    /// component's next session.
     fn redeliver_orders(self: &Arc<Self>, component: &ComponentId) {
         let session = self.session_of(component).filter(|session| session.kind == Kind::Poll);
         if let Some(session) = session {

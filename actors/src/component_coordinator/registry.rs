@@ -64,7 +64,7 @@ pub(crate) struct SessionRegistry {
     pub(super) orphans: Mutex<BTreeSet<SessionId>>,
     /// For each component, the number of request timeouts that have not been recorded in the log yet.
     pub(super) timeouts: Mutex<BTreeMap<ComponentId, u32>>,
-    /// Nodes whose sessions are being ended.
+    /// The nodes whose sessions the leader is currently ending.
     pub(super) ending_nodes: Mutex<BTreeSet<NodeId>>,
 }
 
@@ -124,9 +124,9 @@ impl SessionRegistry {
         Some(session)
     }
 
-    /// Records that a session has appeared in the local state, and cancels the attempts that its component
-    /// lost while it was disconnected. At an earlier time, a lagging node could mistake a valid attempt for a
-    /// lost one.
+    /// Records that a session has appeared in this node's copy of the state. Also cancels any attempts that
+    /// the component still executes but that are no longer assigned to it. This check cannot be done earlier,
+    /// because a lagging copy of the state could make a valid attempt look outdated.
     pub(super) fn confirm(&self, session: &Session) {
         session.confirmed.store(true, Ordering::Release);
         session.claimed.lock().retain(|&HeldAttempt { task, token }| {
@@ -219,8 +219,8 @@ impl SessionRegistry {
         was_there
     }
 
-    /// Ends a session on this node and in the replicated state. If the command is not decided in time, the
-    /// check for orphaned sessions proposes it again.
+    /// Ends a session on this node and in the replicated state. If the proposal times out, the periodic check
+    /// finds the orphaned session and tries again.
     pub(super) fn end(self: &Arc<Self>, session: &Arc<Session>, end: SessionEnd) {
         if !self.forget(session) {
             return;

@@ -29,7 +29,7 @@ pub(super) enum Kind {
 struct Delivered {
     token: Token,
     cancelled: bool,
-    /// Whether the attempt still waits for a poll. Its heartbeat timeout does not run during that time.
+    /// True until a poll fetches the attempt. The attempt's heartbeat timeout starts only then.
     awaits_poll: bool,
     /// The time of the attempt's delivery or of its latest heartbeat.
     last_heartbeat: Instant,
@@ -42,12 +42,13 @@ pub(super) struct Session {
     pub(super) kind: Kind,
     orders: Mutex<Option<mpsc::Sender<Order>>>,
     delivered: Mutex<BTreeMap<TaskId, Delivered>>,
-    /// The attempts that the component held when it connected, until they are compared with the state.
+    /// The attempts that the component claimed to be executing when it connected. They stay in this list
+    /// until they have been checked against the state.
     pub(super) claimed: Mutex<Vec<HeldAttempt>>,
     /// The token of the last durable message that was sent.
     durable: Mutex<Token>,
     last_heartbeat: Mutex<Instant>,
-    /// The number of messages without a reply.
+    /// The number of unanswered messages.
     pub(super) messages_waiting: AtomicUsize,
     /// Whether this session has appeared in the local copy of the replicated state.
     pub(super) confirmed: AtomicBool,
@@ -152,8 +153,8 @@ impl Session {
         }
     }
 
-    /// Returns the attempts whose heartbeat timeout has passed, and restarts their timeout. Only the time
-    /// since the last suspension of this node counts.
+    /// Returns the attempts whose heartbeat timeout has passed, and restarts their timeout. If this node was
+    /// suspended, only the time since it woke up counts towards the timeout.
     pub(super) fn silent_attempts(
         &self,
         awake_for: Duration,
@@ -204,7 +205,7 @@ impl Session {
         delivered.iter().map(|(task, known)| (*task, known.token)).collect()
     }
 
-    /// Adds all delivered attempts to the claimed attempts.
+    /// Adds all delivered attempts to `claimed`, so that they are checked against the state again.
     pub(super) fn claim_delivered(&self) {
         let mut claimed = self.claimed.lock();
         for (task, known) in &*self.delivered.lock() {

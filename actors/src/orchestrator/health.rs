@@ -45,11 +45,11 @@ pub struct NodeStatus {
     pub uptime: Duration,
     /// This node's view of the cluster's leadership.
     pub leadership: Leadership,
-    /// Proposals without an answer.
+    /// The number of unanswered proposals.
     pub proposals_unanswered: usize,
     /// Sessions on this node.
     pub sessions: usize,
-    /// Messages without a reply.
+    /// The number of unanswered messages.
     pub messages_waiting: usize,
     pub totals: Totals,
 }

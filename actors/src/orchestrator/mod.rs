@@ -50,8 +50,8 @@ impl Handles {
             }
             self.proposer.close(self.deadline / 2).await;
         };
-        // Stop waiting if the majority is lost. When a whole cluster shuts down, the last nodes cannot commit
-        // their pending proposals.
+        // Stop waiting if the cluster loses its quorum. When a whole cluster shuts down, the last nodes
+        // cannot commit their pending proposals.
         tokio::select! {
             biased;
             () = finish => {}

@@ -117,8 +117,8 @@ impl StreamHandler<Followed<Events>> for StateManager {
     fn handle(&mut self, received: Followed<Events>, _: &mut Self::Context) {
         match received {
             Followed::Next(events) => events.iter().for_each(|event| self.deliver(event)),
-            // End the subscriptions now. The sequence number of the next event would also show that events
-            // were missed, but that event might not arrive for a long time.
+            // End the subscriptions now. The gap would also be detected when the next event arrives, but that
+            // could take a long time.
             Followed::Missed => self.cut_all("events were missed"),
         }
     }

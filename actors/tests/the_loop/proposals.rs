@@ -43,7 +43,7 @@ async fn proposals_beyond_the_limit_are_rejected() {
     cluster.accept(set("k", 0)).await; // what came before is answered, too
     cluster.world.held.send_replace(true);
     let proposer = cluster.node(1).proposer.clone();
-    // Only one `submit` call may be in flight. This proposal occupies that call, so later proposals must wait
+    // Only one `submit` call may be in flight. This proposal reaches that limit, so later proposals must wait
     // in the queue.
     let first = tokio::spawn({
         let proposer = proposer.clone();

@@ -1,4 +1,4 @@
-//! Tests that the leader computes the next start time of each schedule, even after missing effects.
+//! Tests that the leader computes the next start time of each schedule, even if effects were lost.
 
 use std::{sync::Arc, time::Duration};
 

@@ -283,8 +283,8 @@ async fn an_attempt_without_heartbeats_is_retried() {
     let beats = tokio::spawn(async move {
         loop {
             link.attempt_heartbeat(&HeldAttempt { task: alive, token: kept });
-            // This heartbeat has the wrong token, so the attempt of `silent` must expire even though the
-            // component and its other attempt stay alive.
+            // This heartbeat has the wrong token and must be ignored. The task `silent` then times out,
+            // although its component keeps sending valid heartbeats for the other task.
             link.attempt_heartbeat(&HeldAttempt { task: silent, token: Token(token.0 + 7) });
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

@@ -1,4 +1,5 @@
-//! Tests that a subscription delivers matching events in order, and ends instead of skipping an event.
+//! Tests that a subscription delivers matching events in order. If an event cannot be delivered, the
+//! subscription must end.
 
 use orc_actors::{Cut, Filter, Options, Subscription};
 use orc_domain::{Command, Event, Expect, Json, Recorded};

@@ -56,7 +56,7 @@ impl From<Command> for Proposal {
     }
 }
 
-/// A repeated call with the same key gets the first call's answer.
+/// Identifies a call, so that a repeated call gets the same answer as the first call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Idempotency {
     /// Hash of the key and its scope.
@@ -105,7 +105,7 @@ pub enum Command {
         failure: Failure,
         /// Whether the worker considers another attempt useful.
         retryable: bool,
-        /// How long the worker asks to wait before the next attempt.
+        /// The delay that the worker requests before the next attempt.
         retry_after: Option<Duration>,
     },
     /// Registers a component, or changes its registration.
@@ -121,7 +121,7 @@ pub enum Command {
     },
     EndSession {
         component: ComponentId,
-        /// The command is ignored if the component has a newer session than the session given here.
+        /// The session to end. The command is ignored if the component already has a newer session.
         session: SessionId,
         end: SessionEnd,
     },
@@ -255,14 +255,15 @@ pub enum Command {
         schedule: ScheduleId,
         /// Version of the schedule that the plan was computed for.
         version: u64,
-        /// The time after which the leader searched for the next occurrence.
+        /// The starting point of the leader's search for the next occurrence.
         after: Timestamp,
         /// The earliest occurrence that can still start a run.
         instant: Timestamp,
-        /// The occurrences between `after` and `instant`, which are too far in the past to start a run.
+        /// The occurrences between `after` and `instant`. They are too old to start a run.
         missed: Option<Missed>,
     },
-    /// Deletes runs and tasks that have ended. The command is rejected if any of them is still live.
+    /// Deletes runs and tasks that have ended. The command is rejected if it lists a run or task that is
+    /// still live.
     DeleteEnded(DeleteEnded),
     /// Delivers an event to a step that is waiting for it.
     DeliverEvent {
@@ -326,7 +327,7 @@ pub enum Command {
         failure: Failure,
         /// Whether the worker considers another attempt useful.
         retryable: bool,
-        /// How long the worker asks to wait before the next attempt.
+        /// The delay that the worker requests before the next attempt.
         retry_after: Option<Duration>,
         /// If this attempt is the last one, its output becomes the output of the step.
         output: Json,

@@ -1,5 +1,5 @@
 //! The reasons why a command can be rejected. Every node rejects a command for the same reason. A rejected
-//! command only advances the clock of the state.
+//! command changes nothing except the state's clock.
 
 use serde::{Deserialize, Serialize};
 
@@ -153,7 +153,7 @@ pub enum Rejection {
     /// The step is not waiting for an event, or the event happened before the step began to wait.
     #[error("step {step} of run {run} does not await this event")]
     EventNotAwaited { run: RunId, step: StepIx },
-    /// A step read more data from state keys than its output can hold.
+    /// A step read state keys whose values are too large for the step's output.
     #[error("the state keys that the step reads have more than {limit} bytes together")]
     ReadsTooLong {
         /// In bytes.
@@ -161,7 +161,7 @@ pub enum Rejection {
     },
 }
 
-/// The change of a run's status that the caller requested.
+/// The status change that the caller requested for a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestedTransition {
     Paused,

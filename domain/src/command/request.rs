@@ -63,10 +63,10 @@ pub struct CreateRun {
     /// rejected.
     pub parent: Option<Box<Parent>>,
     pub earlier: Option<Earlier>,
-    /// If this run repeats an earlier run, the steps whose results are reused.
+    /// The step results to reuse from an earlier run, if this run repeats one.
     pub carried: Vec<(StepIx, Step)>,
-    /// If this run repeats an earlier run, the results of that run's `foreach` items. A result is reused if
-    /// its item is unchanged.
+    /// The `foreach` item results to reuse from an earlier run, if this run repeats one. A result is reused
+    /// if its item is unchanged.
     pub kept: Vec<ReusedItems>,
     pub group: Option<Group>,
     /// The deduplication key. If a live run of the workflow has the same key, that run is returned and no new
@@ -166,8 +166,8 @@ pub enum Expect {
     Version(u64),
 }
 
-/// The ended runs and tasks to delete, at most [`DeleteEnded::MAX`] rows. Unknown ids are ignored, because
-/// the state machine cannot read the archive.
+/// The runs and tasks to delete from the archive. One command deletes at most [`DeleteEnded::MAX`] rows.
+/// Unknown ids are ignored, because the state machine cannot read the archive to check them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteEnded {
     pub runs: Vec<RunId>,

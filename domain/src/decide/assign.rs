@@ -1,4 +1,4 @@
-//! Admits queued runs up to the concurrency limit, and assigns ready tasks to free worker slots. Both happen
+//! Starts queued runs up to the concurrency limit, and assigns ready tasks to free worker slots. Both happen
 //! within the log entry that made the run, task or slot available.
 
 use crate::{

@@ -40,7 +40,8 @@ use crate::{
 /// The maximum depth of nested workflow calls. Without this limit, a recursive workflow might never end.
 const CALL_DEPTH_MAX: usize = 16;
 
-/// The maximum number of bytes that one step may read from state keys. One value of the maximum size fits.
+/// The maximum number of bytes that one step may read from state keys. The limit is just above the maximum
+/// size of a single value.
 const READ_BYTES_MAX: usize = (1 << 20) + 1024;
 
 /// The evaluated expressions of a step.
@@ -54,7 +55,7 @@ pub(super) enum StepInput<'a> {
     Cacheable(CacheKey, Option<&'a Json>),
 }
 
-/// A step that is being decided, with its run and definition.
+/// The context for a decision about a step: the step, its run and its definition.
 #[derive(Clone, Copy)]
 pub(super) struct StepContext<'a> {
     pub(super) state: &'a State,
@@ -75,8 +76,8 @@ impl<'a> StepContext<'a> {
             StepKind::Task { templated, .. }
             | StepKind::Approval { templated, .. }
             | StepKind::Message { templated, .. } => *templated,
-            // An `emit` step normally ends immediately. Inside a `foreach`, the step always waits for an
-            // evaluation by the leader, so that a single log entry does not have to process every item.
+            // An `emit` step normally ends immediately. Inside a `foreach`, the step always waits for the
+            // leader to evaluate it. This spreads the items over several log entries.
             StepKind::Emit { templated, .. } => *templated || self.is_within_item(),
             // A step that reads state keys always waits for an evaluation by the leader. Otherwise, a single
             // log entry could execute all such steps of a run and copy too much data.
@@ -221,8 +222,8 @@ impl<'a> StepContext<'a> {
         self.runs().filter(is_call).count()
     }
 
-    /// A called workflow runs with at least the priority of its caller, because the caller may be waiting for
-    /// it. As an exception, a workflow with priority `LOW` keeps that priority.
+    /// Returns the priority of a called workflow. It is at least the caller's priority, because the caller
+    /// may be waiting for the result. As an exception, a workflow with priority `LOW` keeps that priority.
     fn priority_of(&self, create: &CreateRun) -> Priority {
         let definition = self.state.definitions.get(&create.definition).or(create.body.as_deref());
         match definition.map(|definition| definition.priority) {
@@ -371,8 +372,8 @@ impl<'a> StepContext<'a> {
         let read =
             |key| changed.get(key).copied().unwrap_or_else(|| value_of(key)).map_or("null", Json::as_str);
         let read: Vec<(&StateKey, &str)> = reads.iter().map(|key| (key, read(key))).collect();
-        // Check the total size before copying any value, because the step may list the key of a large value
-        // many times.
+        // Check the total size before copying any value, because the step may read the same large value many
+        // times.
         let limit = READ_BYTES_MAX.min(step::output_room(self.run));
         if read.iter().map(|(key, value)| key.as_str().len() + value.len()).sum::<usize>() > limit {
             return Err(Rejection::ReadsTooLong { limit: limit as u64 });

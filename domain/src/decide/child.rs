@@ -29,7 +29,8 @@ use crate::{
 /// Maximum size of the combined outputs of a `foreach` or a group, in bytes of JSON text.
 pub(super) const OUTPUT_BYTES_MAX: usize = 256 * 1024;
 
-/// The maximum size of a `foreach` item's value that is recorded as the input of a false condition.
+/// When a condition is false for a `foreach` item, the item's value is recorded with the result. Values
+/// larger than this are left out.
 const DECIDED_BYTES_MAX: usize = 4 * 1024;
 
 /// Prepares a child run that uses its parent's definition by default. The inputs and the trigger are not
@@ -49,8 +50,8 @@ pub(super) fn detached(create: CreateRun, starter: RunId) -> CreateRun {
     CreateRun { parent: None, earlier: Some(Earlier { run: starter, how: Repeat::Detached }), ..create }
 }
 
-/// Whether there are too many live runs to create a child run. The limit is doubled for children that are not
-/// detached, so that their parents can finish even when the run queue is full.
+/// Whether there are too many live runs to create a child run. A detached child has the normal limit. Other
+/// children have twice that limit, so that their parents can finish even when the run queue is full.
 pub(super) fn is_full(state: &State, detach: bool) -> bool {
     let times = if detach { 1 } else { 2 };
     state.runs.len() >= times * state.config().runs_live_max as usize
@@ -184,8 +185,8 @@ fn is_complete(state: &State, progress: &ForEachProgress, stopping: &StepOutcome
     state.rules() >= Rules::V1 && cancelled && progress.ended == progress.total && progress.failed == 0
 }
 
-/// Passes the outcome of a child run to its parent. `gated` means that a condition in the child was false. In
-/// that case, the step that started the child also counts as a false condition.
+/// Passes the outcome of a child run to its parent. `gated` means that a condition in the child was false.
+/// The parent's step is then treated as a false condition too.
 pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: bool) -> Vec<Event> {
     let Some(run) = state.runs.get(&parent.run) else { return Vec::new() };
     let gated = gated && state.rules() >= Rules::V1;
@@ -226,7 +227,7 @@ fn was_false(run: &Run, step: StepIx, inputs: Json) -> Event {
     Event::StepDecided { run: run.id, step, decision: Decision { value: false, inputs } }
 }
 
-/// Builds the JSON object that records the item's value and index under their variable names.
+/// Builds a JSON object with the value and index of a `foreach` item. The keys are their variable names.
 fn decided_on(state: &State, run: &Run, of: &Parent) -> Json {
     let Role::Item { step, index: place } = of.role else { return Json::from("{}") };
     let StepKind::ForEach { item, index, .. } = &steps_of(state, run)[usize::from(step)].kind else {
@@ -247,8 +248,8 @@ fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> Step
     };
     let (most, shortens) = (OUTPUT_BYTES_MAX as u64, state.rules() >= Rules::V1);
     // If outputs can be truncated, allow up to three times the limit here, because the total may still fit in
-    // the end. The stored outputs consist of three parts that can each reach the limit: the full stdout and
-    // stderr of the first items, the truncated text of the later items, and all other data.
+    // the end. Three parts of the stored outputs can each reach the limit. These are the first items' full
+    // stdout and stderr, the later items' truncated text, and all other data.
     if progress.bytes > if shortens { 3 * most } else { most } {
         // The `foreach` step fails. The item's output is not stored, so a retry executes the item again.
         return too_large("items", OUTPUT_BYTES_MAX);

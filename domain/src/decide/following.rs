@@ -41,8 +41,8 @@ pub(super) fn deliver_event(
     })
 }
 
-/// Validates a move of the leader's event cursor and records the skipped starts. Late reports from a previous
-/// leader are ignored. The cursor itself is written by `apply`.
+/// Validates the new position of the leader's event cursor, and records the triggers that could not start a
+/// run. Late reports from a previous leader are ignored. The cursor itself is written by `apply`.
 pub(super) fn follow(state: &State, upto: EventCursor, skipped: &[SkippedStarts]) -> Decided {
     if upto.seq > state.meta.seq || upto.rev > state.meta.rev {
         return Err(Rejection::Invalid("events that have not happened cannot be followed".to_string()));

@@ -1,5 +1,5 @@
-//! Finds the steps that a false condition blocks. A false condition blocks every step that depends on it,
-//! directly or indirectly, unless a `goto` continues the run at that step.
+//! Finds the steps that are blocked by a false condition. Such a condition blocks all steps that depend on
+//! it, directly or indirectly. The exception is a `goto`, which lets the run continue at the target step.
 
 use alloc::{vec, vec::Vec};
 use core::mem::replace;
@@ -12,8 +12,8 @@ use crate::model::{
 };
 
 impl StepDef {
-    /// Whether the step can block later steps. A condition can do so if it skips the later steps when false.
-    /// So can `foreach` and `workflow` steps, because their child runs may contain such a condition.
+    /// Whether the step can block later steps. This is true for a condition with `OnFalse::Skip`. It is also
+    /// true for `foreach` and `workflow` steps, because their child runs may contain such a condition.
     pub(crate) fn can_gate(&self) -> bool {
         match &self.kind {
             StepKind::Condition { on_false, .. } => *on_false == OnFalse::Skip,
@@ -31,15 +31,15 @@ impl StepDef {
         }
     }
 
-    /// Whether the step ended as a false condition that blocks later steps.
+    /// Whether the step has completed with a false result and therefore blocks later steps.
     pub(crate) fn has_gated(&self, step: &Step) -> bool {
         self.can_gate() && step.was_false()
     }
 }
 
 impl Step {
-    /// Whether the step completed as a false condition. A step that was skipped by its own `if` does not
-    /// count.
+    /// Whether the step has completed and its condition was false. A step that was skipped by its own `if`
+    /// does not count.
     fn was_false(&self) -> bool {
         self.status == StepStatus::Completed && self.is_false()
     }
@@ -80,8 +80,8 @@ impl<'a> Gates<'a> {
         Some(Gates { run, steps, groups, targets })
     }
 
-    /// Iterates over a step and its enclosing groups. A `goto` that targets a group targets all of its
-    /// members.
+    /// Iterates over a step and its enclosing groups. A `goto` to a group applies to every member of the
+    /// group.
     fn with_groups(&self, place: StepIx) -> impl Iterator<Item = StepIx> {
         core::iter::successors(Some(place), |place| self.groups[usize::from(*place)])
     }

@@ -48,8 +48,9 @@ fn of_steps(run: &Run) -> Conclusion {
     }
 }
 
-/// Whether a cancelled child run finished its work within the grace period and has no handler to undo the
-/// work. Such a child counts as completed, so that its parent compensates the step.
+/// Whether a cancelled child run counts as completed. The child must have finished its work within the grace
+/// period, and must have no handler that undoes the work. Counting the child as completed lets the parent
+/// undo the work with its own compensation.
 fn completed_despite_cancel(state: &State, run: &Run, definition: &Definition) -> bool {
     let is_part = run.parent.as_ref().is_some_and(|of| matches!(of.role, Role::Item { .. } | Role::Step(_)));
     let stopped = run.steps.iter().any(|step| step.status == StepStatus::Cancelled);

@@ -35,7 +35,7 @@ pub(super) fn component_not_reconnected(state: &State, id: &ComponentId) -> Vec<
     vec![raised("COMPONENT_TIMEOUT", message.into(), concerned)]
 }
 
-/// The failures that the task's history contains, oldest first.
+/// The failures in the task's history, oldest first.
 fn failures(task: &Task) -> impl DoubleEndedIterator<Item = &Failure> {
     task.history.iter().filter_map(|attempt| attempt.failure.as_ref())
 }

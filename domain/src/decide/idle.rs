@@ -11,9 +11,9 @@ use crate::{
     state::State,
 };
 
-/// Continues a child run that was woken from suspension, along with its woken ancestors. This requires an
-/// executing run further up the chain of parents. If there is none, the woken runs must wait until the
-/// top-level run gets a run slot.
+/// Continues a child run with the status `Woken`, and any ancestors with that status. They can continue only
+/// if the next ancestor above them is executing. Otherwise, they wait until the top-level run gets a run
+/// slot.
 pub(super) fn continue_run(state: &State, id: RunId) -> Vec<Event> {
     let around = |run: &&Run| state.runs.get(&run.parent.as_ref()?.run);
     let mut woken = Vec::new();
@@ -28,7 +28,7 @@ pub(super) fn continue_run(state: &State, id: RunId) -> Vec<Event> {
     Vec::new()
 }
 
-/// Continues the woken children of a run.
+/// Continues a run's children that have the status `Woken`.
 pub(super) fn continue_children(state: &State, id: RunId) -> Vec<Event> {
     let children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
     let woken = children.filter(|child| child.status == RunStatus::Woken);

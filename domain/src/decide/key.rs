@@ -49,8 +49,8 @@ pub(super) fn write(state: &State, write: &KeyWrite) -> Result<KeyChange, Reject
 
 /// Prepares the next version of a key. The caller fills in the value.
 fn change(state: &State, key: &StateKey, known: Option<&KeyRecord>, origin: ChangeOrigin) -> KeyChange {
-    // A key without a record may have been deleted and evicted earlier. Its versions start above the highest
-    // version of any evicted key, so that no version number is reused.
+    // A key without a record may have been deleted and evicted earlier. To avoid reusing a version number,
+    // start above the highest version that any evicted key had.
     let version = known.map_or(state.meta.version_forgotten, |record| record.version) + 1;
     let kept = u64::from(state.config().versions_max);
     let oldest = known.map_or(version, |record| record.version_min);

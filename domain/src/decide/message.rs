@@ -115,7 +115,7 @@ fn current(state: &State, id: MessageId, token: Token) -> Result<&QueuedMessage,
     if is_current { Ok(message) } else { Err(Rejection::StaleDelivery { message: id, token }) }
 }
 
-/// Finds a component that is ready to receive, and delivers its first queued message.
+/// Finds a component that can receive a message, and delivers the first message in that component's queue.
 pub(crate) fn deliver(state: &State) -> Option<Event> {
     let (component, number) = state.indexes.messages.next()?;
     let place = (component.clone(), number);
@@ -161,8 +161,8 @@ fn return_without_failure(state: &State, component: &ComponentId, number: u64) -
     Some(Event::Message(returned(message, None, None)))
 }
 
-/// Handles the messages of a component that lost its session or was removed. Processing the first in-flight
-/// message may have caused the session loss, so that delivery counts as a failure.
+/// Handles the messages of a component that lost its session or was removed. The first in-flight message
+/// counts as a failed delivery, because it may have crashed the component.
 pub(super) fn return_messages(state: &State, id: &ComponentId) -> Vec<Event> {
     let index = &state.indexes.messages;
     let message = |number| state.messages.get(&(id.clone(), number));
@@ -207,9 +207,8 @@ fn selected(state: &State, which: &DeadMessages) -> Result<Vec<MessageId>, Rejec
     })
 }
 
-/// Appends dead letters to their queues, like new messages. A message stays on the dead-letter list if its
-/// queue is full or its component is gone. If such a message was selected by id, the whole command is
-/// rejected.
+/// Moves dead letters back to the end of their queues. A message stays on the dead-letter list if its queue
+/// is full or its component is gone. If such a message was selected by id, the whole command is rejected.
 fn requeue(state: &State, which: &DeadMessages) -> Decided {
     let mut events = Vec::new();
     let mut joined: BTreeMap<&ComponentId, usize> = BTreeMap::new();

@@ -50,7 +50,8 @@ impl StepContext<'_> {
         (&steps[usize::from(place)], &self.run.steps[usize::from(place)])
     }
 
-    /// If a dependency failed or was skipped after a failure, returns the reason for skipping its dependants.
+    /// Returns the reason for skipping the steps that depend on `need`, if `need` failed or was itself
+    /// skipped after a failure.
     fn failed(&self, need: StepIx) -> Option<Text> {
         let (before, step) = self.definition_and_step(need);
         match step.status {

@@ -57,8 +57,8 @@ pub(crate) fn live_duplicate(state: &State, create: &CreateRun) -> Option<RunId>
     state.indexes.duplicate(&concurrency_name(state, create)?, create.dedupe.as_ref()?)
 }
 
-/// Returns the workflow name that scopes the new run's concurrency group and `dedupe` key, or `None` if the
-/// definition is unknown.
+/// Returns the workflow name under which the new run's concurrency group and `dedupe` key are looked up.
+/// Returns `None` if the definition is unknown.
 pub(super) fn concurrency_name(state: &State, create: &CreateRun) -> Option<Text> {
     let definition = state.definitions.get(&create.definition).or(create.body.as_deref())?;
     Some(create.origin.concurrency_name(&definition.name, state.rules()))

@@ -167,8 +167,8 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
     }
 }
 
-/// Cancels the live runs of a schedule and queues the new occurrence until their cleanup has finished.
-/// Occurrences that were already queued are skipped.
+/// Cancels the live runs of a schedule. The new occurrence is queued until those runs have finished their
+/// cleanup. Occurrences that were already queued are skipped.
 fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event> {
     if is_workflow_paused(state, schedule) {
         return skip(schedule, instant, DueReason::Due, SkipCause::WorkflowPaused);
@@ -179,8 +179,8 @@ fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event>
     let older = schedule.waiting.iter();
     let mut events: Vec<Event> =
         older.flat_map(|older| skip(schedule, *older, DueReason::Waited, SkipCause::Overlap)).collect();
-    // Queue the occurrence before cancelling the runs. A cancelled run may end immediately, and its end is
-    // what releases the queued occurrence.
+    // Queue the occurrence before cancelling the runs. Queued occurrences are started when a run ends, and a
+    // cancelled run may end immediately.
     events.push(Event::Schedule(ScheduleEvent::Queued { schedule: id.clone(), instant }));
     let running = schedule.running.iter().filter(is_replaceable);
     events.extend(running.flat_map(|run| run::cancel(state, *run, &reason).unwrap_or_default()));
@@ -194,7 +194,7 @@ fn is_end(event: &Event, of: RunId) -> bool {
     }
 }
 
-/// Finds a schedule whose runs have all ended, and handles its oldest queued occurrence.
+/// Finds a schedule without live runs, and handles that schedule's oldest queued occurrence.
 pub(super) fn release(state: &State) -> Vec<Event> {
     let Some(id) = state.indexes.first_ready_schedule() else { return Vec::new() };
     let schedule = state.schedules.get(id).expect("the index contains only existing rows");

@@ -108,8 +108,9 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
         {
             return vec![context.ended(StepOutcome::Failed(Failure::new("CHILD_FAILED", reason)))];
         }
-        // A handler's step is skipped only if it explicitly depends on the failed step, not if it merely
-        // comes later. Only the workflow file shows the difference, so ask the leader to check.
+        // In a handler, a failure skips only the steps that list the failed step in `needs`. The compiled
+        // definition does not distinguish those steps from steps that merely come later. Ask the leader to
+        // check the workflow file.
         Needs::Failed(_) if !is_group && ignores_run_failure(context) => {
             return vec![context.await_evaluation()];
         }
@@ -178,8 +179,8 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
 }
 
 /// Starts or skips a step after a failure, as the rules did before [`Rules::V1`]. An ordinary step is skipped
-/// even if its dependencies have not ended, so it does not delay later steps that use `failure()` or
-/// `always()`.
+/// without waiting for its dependencies. Later steps that use `failure()` or `always()` can then start
+/// sooner.
 fn start_or_skip(context: StepContext<'_>) -> Vec<Event> {
     let step = context.step();
     let pending = context.run.steps[usize::from(context.place)].status == StepStatus::Pending;
@@ -326,9 +327,8 @@ pub(super) fn record_evaluation(
     }
 }
 
-/// Checks whether the leader's evaluation of the step is outdated, because the run was paused or a state key
-/// changed in the meantime. If so, returns the events that request a new evaluation. A step must start with
-/// current values.
+/// Requests a new evaluation if the leader's result is outdated, because a step must start with current
+/// values. A result is outdated if the run was paused or a state key changed during the evaluation.
 fn outdated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Event>> {
     let StepContext { state, run, place, .. } = context;
     if state.rules() == Rules::V0 {

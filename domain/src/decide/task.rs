@@ -149,8 +149,8 @@ fn current(state: &State, id: TaskId, token: Token) -> Result<&Task, Rejection> 
 
 pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -> Decided {
     let task = current(state, id, token)?;
-    // Accept a step's result even after a cancellation. The work has been done and may need to be undone, but
-    // only a completed step can be compensated.
+    // Accept a step's result even after a cancellation. The finished work may need to be undone, and
+    // compensations are executed only for completed steps.
     let counts = id.step().is_some() && state.rules() >= Rules::V1;
     let cancel = task.cancel.as_ref().filter(|_| !counts);
     Ok(match (cancel, id.step().and_then(|(run, step)| Some((state.runs.get(&run)?, step)))) {
@@ -320,7 +320,7 @@ pub(super) fn after(state: &State, id: TaskId, completed: bool) -> Vec<Event> {
     dependants.map(follow).collect()
 }
 
-/// Returns the event that ends a task. For the task of a step, this is the event that ends the step.
+/// Returns the event that ends a task. If the task belongs to a step, that event is `StepEnded`.
 fn ended(id: TaskId, outcome: StepOutcome) -> Event {
     match id.step() {
         Some((run, step)) => Event::StepEnded { run, step, outcome },
@@ -328,8 +328,8 @@ fn ended(id: TaskId, outcome: StepOutcome) -> Event {
     }
 }
 
-/// Computes the delay before the next attempt. With jitter, a hash of the task id and the attempt number
-/// picks a value between zero and the full delay.
+/// Computes the delay before the next attempt. With jitter, the result lies between zero and the full delay.
+/// It is derived from a hash of the task id and the attempt number.
 fn pause(task: &Task) -> Duration {
     let Retry { delay, backoff_percent, delay_max, jitter, .. } = &task.retry;
     let mut pause = *delay;

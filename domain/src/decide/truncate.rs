@@ -1,5 +1,5 @@
-//! Truncates outputs whose total size exceeds a limit. Printed text, meaning the fields `stdout` and `stderr`
-//! at any depth, is truncated first. The JSON is parsed only as far as needed to find these fields.
+//! Truncates outputs whose total size exceeds a limit. Fields named `stdout` or `stderr` are truncated first,
+//! however deeply they are nested. The JSON is parsed only as far as needed to find these fields.
 
 use alloc::{string::String, vec::Vec};
 

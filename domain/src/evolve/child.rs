@@ -38,7 +38,7 @@ pub(super) fn created(state: &mut State, child: RunId, parent: &Parent) {
 }
 
 /// Stores the items of a `foreach` and reuses matching results from an earlier run. Items are matched by key.
-/// An item without a key must have the same value and position.
+/// Items without a key are matched by value and position.
 pub(super) fn foreach_started(state: &mut State, id: RunId, place: StepIx, items: &Arc<[Item]>) {
     let Some(run) = state.runs.get(&id) else { return };
     let kept = run.kept.iter().find(|kept| kept.step == place).map_or(&[][..], |kept| &kept.items);

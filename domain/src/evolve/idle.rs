@@ -14,9 +14,9 @@ use crate::{
     state::State,
 };
 
-/// Suspends an idle run. If the run uses the default time limit, its timeout clock stops, unless one of its
-/// children is queued in a full concurrency group. The runs in that group may be waiting for the suspended
-/// run, and only a timeout could break such a deadlock.
+/// Suspends an idle run. If the run uses the default time limit, its timeout clock stops. However, the clock
+/// keeps running while a child is queued in a full concurrency group. The runs in that group may be waiting
+/// for the suspended run, and only a timeout could break such a deadlock.
 pub(super) fn waits(state: &mut State, id: RunId) {
     let now = state.meta.now;
     let stops = has_default_timeout(state, id) && !has_queued_child(state, id);
@@ -61,7 +61,7 @@ pub(super) fn resumed(state: &mut State, id: RunId) {
     });
 }
 
-/// Stops the timeout clocks of runs that are already paused when the rules are upgraded.
+/// When the rules are upgraded, stops the timeout clock of every paused run.
 pub(super) fn begin(state: &mut State) {
     let now = state.meta.now;
     let is_paused = |(id, run): (&RunId, &Run)| (run.status == RunStatus::Paused).then_some(*id);
@@ -71,8 +71,8 @@ pub(super) fn begin(state: &mut State) {
     }
 }
 
-/// Wakes all suspended runs after parallel execution has been enabled, because more of their steps may now be
-/// able to start.
+/// Wakes all suspended runs after parallel execution has been enabled. The new setting may allow more steps
+/// to start.
 pub(super) fn wake_all(state: &mut State) {
     let waits = |(id, run): (&RunId, &Run)| (run.status == RunStatus::Waiting).then_some(*id);
     let waiting: Vec<RunId> = state.runs.iter().filter_map(waits).collect();

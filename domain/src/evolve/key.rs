@@ -11,8 +11,8 @@ use crate::{
     state::State,
 };
 
-/// How many records of deleted keys each write may evict. A write adds at most one such record, so a list
-/// that is over its limit shrinks over time.
+/// The maximum number of deleted keys that one write evicts. A write deletes at most one key, so evicting two
+/// gradually removes any excess.
 const KEYS_EVICTED_PER_WRITE: usize = 2;
 
 pub(super) fn changed(state: &mut State, change: &KeyChange) {

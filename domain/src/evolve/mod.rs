@@ -223,8 +223,8 @@ fn component_changed(state: &mut State, event: &Event) {
         }
         Event::ComponentConnected { component, session, held } => {
             state.change_component(component, |component| {
-                // A process that reconnects keeps draining. A new process with the same component id accepts
-                // tasks again.
+                // If the same process reconnects, the component keeps draining. If a new process connects
+                // with this component id, the draining ends.
                 let is_back = |before: &Session| before.id == session.id || !held.is_empty();
                 if !component.session.as_ref().is_some_and(is_back) {
                     (component.draining, component.drain_until) = (false, None);

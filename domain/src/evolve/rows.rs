@@ -193,7 +193,8 @@ impl State {
     }
 }
 
-/// How many unused definitions stay in memory, so that callers need not send them again.
+/// How many unused definitions stay in memory. Callers do not have to resend a definition that is still in
+/// memory.
 const UNUSED_DEFINITIONS_MAX: usize = 1_000;
 
 fn runner<'a>(

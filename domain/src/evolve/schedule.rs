@@ -110,7 +110,7 @@ pub(super) fn queued(state: &mut State, id: &ScheduleId, instant: Timestamp) {
     });
 }
 
-/// Removes an ended run from the live runs of its schedule.
+/// Removes a run that has ended from its schedule's list of live runs.
 pub(super) fn run_ended(state: &mut State, run: RunId) {
     let by = state.runs.get(&run).map(|run| run.origin.by.clone());
     if let Some(StartedBy::Schedule(id)) = by {

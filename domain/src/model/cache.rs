@@ -1,5 +1,4 @@
-//! The cache of step outputs, which lets later runs reuse them. The oldest outputs are evicted when the cache
-//! is full.
+//! Caches step outputs for reuse by later runs. The oldest outputs are evicted when the cache is full.
 
 use serde::{Deserialize, Serialize};
 

@@ -67,7 +67,8 @@ pub struct Handling {
     pub started: Vec<(Job, RunId)>,
 }
 
-/// A link to an earlier run. The new run either repeats the earlier run or was started by it.
+/// A link to an earlier run. Either the new run repeats the earlier run, or the earlier run started the new
+/// run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Earlier {
     pub run: RunId,
@@ -102,7 +103,7 @@ pub struct ForEachProgress {
     pub running: u32,
     /// The number of items that have ended, including reused items.
     pub ended: u32,
-    /// The number of items that ended without completing.
+    /// The number of items that ended unsuccessfully.
     pub failed: u32,
     /// Total size of the outputs of completed items.
     pub bytes: u64,

@@ -32,7 +32,7 @@ pub struct Component {
     pub session: Option<Session>,
     /// The component is removed after it has had no session for this long.
     pub ttl: Option<Duration>,
-    /// The time since which the component has had no session.
+    /// When the component was left without a session.
     pub idle_since: Option<Timestamp>,
     /// How many times durable messages were returned to the component's queue.
     pub rounds: u64,
@@ -103,7 +103,7 @@ impl Component {
         lost_until.into_iter().chain(self.drain_until).chain(self.forgotten_at()).min()
     }
 
-    /// Returns the time at which a component without a session exceeds its `ttl` and is removed.
+    /// Returns when the component will be removed if it stays without a session for its `ttl`.
     pub(crate) fn forgotten_at(&self) -> Option<Timestamp> {
         Some(self.idle_since? + self.ttl?)
     }

@@ -21,8 +21,8 @@ pub struct ClusterConfig {
     pub disconnect_grace: Duration,
     /// How long a cancelled attempt may take to finish.
     pub cancel_grace: Duration,
-    /// The advantage that a higher priority gives in a queue. For each priority level, a task or run is
-    /// queued as if it had already waited this long.
+    /// The head start that each priority level gives in a queue. A task or run that is one level higher is
+    /// treated as if it had been queued this much earlier.
     pub head_start: Duration,
     /// How many versions of each state key are retained (`state.maxVersions`).
     pub versions_max: u32,
@@ -49,11 +49,11 @@ pub struct ClusterConfig {
     pub messages_waiting_max: u32,
     /// How long a run is retained after it ends (`workflow.retention`).
     pub runs_kept_for: Duration,
-    /// How many of the most recently ended runs are retained (`workflow.maxEndedRuns`).
+    /// The maximum number of finished runs to retain (`workflow.maxEndedRuns`). The most recent are kept.
     pub runs_kept_max: u32,
     /// How long a standalone task is retained after it ends (`tasks.retention`).
     pub tasks_kept_for: Duration,
-    /// How many of the most recently ended tasks are retained (`tasks.maxEndedTasks`).
+    /// The maximum number of finished tasks to retain (`tasks.maxEndedTasks`). The most recent are kept.
     pub tasks_kept_max: u32,
     /// The capacity of the dead-letter list for tasks (`tasks.maxDeadLetters`), or 0 to disable it. When the
     /// list is full, the action with the most entries loses its oldest entry.
@@ -92,7 +92,7 @@ pub struct Switches {
     pub recovery: bool,
     /// Failed attempts of steps are retried (`workflow.enableRetry`). This also needs `recovery`.
     pub step_retries: bool,
-    /// Steps of a run may run in parallel (`workflow.enableParallelExecution`).
+    /// The steps of a run may execute in parallel (`workflow.enableParallelExecution`).
     pub parallel_steps: bool,
     /// A silent component loses its session (`components.enableHeartbeat`).
     pub heartbeats: bool,

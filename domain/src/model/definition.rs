@@ -36,7 +36,7 @@ pub struct Definition {
     pub concurrency: Option<Concurrency>,
     /// The default priority of the workflow's runs.
     pub priority: Priority,
-    /// How long ended runs are retained. Defaults to the cluster's setting.
+    /// How long a run is retained after it ends. Defaults to the cluster's setting.
     pub retention: Option<Duration>,
 }
 
@@ -58,9 +58,9 @@ impl Definition {
         }
     }
 
-    /// Encodes the time limit for a workflow that does not set one. A default limit, unlike an explicit
-    /// limit, excludes the time that a run is suspended. To tell the two apart, this function adds one
-    /// nanosecond, whereas explicit limits are always whole milliseconds (see [`Definition::given_timeout`]).
+    /// Encodes the time limit for a workflow that does not set one. Time spent suspended counts towards an
+    /// explicit limit, but not towards a default limit. This function marks a default limit by adding one
+    /// nanosecond. Explicit limits are always whole milliseconds (see [`Definition::given_timeout`]).
     pub fn default_timeout(configured: Duration) -> Duration {
         Definition::given_timeout(configured) + DEFAULT_MARK
     }
@@ -140,7 +140,7 @@ pub struct StepDef {
     /// How long the step's task may wait for a worker.
     pub queue_timeout: Option<Duration>,
     pub retry: Retry,
-    /// A failure of this step neither fails the run nor blocks later steps.
+    /// If true, the run continues normally when this step fails, and later steps are not blocked.
     pub continue_on_error: bool,
     /// Labels that a component must have.
     pub labels: Labels,
@@ -157,7 +157,7 @@ pub struct StepDef {
     pub heartbeat_timeout: Option<Duration>,
     /// The time limit for the whole step, measured from its start and covering all attempts.
     pub total_timeout: Option<Duration>,
-    /// Lets later runs reuse the step's output. Applies only to task steps.
+    /// Caches the step's output for later runs. Applies only to task steps.
     pub cache: Option<Cache>,
 }
 
@@ -202,7 +202,8 @@ impl StepDef {
         self.only_if.as_ref().is_some_and(|text| text.contains("failure()") || text.contains("always()"))
     }
 
-    /// Whether this step is a condition that, when false, blocks its direct `follower`.
+    /// Whether this step is a condition whose false result blocks `follower`. That step depends directly on
+    /// this one.
     pub fn gates(&self, follower: StepIx) -> bool {
         matches!(self.kind, StepKind::Condition { .. }) && self.goto_target() != Some(follower)
     }
@@ -241,7 +242,8 @@ pub enum StepKind {
         /// Yields RFC 3339 text or milliseconds since 1970.
         expression: Text,
     },
-    /// Waits for a signal to the run. A signal that arrived before the step started also ends the wait.
+    /// Waits until the run receives a signal. A signal that arrived before the step started also ends the
+    /// wait.
     Signal {
         name: Text,
     },
@@ -281,7 +283,7 @@ pub enum StepKind {
         /// If true, the step does not wait for the child run to end.
         detach: bool,
     },
-    /// Writes and reads state keys in the log entry that completes the step.
+    /// Writes and reads state keys. A single log entry does this work and completes the step.
     State {
         /// Keys with their new values, in order.
         writes: Vec<(StateKey, Json)>,
@@ -289,8 +291,8 @@ pub enum StepKind {
         templated: bool,
         /// Keys to read after the writes.
         reads: Vec<StateKey>,
-        /// The version that the written key must have, or 0 if the key must not exist. Applies to steps that
-        /// write one key.
+        /// The version that the key must have before the write, or 0 if the key must not exist. Applies to
+        /// steps that write one key.
         if_version: Option<u64>,
         /// Keys to delete, if they have a value.
         deletes: Vec<StateKey>,

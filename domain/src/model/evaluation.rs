@@ -18,7 +18,7 @@ use crate::model::{
 /// end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Evaluation {
-    /// The step runs.
+    /// The step may start.
     Proceed {
         /// The evaluated config, or `None` if the config contains no expressions.
         config: Option<Json>,
@@ -38,14 +38,14 @@ pub enum Evaluation {
     Values(Vec<Json>),
     /// The child run to start for a `workflow` step.
     Child(Box<ChildStart>),
-    /// The task runs, unless the cache has an output for this key.
+    /// The task is executed, unless the cache has an output for this key.
     Cacheable {
         key: CacheKey,
         /// The evaluated config, or `None` if the config contains no expressions.
         config: Option<Json>,
     },
-    /// The result for a step that writes state keys and whose expressions also read state keys. The result is
-    /// valid only while the keys that were read are unchanged.
+    /// The result for a step that both writes state keys and reads state keys in its expressions. The result
+    /// becomes invalid if any key in `versions` changes.
     OfState {
         found: Box<Evaluation>,
         /// Versions of the keys that were read, or 0 for a key that was never written.

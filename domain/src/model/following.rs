@@ -24,8 +24,7 @@ pub struct EventCursor {
 pub struct EventWait {
     /// Type of the event, or a pattern.
     pub kind: Text,
-    /// The sequence number of the event that recorded the start of the wait. Only later events can end the
-    /// wait.
+    /// The sequence number at which the step began to wait. Only later events can end the wait.
     pub since: u64,
 }
 
@@ -75,9 +74,9 @@ pub enum SkippedStartCause {
     GroupBusy,
     /// The trigger's filter cannot be evaluated for this event.
     FilterFailed,
-    /// The chain of runs that triggered one another is too long.
+    /// Too many runs have triggered one another in a chain.
     ChainTooLong,
-    /// The event was caused by a run of the workflow that it would trigger.
+    /// The workflow would trigger itself: one of its own runs caused the event.
     Circle,
     /// The run would be invalid.
     Refused,

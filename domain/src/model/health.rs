@@ -39,7 +39,7 @@ pub enum HealthEvent {
     /// A task failed, and so did all of its retries.
     RecoveryFailed {
         task: TaskId,
-        /// The earliest failure that the task's history contains.
+        /// The earliest failure in the task's history.
         original: Failure,
         /// The failure of the last attempt.
         failure: Failure,

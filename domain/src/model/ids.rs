@@ -106,8 +106,8 @@ pub struct IdempotencyKey(pub [u8; 16]);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunId(pub Uuid);
 
-/// Orders ids as a bytewise comparison would, but faster. Speed matters because id lookups dominate the cost
-/// of a command.
+/// Gives the same order as a bytewise comparison, but is faster. Speed matters because id lookups dominate
+/// the cost of a command.
 impl Ord for RunId {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.as_u128().cmp(&other.0.as_u128())

@@ -78,7 +78,7 @@ pub struct KeyWrite {
     pub expect: Expect,
     /// How long the value lives before it expires. By default, values never expire.
     pub ttl: Option<Duration>,
-    /// If this write restores an earlier version, the number of that version.
+    /// The number of the earlier version that this write restores, if any.
     pub restores: Option<u64>,
 }
 

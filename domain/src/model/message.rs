@@ -48,8 +48,8 @@ pub struct MessageDelivery {
     pub session: SessionId,
     /// Fencing token that an acknowledgement must carry.
     pub token: Token,
-    /// The delivery round, which is the number of times that messages had been returned to the queue when
-    /// this delivery began. Returning a message invalidates the other deliveries of the same round.
+    /// The round in which this delivery began. A new round starts whenever a message is returned to the
+    /// queue, which invalidates the other deliveries of the old round.
     pub round: u64,
     /// The deadline for the acknowledgement. Only the oldest in-flight message of a component has a deadline.
     pub deadline: Option<Timestamp>,
@@ -111,7 +111,7 @@ pub enum MessageCommand {
         message: MessageId,
         token: Token,
         failure: Failure,
-        /// How long the component asks to wait before the next delivery.
+        /// The delay that the component requests before the next delivery.
         retry_after: Option<Duration>,
     },
     /// Moves dead letters to the end of their queues.

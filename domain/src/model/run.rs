@@ -186,7 +186,7 @@ impl Run {
     }
 
     /// Whether the run is a handler or has finished all of its steps. Since [`Rules::V1`](crate::Rules::V1),
-    /// such a run ignores cancellation. Only its own time limit or a termination can stop it.
+    /// such a run ignores cancellation. It stops early only if it times out or is terminated.
     pub(crate) fn is_cleaning_up(&self) -> bool {
         self.finishing || self.handling.is_some() || self.is_handler()
     }
@@ -227,12 +227,12 @@ impl Run {
     }
 }
 
-/// The offset in a run's `deadline` that marks the timeout clock as stopped. It is later than any real
-/// deadline.
+/// Marks a stopped timeout clock. This offset is larger than any real deadline, and is stored as part of a
+/// run's `deadline`.
 const CLOCK_STOPPED: Timestamp = Timestamp(1 << 62);
 
 /// The status of a run. It is stored, so add new variants only at the end. Under [`Rules::V0`](crate::Rules),
-/// `waiting` is only derived for display, see [`Run::shown_status`].
+/// `waiting` is never stored and is only computed for display. See [`Run::shown_status`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RunStatus {
     /// The run cannot start yet because of `maxConcurrentWorkflows` or its concurrency group.

@@ -27,7 +27,7 @@ pub struct ScheduleSpec {
     /// The time zone of the cron expression, such as `Europe/Berlin`.
     pub timezone: Text,
     pub overlap: Overlap,
-    /// The maximum time by which an occurrence may be late and still start a run.
+    /// How late an occurrence may be and still start a run.
     pub catch_up: Duration,
     /// The maximum pseudo-random delay of a run. A given occurrence always gets the same delay.
     pub jitter: Duration,
@@ -159,7 +159,7 @@ pub struct Missed {
     pub last: Timestamp,
 }
 
-/// Why an occurrence is handled now.
+/// The reason for handling an occurrence now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DueReason {
     /// The scheduled time has come.

@@ -14,8 +14,8 @@ use crate::model::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SnapshotId(pub Uuid);
 
-/// A placeholder for the hash that identifies which step created a snapshot. It is used for snapshots created
-/// under `Rules::V0`, whose ids contain no such hash.
+/// A snapshot's id normally contains a hash of the step that created the snapshot. Ids from `Rules::V0` have
+/// no such hash, so this placeholder is used instead.
 const OLDER_STEPS: u16 = 0;
 
 impl SnapshotId {

@@ -30,7 +30,7 @@ pub struct Step {
     pub decision: Option<Decision>,
     /// Why the step was skipped.
     pub skip: Option<Skip>,
-    /// For a step without a task, what the step is doing or waiting for.
+    /// What the step is doing or waiting for. Only used for steps without a task.
     pub work: Option<Box<Work>>,
     /// The outcome that the step will end with once its child runs have been cancelled.
     pub stopping: Option<Box<StepOutcome>>,
@@ -104,8 +104,8 @@ pub enum StepCache {
     Missed(CacheKey),
     /// The step reused the output of the given run.
     Hit(RunId),
-    /// The step bypasses the cache, because its earlier work was compensated or must be redone. The new
-    /// output is cached under this key, once the key is known.
+    /// The step bypasses the cache, because its earlier work was undone or must be repeated. The value is the
+    /// cache key for the new output, or `None` until that key is known.
     Anew(Option<CacheKey>),
 }
 

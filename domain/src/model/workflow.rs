@@ -35,8 +35,8 @@ impl Workflow {
     pub const VERSIONS_MAX: u32 = 1_000;
 }
 
-/// The labels for the runs of a stored workflow. The labels are kept in the state because the state machine
-/// creates scheduled runs itself, so the gateway cannot supply them.
+/// The labels for the runs of a stored workflow. The labels must be in the state, because the state machine
+/// creates scheduled runs without involving the gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunLabels(pub Labels);
 
@@ -69,9 +69,9 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Returns the workflow name that scopes concurrency groups and `dedupe` keys. A stored workflow uses its
-    /// registered name. Inline workflows, and all workflows under [`Rules::V0`], use the name in their
-    /// definition.
+    /// Returns the workflow name under which concurrency groups and `dedupe` keys are looked up. A stored
+    /// workflow uses its registered name. Inline workflows, and all workflows under [`Rules::V0`], use the
+    /// name in their definition.
     pub(crate) fn concurrency_name(&self, title: &Text, rules: Rules) -> Text {
         match &self.workflow {
             Some(kept) if rules >= Rules::V1 => kept.name.text(),
@@ -96,7 +96,7 @@ pub enum StartedBy {
     Run,
     /// The event trigger with this name.
     Event(Text),
-    /// The trigger with this name, which fired because a run of another workflow ended.
+    /// The name of a trigger that fired when another workflow's run ended.
     Ended(Text),
 }
 
@@ -134,7 +134,7 @@ pub enum WorkflowEvent {
     },
     /// Events matched a workflow's triggers but did not start any runs.
     StartsSkipped(SkippedStarts),
-    /// The run labels of a workflow's latest version were stored.
+    /// The labels for a workflow's runs were stored. They come from the workflow's latest version.
     Labelled {
         name: WorkflowName,
         labels: Labels,

@@ -10,7 +10,7 @@ use crate::{
     state::AnswerRecord,
 };
 
-/// Answers by key. The oldest are removed first.
+/// The stored answers, indexed by idempotency key. The oldest are removed first.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Answers {
     by_age: VecDeque<AnswerRecord>,

@@ -58,8 +58,8 @@ pub struct State {
     pub components: Table<ComponentId, Component>,
     /// Named snapshots of the state keys, by number.
     pub snapshots: Table<u64, Snapshot>,
-    /// The records that state keys had when a snapshot was created. A record is saved only if its key changes
-    /// afterwards.
+    /// Old records of state keys, saved for snapshots. A record is saved only if its key changes after the
+    /// snapshot was created.
     pub saved: Table<SavedPlace, SavedKey>,
     /// Durable messages in the queues of their components.
     pub messages: Table<MessagePlace, QueuedMessage>,
@@ -69,8 +69,8 @@ pub struct State {
     pub keys: Table<StateKey, KeyRecord>,
     /// The versions of state keys. These rows exist only in the archive.
     pub versions: Table<(StateKey, u64), VersionRecord>,
-    /// The definitions of live runs and of each workflow's latest version, plus a limited number of unused
-    /// definitions.
+    /// The definitions in use by live runs or by the latest version of a workflow. A limited number of unused
+    /// definitions is kept too.
     pub definitions: Table<DefinitionId, Definition>,
     /// The items of running `foreach` steps. They move to the archive when their step ends.
     pub foreach_items: Table<ForEachItemsKey, ForEachItems>,
@@ -116,7 +116,7 @@ pub struct Meta {
     pub messages_sent: u64,
     /// Number of the last named snapshot.
     pub snapshots_made: u64,
-    /// The highest version of any deleted state key whose record was evicted. New keys start above this
+    /// The highest version among the state keys that were deleted and then evicted. New keys start above this
     /// version, so a recreated key never repeats a version number.
     pub version_forgotten: u64,
 }
@@ -144,8 +144,8 @@ const STUCK_MAX: usize = 1_000;
 
 impl State {
     /// Restores an answer from disk. Answers must be restored in log order. The disk may still hold answers
-    /// that had been evicted from memory, so this method first repeats the evictions that were due when
-    /// `record` was stored.
+    /// that had been evicted from memory. To drop them again, this method first runs the eviction with the
+    /// timestamp of `record`.
     pub fn restore_answer(&mut self, record: AnswerRecord) {
         self.answers.expire(record.at);
         self.answers.insert(record);

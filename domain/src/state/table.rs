@@ -72,9 +72,9 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         self.rows.get(key).map(|slot| slot.row.clone())
     }
 
-    /// Returns the live row, or its final form if it ended since the last [`Table::drain`]. Never base a
-    /// decision on the result: it can differ between nodes, because they call `drain` at different times. Use
-    /// this method only for rows that the current log entry affects.
+    /// Returns a row that is live or was archived since the last [`Table::drain`]. Never base a decision on
+    /// the result: it can differ between nodes, because they call `drain` at different times. Use this method
+    /// only for rows that the current log entry affects.
     pub fn latest(&self, key: &K) -> Option<&V> {
         self.get(key).or_else(|| self.archived.get(key).map(|(row, _)| &**row))
     }
@@ -173,8 +173,8 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         self.rows.insert(key, Slot { row: Arc::new(value), stored: true, touched: false });
     }
 
-    /// Returns the keys that changed since the last call, each with the row that readers should see now. A
-    /// key may occur more than once. A row that has ended is returned in its final form.
+    /// Returns the keys that changed since the last call, with their current rows. A key may occur more than
+    /// once. A row that has ended is returned in its final form.
     pub fn take_fresh(&mut self) -> Vec<(K, Row<V>)> {
         let fresh = core::mem::take(&mut self.fresh);
         let row_of = |key: &K| {

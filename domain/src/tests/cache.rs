@@ -1,4 +1,4 @@
-//! Cached outputs of steps, which later runs reuse.
+//! Tests that later runs reuse cached step outputs.
 
 use crate::tests::*;
 
@@ -12,7 +12,8 @@ fn cached(age_max: Option<Duration>, outputs: &[(&str, &str)]) -> Arc<Definition
 const KEY: CacheKey = CacheKey([1; 16]);
 
 impl Cluster {
-    /// Creates a run and supplies the evaluated cache key of its first step, which triggers the cache lookup.
+    /// Creates a run and supplies the evaluated cache key of its first step. Supplying the key triggers the
+    /// cache lookup.
     fn look_up(&mut self, id: u128, definition: &Arc<Definition>, key: CacheKey) {
         self.ok(create_run(id, definition));
         self.evaluated(id, 0, Evaluation::Cacheable { key, config: None });

@@ -14,7 +14,7 @@ fn once(id: u128) -> NewTask {
     NewTask { retry: Some(Retry { limit: 1, lost_max: 0, ..retry() }), ..new_task(id, "a", &[]) }
 }
 
-/// Creates a task and exhausts its attempts. Each such task fails one millisecond after the previous task.
+/// Creates a task and fails all of its attempts. Tasks from successive calls fail one millisecond apart.
 fn die(cluster: &mut Cluster, id: u128) {
     cluster.clock = cluster.clock + Duration::from_millis(1);
     cluster.ok(create(vec![once(id)]));

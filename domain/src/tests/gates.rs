@@ -85,8 +85,8 @@ fn a_goto_to_a_group_runs_its_members() {
     assert_eq!(rounds(Rules::LATEST, steps, &[]).1, ["deploy", "mail+chat", "close"]);
 }
 
-/// Starts a run with two steps: a `foreach` that checks a condition for each item, and a task that depends on
-/// the `foreach`.
+/// Starts a run with two steps. The first is a `foreach` that checks a condition for each item. The second is
+/// a task that depends on the `foreach`.
 fn scores(rules: Rules, fail_fast: bool) -> Cluster {
     let mut cluster = Cluster::under(rules);
     cluster.connect(ANN, 10, vec![]);

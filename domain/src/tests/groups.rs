@@ -199,7 +199,7 @@ fn stored_run(id: u128, name: &str, group: Option<Group>, dedupe_key: Option<&st
 }
 
 impl Cluster {
-    /// Stores two workflows that have different ids but the same title.
+    /// Applies two workflows with different ids but the same title.
     fn staging_and_production(&mut self) {
         for (number, name) in [(1, "app-staging"), (2, "app-prod")] {
             self.ok(crate::tests::workflows::applied(name, number));
@@ -259,7 +259,7 @@ fn a_stopping_run_does_not_suppress_duplicates() {
     assert_eq!(answers(Rules::V0), [run_id(1), run_id(3)]);
 }
 
-/// Starts a run of a workflow that calls itself. The caller and the called runs share one concurrency group.
+/// Starts a run of a workflow that calls itself. All resulting runs share one concurrency group.
 fn calls_itself(rules: Rules, on_conflict: OnConflict, detach: bool) -> Cluster {
     let mut cluster = Cluster::under(rules);
     cluster.connect(ANN, 10, vec![]);

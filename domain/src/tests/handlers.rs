@@ -154,7 +154,7 @@ fn a_paused_run_whose_time_is_up_is_handled_and_ends() {
     assert_eq!(cluster.run(1).status, RunStatus::TimedOut);
 }
 
-/// A workflow with two steps and with handlers whose steps run in sequence.
+/// A workflow with two steps and with handlers. Each handler executes its own steps in sequence.
 fn cleaned(handler: &[&str]) -> Definition {
     let block = || crate::tests::rounds::sequence(handler);
     Definition {

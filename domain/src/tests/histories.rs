@@ -1,6 +1,6 @@
 //! Applies random command histories and checks invariants. Replicas must agree, and a rejected command must
-//! only advance the clock. Every live task must have exactly one wake-up condition. The emitted effects must
-//! match the outstanding effects, and all work must end.
+//! change nothing except the clock. Every live task must have exactly one wake-up condition. The emitted
+//! effects must match the outstanding effects, and all work must end.
 //!
 //! A failure prints its seed. `SEED=n` replays that history, and `HISTORIES=n` sets the number of histories.
 

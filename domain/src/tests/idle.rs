@@ -1,5 +1,5 @@
-//! A suspended run releases its run slot, and time spent suspended does not count towards its default time
-//! limit.
+//! Tests of suspended runs. Such a run releases its run slot, and the suspension does not count towards the
+//! default time limit.
 
 use crate::tests::{calls::calls, *};
 

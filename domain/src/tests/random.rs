@@ -1,5 +1,5 @@
-//! Generates the commands of random histories, and simulates actors that carry out effects correctly or with
-//! faults.
+//! Generates the commands of random histories. Also simulates the actors that carry out effects, and
+//! sometimes injects faults into their work.
 
 use alloc::format;
 

@@ -1,5 +1,5 @@
-//! Executes runs in rounds, where each round ends all tasks that are currently running. The rounds show the
-//! order of the steps and which steps run in parallel.
+//! Drives a run forward in rounds. In each round, the test ends all running tasks. The rounds show the order
+//! of the steps and which steps run in parallel.
 
 use alloc::string::String;
 
@@ -27,7 +27,8 @@ pub(super) fn sequence(names: &[&str]) -> Vec<StepDef> {
     names.iter().enumerate().map(|(place, name)| named(name, needs(place).as_slice())).collect()
 }
 
-/// Executes a run of these steps until it ends. Returns the cluster and the names of the tasks in each round.
+/// Starts a run with these steps and drives it to its end. Returns the cluster and the names of the tasks in
+/// each round.
 pub(super) fn rounds(rules: Rules, steps: Vec<StepDef>, bad: &[&str]) -> (Cluster, Vec<String>) {
     let mut cluster = Cluster::under(rules);
     cluster.connect(ANN, 20, vec![]);

@@ -178,8 +178,8 @@ fn writes(if_version: Option<u64>) -> StepKind {
 }
 
 impl Cluster {
-    /// Starts a run with one step that reads state keys, and supplies the evaluation result that lets the
-    /// step proceed.
+    /// Starts a run whose only step reads state keys. Then supplies the step's evaluation result, so that the
+    /// step can proceed.
     fn start_reading(&mut self, run: u128, kind: StepKind) {
         self.start_run(run, vec![step("read", &[], kind)]);
         assert_eq!(self.steps(run), ["evaluating"], "the entry that starts the step reads no key");

@@ -88,7 +88,7 @@ impl Cluster {
         &self.nodes[number - 1]
     }
 
-    /// Proposes at the first node.
+    /// Proposes a command through the first node.
     pub(crate) async fn propose(&self, command: Command) -> Result<Outcome, Unavailable> {
         self.node(1).proposer.propose(command).await
     }

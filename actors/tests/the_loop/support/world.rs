@@ -1,5 +1,5 @@
 //! A fake replicated state that consists of one `State` behind a mutex. All nodes see the result of a command
-//! immediately. Switches simulate delays, silent nodes, lost effects and panics.
+//! immediately. Tests can inject delays, silent nodes, lost effects and panics.
 
 use std::{
     collections::BTreeSet,
@@ -37,7 +37,8 @@ pub(crate) struct World {
     pub(crate) held: watch::Sender<bool>,
     /// While this is set, effects are dropped and their receivers get a lag error.
     pub(crate) drops_effects: watch::Sender<bool>,
-    /// The number of panics left to inject. Each read of a component uses up one.
+    /// The number of panics left to inject. While it is above zero, looking up a component panics and
+    /// decrements it.
     pub(crate) faults: AtomicUsize,
     /// The number of searches for stuck work so far.
     pub(crate) sweeps: AtomicUsize,

@@ -68,8 +68,8 @@ struct Group {
     /// The runs that have started, including suspended runs.
     active: BTreeSet<RunId>,
     /// The queued runs, each with its concurrency limit. Top-level runs are at index 0, and child runs at
-    /// index 1. A shared queue could deadlock: the first run could be waiting for a run slot, while the run
-    /// that holds the slot waits for a child further back in the queue.
+    /// index 1. A shared queue could deadlock. Suppose that run A is first in the queue and needs the slot
+    /// held by run B. If B's child is queued behind A, neither A nor B can continue.
     waiting: [BTreeMap<(Place, RunId), u32>; 2],
 }
 

@@ -23,7 +23,7 @@ struct Queue {
     /// The messages that are waiting for a redelivery delay to expire. They also block all later messages.
     delayed: BTreeSet<u64>,
     /// The messages that have failed before. While such a message is in flight, all later messages are held
-    /// back, so a repeated failure affects only that message.
+    /// back. If the message fails again, no other delivery is affected.
     suspect: BTreeSet<u64>,
 }
 

@@ -391,8 +391,8 @@ impl Indexes {
         }
     }
 
-    /// Returns the first task of each queue, together with the available workers for its action. Workers with
-    /// more free slots come first. Queues without an available worker are omitted.
+    /// Returns the first task of each queue, and the available workers that offer the task's action. Workers
+    /// with more free slots come first. Queues without an available worker are omitted.
     pub(crate) fn matches<'a>(
         &'a self,
         paused: &'a BTreeSet<ActionName>,

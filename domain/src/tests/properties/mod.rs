@@ -48,7 +48,7 @@ pub(super) trait Property: Default {
     }
 }
 
-/// An injected bug: a function that returns the events that a broken rule would record in the given state.
+/// An injected bug. Given a state, the function returns the events that a broken rule would record.
 pub(super) type Plant = fn(&State, &mut Rng) -> Vec<Event>;
 
 struct History<P> {

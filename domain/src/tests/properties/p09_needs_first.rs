@@ -1,5 +1,5 @@
-//! P9: a step starts only after its dependencies have succeeded, unless its `if` allows failures or it
-//! belongs to a handler. A false condition blocks the steps after it. A task starts only after its
+//! P9: a step starts only after its dependencies have succeeded. Steps in handlers are exempt, as are steps
+//! whose `if` allows failures. A false condition blocks the steps after it. A task starts only after its
 //! dependencies have completed.
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -42,8 +42,8 @@ impl NothingStarts {
 
 impl Property for NothingStarts {
     fn watch(&mut self, happened: &AppliedCommand<'_>) -> Result<(), String> {
-        // The events of one log entry take effect together, so an assignment is a violation only if an
-        // earlier entry paused or stopped the run.
+        // The events of one log entry take effect together. An assignment therefore violates the property
+        // only if the run was paused or stopped in an earlier entry.
         for recorded in happened.events {
             let Event::TaskAssigned { task, .. } = &recorded.event else { continue };
             let Some((run, _)) = task.step() else { continue };

@@ -7,8 +7,8 @@ use crate::tests::properties::*;
 #[derive(Default)]
 struct DecidedOnce {
     decided: BTreeMap<(RunId, StepIx), bool>,
-    /// The steps that call workflows. Such a step takes its condition result from the called run, regardless
-    /// of the step's own output.
+    /// The steps that call workflows. For such a step, the result of the condition comes from the called run,
+    /// not from the step's output.
     calls: BTreeSet<(RunId, StepIx)>,
 }
 
