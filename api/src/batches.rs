@@ -85,12 +85,11 @@ pub struct BatchView {
     pub matched: u64,
     /// The number of runs that were changed.
     pub changed: u64,
-    /// The number of runs for which the action was refused, because their status had changed since the batch
-    /// started.
+    /// The number of runs that refused the action because their status changed after the batch started.
     pub refused: u64,
     /// The number of runs for which the action failed with an error.
     pub failed: u64,
-    /// The error message from the most recent run for which the action was refused or failed.
+    /// The error message from the most recent refusal or failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
     /// The time at which the batch was created.

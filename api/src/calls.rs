@@ -41,8 +41,8 @@ pub struct AnswerHead<'a> {
     pub headers: Headers<'a>,
 }
 
-/// Ends a call without an answer, as closing the connection ends an HTTP request. It is sent as a text
-/// message, because nodes ignore the text messages that they do not know.
+/// Cancels a call, which then gets no answer. This is the equivalent of closing the connection of an HTTP
+/// request. The cancellation is sent as a text message, because nodes ignore unknown text messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CancelCall {
     /// The id of the call.

@@ -40,8 +40,8 @@ pub struct ClusterStatus {
     /// All nodes of the cluster.
     #[serde(default)]
     pub nodes: Vec<ClusterNode>,
-    /// The rules version that all nodes currently use. This version determines how the state machine applies
-    /// log entries.
+    /// The version of the state machine's rules that is active on all nodes. The rules determine how log
+    /// entries are applied.
     #[serde(default)]
     pub rules: u32,
     /// The newest rules version that the reporting node supports. Once all nodes support a version above
@@ -53,7 +53,7 @@ pub struct ClusterStatus {
 /// The answer to `POST /cluster/upgrade`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RulesRaised {
-    /// The version of the state machine's rules that all nodes use after the upgrade.
+    /// The version of the state machine's rules that is active after the upgrade.
     pub rules: u32,
 }
 
@@ -204,8 +204,8 @@ pub struct TaskSchedulerStatus {
     pub dead_tasks_overflowed: u64,
     /// Paused actions, whose tasks are not assigned to workers.
     pub paused_actions: Vec<String>,
-    /// The tasks and runs that can never continue, as found by the leader's latest deadlock check. The list
-    /// is empty in a healthy cluster.
+    /// The deadlocked tasks and runs that the leader found in its latest check. The list is empty in a
+    /// healthy cluster.
     pub deadlocks: Vec<String>,
 }
 

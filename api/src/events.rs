@@ -48,16 +48,16 @@ pub struct EventPage {
     pub last_seq: u64,
 }
 
-/// The name of the event that reports a gap in a stream. A gap occurs when older events have been deleted,
-/// or when the position of an `EventSource` is ahead of this cluster's log.
-/// The stream continues at [`StreamReset::first_seq`].
+/// The name of the event that reports a gap in a stream. A gap occurs when older events have been deleted.
+/// The event is also sent if an `EventSource` tries to resume beyond the end of this cluster's log. The
+/// stream continues at [`StreamReset::first_seq`].
 pub const STREAM_EVENT_RESET: &str = "reset";
 
 /// The data of a `reset` event in an event stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StreamReset {
-    /// The sequence number of the event with which the stream continues.
+    /// The sequence number at which the stream resumes.
     pub first_seq: u64,
 }
 
@@ -65,8 +65,8 @@ pub struct StreamReset {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PostEvent {
-    /// The type of the event, as words separated by dots. The prefixes of built-in events, such as
-    /// `workflow`, are reserved and cannot be the first word.
+    /// The type of the event, as words separated by dots. The type must not start with a word that is
+    /// reserved for built-in events, such as `workflow`.
     #[serde(rename = "type")]
     pub kind: String,
     /// The details of the event, as any JSON value.

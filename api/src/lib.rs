@@ -168,8 +168,8 @@ pub struct WaitingFor {
     /// A human-readable explanation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// The ids or names of the things being waited for. Examples are tasks, steps, approvers, and the active
-    /// runs that fill a concurrency limit.
+    /// The ids or names of the obstacles, such as tasks, steps or approvers. For a concurrency limit, these
+    /// are the active runs that count towards the limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub on: Vec<String>,
     /// The time at which a timer ends the wait. Absent if no timer is set.

@@ -29,8 +29,8 @@ pub const RUN_SIGNAL: &str = "/api/v1/runs/{id}/signals/{name}";
 pub const RUN_RETRY: &str = "/api/v1/runs/{id}/retry";
 /// `POST` repeats a run that has ended. The new run starts from the beginning or from a given step.
 pub const RUN_RERUN: &str = "/api/v1/runs/{id}/rerun";
-/// `GET` lists the children of a run. A child executes a `foreach` item, a called workflow or a handler such
-/// as `onFailure`.
+/// `GET` lists the children of a run. Each child executes a `foreach` item, another workflow, or a handler
+/// such as `onFailure`.
 pub const RUN_CHILDREN: &str = "/api/v1/runs/{id}/children";
 /// `GET` reads the steps of a run and their dependencies as a graph.
 pub const RUN_GRAPH: &str = "/api/v1/runs/{id}/graph";
@@ -213,8 +213,8 @@ pub const CLUSTER_CONFIG: &str = "/api/v1/cluster/config";
 pub const CLUSTER_TRANSFER: &str = "/api/v1/cluster/transfer-leadership";
 /// `POST` makes the responding node take a snapshot of its state.
 pub const CLUSTER_SNAPSHOT: &str = "/api/v1/cluster/snapshot";
-/// `POST` completes an upgrade by switching the cluster to the newest version of the state machine's rules
-/// that all nodes support.
+/// `POST` completes an upgrade. It switches the state machine to the newest rules version that all nodes
+/// support.
 pub const CLUSTER_UPGRADE: &str = "/api/v1/cluster/upgrade";
 /// `GET` downloads a backup of the state as one file.
 pub const CLUSTER_BACKUP: &str = "/api/v1/cluster/backup";

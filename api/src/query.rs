@@ -66,8 +66,8 @@ pub struct RunsQuery {
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
-    /// Selects the runs that have at least one label from this comma-separated list of `name:value` pairs. If
-    /// several lists are separated by `;`, a run must match every list.
+    /// A comma-separated list of labels, each written as `name:value`. A run matches if it has any of these
+    /// labels. If several lists are separated by `;`, a run must match every list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     /// Selects the runs created at or after this time. The value is a timestamp or an age such as `24h`.
@@ -205,8 +205,8 @@ pub struct TasksQuery {
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
-    /// Selects the tasks that have at least one label from this comma-separated list of `name:value` pairs.
-    /// If several lists are separated by `;`, a task must match every list.
+    /// A comma-separated list of labels, each written as `name:value`. A task matches if it has any of these
+    /// labels. If several lists are separated by `;`, a task must match every list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     /// Selects the tasks created at or after this time. The value is a timestamp or an age such as `24h`.

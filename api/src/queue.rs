@@ -120,8 +120,7 @@ pub struct Explanation {
     /// The latest attempts that have ended, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<AttemptView>,
-    /// Nested explanations for the tasks or steps that caused this task, run or step to wait, or to end as it
-    /// did.
+    /// Nested explanations for the tasks or steps that caused the wait or the outcome.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub because: Vec<Explanation>,
 }

@@ -37,10 +37,10 @@ pub struct RoleView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OriginView {
-    /// The id of the run that was retried or rerun, or that started this detached run.
+    /// The id of the original run. For a detached run, this is the run that started it.
     pub run_id: String,
-    /// How this run was created: `retry`, `rerun` or `detached`. A run is detached if the step that started
-    /// it does not wait for its result.
+    /// How this run was created: `retry`, `rerun` or `detached`. A detached run is started by a step that
+    /// does not wait for the result.
     pub how: String,
 }
 
@@ -85,7 +85,7 @@ pub struct ItemView {
     pub index: u32,
     /// The current status of the item.
     pub status: StepStatus,
-    /// The key that matches the item to its earlier result when the run is retried or rerun. Absent if the
+    /// The key of the item. A retry or rerun uses the key to find the item's earlier result. Absent if the
     /// step has no `key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,

@@ -128,10 +128,10 @@ pub struct RunStarted {
     pub workflow_id: String,
     /// The current status of the run.
     pub status: RunStatus,
-    /// Whether the request returned an active run with the same `dedupe` key instead of starting a new run.
+    /// `true` if a run with the same `dedupe` key was already active. In that case, no new run was started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deduplicated: bool,
-    /// The run that this run originates from. Present only for a retry, a rerun or a detached run.
+    /// The origin of this run. Present only for a retry, a rerun or a detached run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginView>,
 }
@@ -228,7 +228,7 @@ pub struct RunView {
     /// The parent of the run, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<ParentView>,
-    /// The run that this run originates from. Present only for a retry, a rerun or a detached run.
+    /// The origin of this run. Present only for a retry, a rerun or a detached run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginView>,
     /// The handlers (such as `onFailure` or `finally`) that the run has started, oldest first.
@@ -367,7 +367,7 @@ pub struct RunSummary {
     /// What started the run: `api`, `cli`, `cron`, `webhook`, ...
     #[serde(default)]
     pub started_by: String,
-    /// Whether the run is stuck because no connected worker offers the actions that its tasks need.
+    /// Whether the run is stuck because its tasks need actions that no connected worker offers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_worker: bool,
 }

@@ -22,8 +22,8 @@ pub struct SetSchedule {
     /// `queue`, `allow` or `cancelRunning`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap: Option<String>,
-    /// How long after its scheduled time a run may still start, for example when the cluster was down. A run
-    /// that misses this window is skipped. Defaults to 10 minutes.
+    /// How late a run may start, for example after a cluster outage. A run that misses this window is
+    /// skipped. Defaults to 10 minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<Millis>,
     /// The maximum random delay added to each scheduled time. All nodes compute the same delay for a given
@@ -55,7 +55,7 @@ pub struct ScheduleView {
     /// What happens if a run is due while an earlier run of the schedule is still active: `skip`, `queue`,
     /// `allow` or `cancelRunning`.
     pub overlap: String,
-    /// How long after its scheduled time a run may still start.
+    /// How late a run may start, measured from its scheduled time.
     pub catch_up: Millis,
     /// The maximum random delay after each scheduled time.
     pub jitter: Millis,

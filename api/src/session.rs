@@ -139,7 +139,8 @@ pub fn encode_frame<'a, M: Serialize + 'a>(messages: impl IntoIterator<Item = &'
         let start = frame.len();
         serde_json::to_writer(&mut frame, message)
             .expect("session messages have string keys, so they serialize");
-        // Raw JSON may span several lines. Strings escape their line breaks, so these bytes are white space.
+        // Raw JSON may span several lines. Replacing its line breaks with spaces is safe, because line breaks
+        // inside JSON strings are always escaped.
         for byte in &mut frame[start..] {
             *byte = if matches!(*byte, b'\n' | b'\r') { b' ' } else { *byte };
         }
@@ -185,9 +186,8 @@ pub struct Hello {
     /// has 0 slots.
     #[serde(default)]
     pub slots: u32,
-    /// The attempts from an earlier session that the component is still running or still has a result for. If
-    /// an attempt is assigned to the component but missing from this list, the cluster treats the attempt as
-    /// lost.
+    /// The attempts that the component carries over from an earlier session. Each is either still running or
+    /// has a result to report. The cluster treats the component's other assigned attempts as lost.
     #[serde(default)]
     pub held: Vec<AttemptRef>,
     /// How long the component stays registered after its last session ends. By default, it stays registered
@@ -299,8 +299,8 @@ pub struct DurableOrder {
     /// The token of this delivery. The acknowledgement must contain this token.
     pub token: u64,
     /// The number of the delivery round. The cluster delivers a component's messages in rounds. If one
-    /// message is not acknowledged, the deliveries that follow it in the same round become invalid, and those
-    /// messages are redelivered in a later round.
+    /// message is not acknowledged, the rest of its round becomes invalid. The affected messages are
+    /// redelivered in a later round.
     #[serde(default)]
     pub round: u64,
     /// How many times the message has been delivered, including this delivery.
@@ -435,8 +435,8 @@ pub struct Fail {
     /// delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<u64>,
-    /// The output of the failed attempt. If this is the task's last attempt, its output becomes the output of
-    /// the task's step.
+    /// The output of the failed attempt. If the task is not retried, this value becomes the output of its
+    /// step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Raw>,
 }

@@ -40,8 +40,7 @@ pub struct SnapshotView {
     pub rev: u64,
     /// The time at which the snapshot was made.
     pub created_at: Timestamp,
-    /// Warnings returned when the snapshot is created, for example that the limit on snapshots is nearly
-    /// reached.
+    /// Warnings from creating the snapshot, for example that the snapshot limit is nearly reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -75,8 +74,8 @@ pub struct SnapshotRestored {
     /// The log index of the restore. Absent for a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rev: Option<u64>,
-    /// A preview of the changes that the restore would make, limited to the first ones. The list is empty
-    /// unless this is a dry run.
+    /// A preview of the first changes that the restore would make. The list is empty unless this is a dry
+    /// run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<KeyDifference>,
 }

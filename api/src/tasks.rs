@@ -318,8 +318,8 @@ pub struct FailAttemptLeaving {
     /// The delay before the next attempt. Overrides the task's retry policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<Millis>,
-    /// The output of the failed attempt. If this is the task's last attempt, its output becomes the output of
-    /// the task's step.
+    /// The output of the failed attempt. If the task is not retried, this value becomes the output of its
+    /// step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Raw>,
 }

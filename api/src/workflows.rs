@@ -36,8 +36,8 @@ pub struct WorkflowValidated {
     /// Hints about parts of the definition that are valid but may not do what the author wants.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// The secrets that the workflow declares but that are missing on every node. The workflow cannot start
-    /// without these secrets.
+    /// The secrets that the workflow declares but no node has. The workflow cannot start without these
+    /// secrets.
     #[serde(default)]
     pub missing_secrets: Vec<String>,
 }

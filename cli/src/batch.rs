@@ -123,7 +123,7 @@ pub(super) async fn bulk(
         }
     };
     Failure::ignoring_closed_stdout(print_details(out, &ended))?;
-    // If the batch could not take all matching runs, the user can usually repeat the command. Retries are the
+    // If too many runs match for one batch, the user can usually repeat the command. Retries are the
     // exception: a retry leaves the original run unchanged, so the same runs would match again.
     let retries = batch.action == BatchAction::Retry;
     if started.more {
@@ -131,8 +131,8 @@ pub(super) async fn bulk(
         note(&format!("more runs match than one batch takes: {rest}"));
     }
     let is_done = ended.status == BatchStatus::Completed && ended.failed == 0 && !started.more;
-    // A rejected retry always fails the command. Other rejections usually mean that the run had already
-    // ended, so they fail the command only if the batch changed no run at all.
+    // The command fails if any retry was rejected. For other actions, a rejection usually means that the run
+    // had already ended. Such rejections count as a failure only if the batch changed no runs.
     let is_refused = ended.refused > 0 && (retries || ended.changed == 0);
     if is_done && !is_refused { Ok(()) } else { Err(Failure::NotCompleted) }
 }

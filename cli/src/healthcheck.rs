@@ -24,7 +24,8 @@ pub struct HealthArgs {
 pub(super) async fn run(global: &Global, args: &HealthArgs) -> Result<(), Failure> {
     let address = global.addr.first().map_or("127.0.0.1:7420", String::as_str);
     let client = Client::builder().nodes([address]).timeout(global.timeout.unwrap_or(TIMEOUT)).build();
-    // Docker reserves the exit code 2, so an invalid address is not reported as a usage error.
+    // A usage error would exit with code 2, which Docker reserves. Report an invalid address as "not ready"
+    // instead.
     let client = client.map_err(|error| Failure::NotReady(error.to_string()))?;
     let address = address.trim_start_matches("http://").trim_end_matches('/');
     let path = if args.live { paths::HEALTHZ } else { paths::READYZ };

@@ -17,8 +17,9 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
     let wanted = ["ORC_LOG", "RUST_LOG"]
         .iter()
         .find_map(|name| std::env::var(name).ok().filter(|text| !text.is_empty()));
-    // Filter the logs of `openraft`, which would report an unreachable peer on every heartbeat. The node
-    // itself already reports such a peer once. The client does the same for a rejected certificate.
+    // Silence two noisy libraries. `openraft` would log an unreachable peer on every heartbeat, although the
+    // node already reports the peer once. `rustls_platform_verifier` would log rejected certificates, which
+    // the client already reports.
     let quiet = |level: &str| {
         format!(
             "{level},openraft=error,openraft::replication=off,openraft::core=off,rustls_platform_verifier=off"
@@ -32,7 +33,8 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
     };
     let filter = EnvFilter::new(wanted.unwrap_or(directives));
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    // If stderr has no reader, log lines are lost. Reporting that failure on stderr would panic.
+    // If stderr is closed, drop log lines silently. Otherwise, the logger would panic while reporting the
+    // write error on stderr.
     let builder = builder.log_internal_errors(false);
     // Tests run several commands in one process, so repeated initialization is ignored.
     match format {

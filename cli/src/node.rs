@@ -1,4 +1,4 @@
-//! The operations that the command line delegates to the `node` package: running a node and reading backups
+//! The command line delegates two operations to the `node` package: running a node, and reading backups
 //! offline. The binary supplies the implementation, so this crate does not depend on consensus or storage.
 
 use std::{error::Error, path::Path};

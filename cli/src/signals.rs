@@ -9,8 +9,9 @@ pub async fn interrupted() {
     interrupted_or(Vec::new()).await;
 }
 
-/// Returns when a node or a worker must stop: on SIGINT, SIGTERM, SIGHUP or SIGQUIT. The last two are left
-/// alone if they are ignored, as under `nohup`, or if the system does not tell whether they are.
+/// Waits for a signal that stops a node or a worker: SIGINT, SIGTERM, SIGHUP or SIGQUIT. If the process
+/// already ignores SIGHUP or SIGQUIT, as under `nohup`, that signal stays ignored. If the set of ignored
+/// signals cannot be read, only SIGINT and SIGTERM are handled.
 pub async fn stop_requested() {
     let ignored = ignored_signals().unwrap_or(u64::MAX);
     let is_wanted = |kind: &SignalKind| ignored & (1 << (kind.as_raw_value() - 1)) == 0;
@@ -20,7 +21,7 @@ pub async fn stop_requested() {
 
 async fn interrupted_or(others: Vec<SignalKind>) {
     let kinds = others.into_iter().chain([SignalKind::interrupt(), SignalKind::terminate()]);
-    // A signal whose handler cannot be installed still ends the process through its default action.
+    // If a handler cannot be installed, the signal's default action still ends the process.
     let mut signals: Vec<Signal> = kinds.filter_map(|kind| signal(kind).ok()).collect();
     poll_fn(|context| match signals.iter_mut().any(|signal| signal.poll_recv(context).is_ready()) {
         true => Poll::Ready(()),

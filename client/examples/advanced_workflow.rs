@@ -1,6 +1,6 @@
-//! A workflow that prepares data in parallel, trains a model, checks its accuracy, deploys the model and asks
-//! for approval. If the accuracy is too low, the run stops before the deployment. If the approval is
-//! rejected, the deployment is rolled back.
+//! A workflow that prepares data in parallel, trains a model and checks its accuracy. It then deploys the
+//! model and asks for approval. If the accuracy is too low, the run stops before the deployment. If the
+//! approval is rejected, the deployment is rolled back.
 //!
 //! Run it with `cargo run -p orc-client --example advanced_workflow`. Set `ORC_ADDR` to the addresses of the
 //! nodes. The default is the node on this machine.

@@ -45,7 +45,7 @@ pub(crate) struct Request {
     pub(crate) target: String,
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) body: Option<Bytes>,
-    /// Whether the node may hold the call. Such a call is cancelled when its caller stops waiting.
+    /// Whether the call is a long poll. A long poll is cancelled when its caller stops waiting.
     pub(crate) is_long_poll: bool,
 }
 
@@ -67,7 +67,7 @@ pub(crate) enum NoAnswer {
         /// Whether the error indicates that no server is listening at the address.
         is_refused: bool,
     },
-    /// The node's certificate was rejected for this reason.
+    /// The node's certificate was rejected. The value is the reason.
     #[cfg(feature = "tls")]
     Untrusted(String),
     /// The node temporarily refused to open a channel.
@@ -91,7 +91,7 @@ struct PendingCall {
     is_long_poll: bool,
 }
 
-/// A caller's wait for an answer. If `on_drop` is set, dropping the wait wakes the writer task.
+/// Receives the answer to one call. If `on_drop` is set, dropping this value wakes the writer task.
 struct AnswerWait<'a> {
     answered: oneshot::Receiver<Result<Answer, NoAnswer>>,
     on_drop: Option<&'a Notify>,
@@ -227,8 +227,8 @@ impl Shared {
     fn register_call(&self, id: u64, call: PendingCall) {
         let mut pending = self.pending.lock();
         if pending.is_empty() {
-            // No call was pending, so the node had no reason to send anything. Reset the silence so that
-            // this idle time is not mistaken for an unresponsive node.
+            // No call was pending, so the node had no reason to send anything. Restart the silence timer, or
+            // the idle time would make the node look unresponsive.
             self.progress.reset_silence();
         }
         pending.insert(id, call);
@@ -262,7 +262,8 @@ impl OpenChannel {
                 break;
             }
             tokio::select! {
-                // New calls come last, so that they follow cancellations and avoid a broken connection.
+                // Check for new calls last. This way, cancellations are sent first, and a broken connection
+                // is noticed before more calls are written to it.
                 biased;
                 _ = &mut self.answers => break,
                 () = abandoned.notified() => if self.remove_abandoned().await.is_none() { break },
@@ -312,8 +313,8 @@ impl OpenChannel {
         timeout(WRITE_TIMEOUT, self.sink.flush()).await.ok()?.ok()
     }
 
-    /// Removes the calls whose callers have stopped waiting, and cancels the long polls among them. An
-    /// abandoned poll of a component would otherwise take the component's next tasks.
+    /// Removes calls whose callers have stopped waiting. Abandoned long polls are also cancelled on the node.
+    /// Otherwise, the node would send a component's next tasks to a caller that is no longer listening.
     async fn remove_abandoned(&mut self) -> Option<()> {
         let abandoned: Vec<_> =
             self.shared.pending.lock().extract_if(|_, call| call.reply.is_closed()).collect();
@@ -327,8 +328,7 @@ impl OpenChannel {
     }
 
     /// Checks the connection, and sends a ping if the node is silent. Returns `None` if the connection must
-    /// be closed, either because the node is unresponsive or because the connection has been idle for too
-    /// long.
+    /// be closed. That happens when the node is unresponsive or the connection has been idle for too long.
     async fn check_connection(&mut self) -> Option<()> {
         self.remove_abandoned().await?;
         if self.shared.pending.lock().is_empty() {

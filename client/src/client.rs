@@ -1,5 +1,4 @@
-//! The client, which holds the node addresses and the settings and provides access to each group of API
-//! methods.
+//! The client holds the node addresses and the settings. It provides access to each group of API methods.
 
 #[cfg(feature = "tls")]
 use std::ffi::OsString;
@@ -18,7 +17,7 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(30);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The time for connecting and the TLS handshake together.
+/// The time limit for connecting, including the TLS handshake.
 const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const PROBE_BYTES_MAX: usize = 16 << 10;
 /// The default address of a node.
@@ -54,8 +53,8 @@ struct Inner {
     channels: Vec<Channel>,
     /// The index of the node that answered most recently.
     preferred: AtomicUsize,
-    /// The highest log index that any write has returned. Each read request makes the node wait until it has
-    /// applied this index, so that the client sees its own writes.
+    /// The highest log index that any write has returned. A node waits until it has applied this index before
+    /// it answers a read. The client therefore sees its own writes.
     index_seen: AtomicU64,
     timeout: Duration,
     attempt_timeout: Duration,
@@ -81,16 +80,17 @@ pub struct ClientBuilder {
 }
 
 impl ClientBuilder {
-    /// Adds the addresses of nodes: `host:port`, `http://host:port` or `https://host:port`. If a proxy
-    /// serves the nodes under a path, add that path: `https://host/orc`. `https://` needs the feature `tls`.
+    /// Adds the addresses of nodes: `host:port`, `http://host:port` or `https://host:port`. If a proxy serves
+    /// the nodes under a path prefix, include the prefix, as in `https://host/orc`. HTTPS requires the `tls`
+    /// feature.
     #[must_use]
     pub fn nodes<N: Into<String>>(mut self, nodes: impl IntoIterator<Item = N>) -> Self {
         self.nodes.extend(nodes.into_iter().map(Into::into));
         self
     }
 
-    /// Trusts these certificate authorities in addition to those of the system. `ca` is the path of a PEM
-    /// file, or the text of one. The default is the value of `ORC_CA`.
+    /// Adds trusted certificate authorities to the system's list. `ca` is either PEM text or the path of a
+    /// PEM file. The default is the value of `ORC_CA`.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn ca(mut self, ca: impl Into<OsString>) -> Self {
@@ -105,17 +105,16 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the timeout for each attempt to send a call (default 5 s). For a long poll, the timeout is
-    /// extended by the time that the node may hold the request. The timeout does not expire while a long
-    /// answer keeps arriving.
+    /// Sets the timeout for each attempt to send a call (default 5 s). For a long poll, the requested waiting
+    /// time is added. The timeout does not expire while the client is still receiving a large answer.
     #[must_use]
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.attempt_timeout = timeout;
         self
     }
 
-    /// Raises the total time limit of a call for as long as a long answer keeps arriving. Use it to read
-    /// large runs over a slow line. By default, [`ClientBuilder::timeout`] applies to such calls, too.
+    /// Sets a longer total time limit for calls that are still receiving a large answer. Use it to read large
+    /// runs over a slow connection. By default, [`ClientBuilder::timeout`] applies to such calls, too.
     #[must_use]
     pub fn transfer_timeout(mut self, timeout: Duration) -> Self {
         self.transfer_timeout = timeout;
@@ -167,7 +166,7 @@ impl ClientBuilder {
             (http.tls_backend_preconfigured(tls.clone()), Arc::new(tls))
         };
         let http = http
-            // A proxy that compresses would hold back events and hide the length of backups.
+            // Do not request gzip. Compression by a proxy would delay events and hide the length of backups.
             .no_gzip()
             .no_proxy()
             .tcp_nodelay(true)
@@ -334,8 +333,8 @@ impl Client {
         self.call_text(Call::get(paths::METRICS)).await
     }
 
-    /// Requests [`paths::READYZ`] or [`paths::HEALTHZ`] from the first node, once. Returns the HTTP status,
-    /// which is 200 if the check passes, and the text of the answer.
+    /// Sends a single request for [`paths::READYZ`] or [`paths::HEALTHZ`] to the first node. Returns the HTTP
+    /// status and the text of the answer. The status is 200 if the check passes.
     ///
     /// # Errors
     /// Returns the reason if the node does not answer.

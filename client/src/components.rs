@@ -82,11 +82,12 @@ impl Components {
     }
 
     /// Fetches messages and at most `max` tasks for a polling component. If there is no work, the node holds
-    /// the request for up to `wait`. The client does not automatically retry a failed poll that the node may
-    /// have executed. In that case, call this method again.
+    /// the request for up to `wait`. A failed poll is not retried automatically if the node may have executed
+    /// it. In that case, call this method again.
     ///
-    /// Dropping the future ends the poll at the node. If the answer is already on its way at that moment, its
-    /// tasks are retried only after their time limit. In a `select!` loop, it is safer to keep the future.
+    /// Dropping the future cancels the poll on the node. However, the node may already have sent tasks. Those
+    /// tasks are retried only after they time out. In a `select!` loop, it is therefore safer to reuse the
+    /// future across iterations.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
@@ -229,9 +230,8 @@ impl Components {
     }
 }
 
-/// A message that has not been sent yet. The cluster does not store non-durable messages, so a retry could
-/// deliver the message twice. The client therefore retries only when the component is known not to have
-/// received it.
+/// A message that has not been sent yet. The cluster keeps no record of non-durable messages and cannot
+/// detect duplicates. The client therefore retries only if it knows that the message was not delivered.
 #[derive(Debug)]
 #[must_use = "the request is only sent when it is awaited"]
 pub struct Send {

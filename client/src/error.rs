@@ -57,7 +57,7 @@ pub enum Error {
     /// number is `first_seq`.
     #[error("events before {first_seq} are no longer kept")]
     EventsReset {
-        /// The sequence number of the event with which the stream continues.
+        /// The sequence number at which the stream resumes.
         first_seq: u64,
     },
     /// The answer of a node has an unexpected shape.
@@ -189,8 +189,8 @@ impl Error {
 }
 
 /// Whether the same request may succeed later. Errors caused by overload or by a missing leader are
-/// temporary. `COMPONENT_TIMEOUT` does not count as temporary, because the node has already waited for the
-/// component's reply for as long as the caller allowed.
+/// temporary. `COMPONENT_TIMEOUT` is not temporary, because the caller's own time limit for the reply has
+/// already expired.
 pub(crate) fn is_retryable(problem: &Problem) -> bool {
     let is_transient =
         matches!(problem.status, 429 | 502..=504) && problem.code != crate::wire::codes::COMPONENT_TIMEOUT;

@@ -1,6 +1,6 @@
-//! Sends calls with retries. The client tries one node after another, with the same idempotency key, until
-//! the call succeeds or its deadline passes. A call uses the node's call channel if possible, and a plain
-//! HTTP request otherwise.
+//! Sends calls with retries. The client tries one node after another until the call succeeds or its deadline
+//! passes. All attempts use the same idempotency key. A call uses the node's call channel if possible, and a
+//! plain HTTP request otherwise.
 
 use std::pin::{Pin, pin};
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(crate) struct Call {
     /// How long the node may hold the request before answering. This time is added to both the per-attempt
     /// timeout and the overall timeout.
     server_wait: Duration,
-    /// If set, the call is retried only when the failed attempt is known to have had no effect.
+    /// If set, the call is retried only if the failed attempt definitely had no effect.
     once: bool,
 }
 
@@ -53,7 +53,7 @@ impl Call {
     }
 
     /// Creates a call whose body has one JSON document per line. The call has no idempotency key, so it is
-    /// retried only when the failed attempt is known to have had no effect.
+    /// retried only if the failed attempt definitely had no effect.
     pub(crate) fn post_lines<L: Serialize>(path: impl Into<String>, lines: &[L]) -> Result<Self, Error> {
         let mut bytes = Vec::new();
         for line in lines {
@@ -118,14 +118,14 @@ struct AttemptLimits {
     begun: Instant,
     /// How long the node may take to begin its answer.
     timeout: Duration,
-    /// The longest pause between two pieces of a long answer.
+    /// The maximum pause between two chunks of a large answer.
     pause_max: Duration,
-    /// How long the attempt may take even if pieces keep arriving.
+    /// The overall time limit of the attempt. It applies even if data is still arriving.
     total: Duration,
 }
 
 impl AttemptLimits {
-    /// When the attempt fails unless another piece of a long answer arrives.
+    /// Returns the attempt's current deadline. Each chunk of a large answer can extend the deadline.
     fn deadline(self, last_piece: Option<Instant>) -> Instant {
         let extended = last_piece
             .and_then(|at| at.checked_duration_since(self.begun))
@@ -284,7 +284,8 @@ impl Client {
             if answered.is_ok() {
                 break answered;
             }
-            // A long answer that is still arriving is either the answer to this call, or delays that answer.
+            // Extend the deadline while a large answer is arriving. Even if that answer belongs to another
+            // call, this call's answer has to wait behind it.
             deadline = limits.deadline(channel.progress().last_piece(limits.deadline(None)));
             if deadline <= Instant::now() {
                 break answered;
@@ -349,8 +350,9 @@ impl Client {
         Ok(Answer { status: response.status().as_u16(), index, retry_after, body: body.into() })
     }
 
-    /// Returns reqwest's own timeout error, which programs recognise by `is_timeout`. reqwest can neither
-    /// extend a timeout nor construct that error. It therefore comes from a request that expires unsent.
+    /// Returns a reqwest timeout error, because callers detect timeouts with `is_timeout`. The client runs
+    /// its own timer, since reqwest cannot extend a timeout. The error has no public constructor, so this
+    /// method creates a dummy request that times out before it is sent.
     async fn http_timeout(&self, position: usize, call: &Call, limits: AttemptLimits) -> TransportError {
         let node = self.node(position);
         let unsent = self.http().head(format!("{node}{}", call.target)).timeout(Duration::ZERO).send();

@@ -1,5 +1,5 @@
-//! Records when bytes arrive on a WebSocket. On a slow line, one message can take minutes to arrive. The
-//! client must not mistake that time for a silent node.
+//! Records when bytes arrive on a WebSocket. On a slow connection, one message can take minutes to arrive.
+//! The client must not treat the node as unresponsive during that time.
 
 use std::io;
 use std::pin::Pin;
@@ -12,14 +12,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// The times of the latest reads of a connection. Clones share them.
+/// Tracks when a connection last received data. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress(Arc<Mutex<Reads>>);
 
 #[derive(Debug, Default)]
 struct Reads {
     last: Option<Instant>,
-    /// When the unfinished message began to arrive.
+    /// The time at which the current, partly received message began to arrive.
     message_begun: Option<Instant>,
 }
 
@@ -33,7 +33,8 @@ impl Progress {
         self.0.lock().last = Some(Instant::now());
     }
 
-    /// When a further piece of the unfinished message last arrived, if that message began by `begun_by`.
+    /// Returns the arrival time of the latest chunk of a partly received message. Returns `None` if the
+    /// message began after `begun_by`, or if fewer than two chunks have arrived.
     pub(crate) fn last_piece(&self, begun_by: Instant) -> Option<Instant> {
         let reads = self.0.lock();
         let begun = reads.message_begun.filter(|begun| *begun <= begun_by)?;
@@ -51,7 +52,7 @@ impl Progress {
     }
 }
 
-/// A connection that records its reads.
+/// A connection that records when it receives data.
 pub(crate) struct TrackedStream {
     pub(crate) stream: TcpStream,
     pub(crate) progress: Progress,

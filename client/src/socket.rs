@@ -14,7 +14,7 @@ use crate::progress::{Progress, TrackedStream};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The maximum size of a message from a node, in bytes. A run alone can have 64 MiB of outputs.
+/// The maximum size of a message from a node, in bytes. The outputs of a single run can take up 64 MiB.
 const MESSAGE_MAX: usize = 256 << 20;
 
 /// A connection with or without TLS.
@@ -60,7 +60,7 @@ pub(crate) fn is_refused(error: &std::io::Error) -> bool {
     error.kind() == ErrorKind::ConnectionRefused || unknown_name
 }
 
-/// The address of a node, with the TLS settings that apply if it begins with `https://`.
+/// The address of a node and its TLS settings. The settings apply only to `https://` addresses.
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     pub(crate) base: String,
@@ -69,7 +69,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Connects to the node and upgrades the connection at `path`, which follows the path of the address.
+    /// Opens a WebSocket to the node. `path` is appended to any path prefix in the node's address.
     pub(crate) async fn open(&self, path: &str, progress: &Progress) -> Result<Socket, OpenError> {
         let url = Url::parse(&self.base).map_err(std::io::Error::other)?;
         let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or(80));
@@ -94,7 +94,7 @@ impl Endpoint {
             }
             _ => ("ws", Box::new(stream)),
         };
-        // Proxies route by `Host`. Leave a default port out of it, as plain requests do.
+        // Proxies route by the `Host` header. Omit the port if it is the default, as plain HTTP requests do.
         let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
         let target = format!("{scheme}://{host}{port}{}{path}", url.path().trim_end_matches('/'));
         let config =

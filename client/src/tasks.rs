@@ -107,8 +107,8 @@ impl Tasks {
         self.client.call(Call::post(paths::fill(paths::TASK_FAIL, id), failure)?).await
     }
 
-    /// Reports the failure of an attempt together with its output. If this is the task's last attempt, its
-    /// output becomes the output of the task's step.
+    /// Reports the failure of an attempt together with its output. If the task is not retried, this output
+    /// becomes the output of its step.
     ///
     /// # Errors
     /// Returns the same errors as [`Tasks::fail`]. Nodes that run the first release of `orc` reject a failure

@@ -1,6 +1,5 @@
-//! TLS for `https://` addresses. A server's certificate must come from one of the system's authorities or
-//! from an authority in `ORC_CA`. The authorities are loaded at the first handshake, so a program that uses
-//! only `http://` needs none.
+//! TLS for `https://` addresses. The client trusts the system's certificate authorities (CAs) and those in
+//! `ORC_CA`. The CA certificates are not loaded until the first handshake, so plain HTTP works without them.
 
 use std::ffi::{OsStr, OsString};
 use std::sync::{Arc, OnceLock};
@@ -12,13 +11,12 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, OtherError, SignatureScheme};
 use rustls_platform_verifier::Verifier;
 
-/// Returns a builder of HTTP clients that trust the system's authorities and `ORC_CA`.
+/// Returns an HTTP client builder that trusts the system's certificate authorities and those in `ORC_CA`.
 pub fn http_builder() -> reqwest::ClientBuilder {
     reqwest::Client::builder().tls_backend_preconfigured(config(None))
 }
 
-/// Whether a request failed because the server's certificate was rejected, or because the authorities could
-/// not be loaded.
+/// Whether the error was caused by a rejected server certificate or by a failure to load the CA certificates.
 #[must_use]
 pub fn is_untrusted(error: &(dyn std::error::Error + 'static)) -> bool {
     if let Some(crate::TransportError::Untrusted { .. }) = error.downcast_ref() {
@@ -27,7 +25,7 @@ pub fn is_untrusted(error: &(dyn std::error::Error + 'static)) -> bool {
     match error.downcast_ref::<rustls::Error>() {
         Some(rustls::Error::Other(other)) => other.0.is::<AuthorityError>(),
         Some(error) => matches!(error, rustls::Error::InvalidCertificate(_)),
-        // The `source` of an I/O error skips the error that it wraps.
+        // Use `get_ref` for I/O errors, because their `source` method skips the wrapped error.
         None => match error.downcast_ref::<std::io::Error>() {
             Some(error) => error.get_ref().is_some_and(|inner| is_untrusted(inner)),
             None => error.source().is_some_and(is_untrusted),
@@ -56,7 +54,7 @@ enum AuthorityError {
     Unusable(rustls::Error),
 }
 
-/// Passes every check to the platform's verifier, which it creates on first use.
+/// Delegates certificate checks to the platform's verifier. That verifier is created on first use.
 #[derive(Debug)]
 struct LazyVerifier {
     ca: Option<OsString>,
@@ -65,7 +63,8 @@ struct LazyVerifier {
 }
 
 impl LazyVerifier {
-    /// A failure is not remembered, so a worker recovers when a missing file appears.
+    /// Returns the verifier and loads it if needed. Errors are not cached, so a worker recovers if a missing
+    /// CA file is added later.
     fn get(&self) -> Result<&Verifier, rustls::Error> {
         if let Some(verifier) = self.loaded.get() {
             return Ok(verifier);
@@ -80,7 +79,7 @@ impl LazyVerifier {
     }
 }
 
-/// Reads the certificates of `ca`, which is the path of a PEM file or the text of one.
+/// Reads the certificates from `ca`, which is either PEM text or the path of a PEM file.
 fn read_authorities(ca: &OsStr) -> Result<Vec<CertificateDer<'static>>, AuthorityError> {
     let text = ca.to_string_lossy();
     let (origin, read): (&str, Result<Vec<_>, _>) = match text.contains("-----BEGIN") {

@@ -16,8 +16,8 @@ pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Repeats a request to `path` until the predicate `ended` is true for the answer, or until `timeout`
-/// expires. The timeout is measured from the instant `begun`.
+/// Polls `path` until the answer satisfies `ended` or the timeout expires. The timeout is measured from
+/// `begun`.
 pub(crate) async fn wait_until<T: DeserializeOwned>(
     client: &Client,
     path: &str,

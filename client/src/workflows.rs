@@ -42,8 +42,8 @@ impl Workflows {
             .await
     }
 
-    /// Validates a workflow without storing it. The cluster also reports any secret that the workflow
-    /// declares but that no node has. An offline check cannot detect such secrets.
+    /// Validates a workflow without storing it. The cluster also reports declared secrets that no node has.
+    /// An offline check cannot detect missing secrets.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.

@@ -1,4 +1,4 @@
-//! Tests that a long answer may take longer than the time limits for a silent node.
+//! Tests that the client does not treat a node as unresponsive while a large answer is still arriving.
 
 mod support;
 
@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 const BODY: [u8; 50] = [b'x'; 50];
 
-/// Answers one call, and needs 5 s for the body.
+/// Answers one call and takes 5 s to send the body.
 async fn answer_slowly(mut stream: TcpStream, is_plain: bool) -> Option<()> {
     let head = if is_plain {
         stream.read_buf(&mut Vec::with_capacity(4096)).await.ok()?;

@@ -26,7 +26,7 @@ fn certificate(name: &str) -> String {
     String::from_utf8(output.stdout).expect("PEM is text")
 }
 
-/// Starts a TLS proxy for the node at `url`, and returns the settings of a client for the proxy.
+/// Starts a TLS proxy for the node at `url`. Returns a client builder that has the proxy's address.
 async fn behind_proxy(url: &str, pem: &str) -> ClientBuilder {
     let chain = vec![CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate")];
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).expect("a key");

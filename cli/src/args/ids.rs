@@ -27,8 +27,8 @@ const TIME_MAX: u64 = 253_402_300_799_999;
 /// The maximum number of clusters whose last run is remembered.
 const REMEMBERED_RUNS_MAX: usize = 20;
 
-/// Whether a command reads or changes a run. If no run was started from this machine, a read-only command
-/// resolves `@last` to the cluster's newest run without asking.
+/// Whether a command reads or changes a run. This matters when `@last` falls back to the cluster's newest run
+/// because no run was started from this machine. Read-only commands use that fallback without confirmation.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Access<'a> {
     Read,
@@ -76,7 +76,7 @@ fn letters(word: &str, kind: &str) -> String {
     word.strip_prefix(&kind.to_ascii_uppercase()).unwrap_or(&word).to_owned()
 }
 
-/// Returns the time range in which ids with this prefix were created. This works because ids start with a
+/// Returns the range of creation times that an id prefix covers. This works because ids start with a
 /// timestamp. Returns `None` for a complete id.
 fn time_range(word: &str, kind: &str) -> Option<(Option<String>, Option<String>)> {
     let letters = letters(word, kind);

@@ -90,7 +90,8 @@ pub(crate) fn json_or_text(text: &str) -> Value {
     serde_json::from_str(text).ok().filter(is_whole).unwrap_or_else(|| Value::from(text))
 }
 
-/// Like [`json_or_text`], for the input of a run. Integers beyond 64 bits become text, as in expressions.
+/// Like [`json_or_text`], but for the input of a run. Integers that do not fit in 64 bits become strings, as
+/// they do in workflow expressions.
 pub(crate) fn input_or_text(text: &str) -> Value {
     match json_or_text(text) {
         value @ (Value::Array(_) | Value::Object(_)) => orc_workflow::json::parse(text).unwrap_or(value),
@@ -98,7 +99,8 @@ pub(crate) fn input_or_text(text: &str) -> Value {
     }
 }
 
-/// Like [`json_or_text`], but integers beyond 64 bits in a list or an object are not rounded.
+/// Like [`json_or_text`], but preserves large integers inside lists and objects. Integers that do not fit in
+/// 64 bits would otherwise be rounded.
 pub(crate) fn exact_json_or_text(text: &str) -> Box<RawValue> {
     let value = json_or_text(text);
     let raw = match value == input_or_text(text) {

@@ -15,8 +15,8 @@ use orc_runtime::proc_bytes;
 
 /// Interval at which the processes are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The timeout for each attempt at the first write to a new cluster. The write is repeated until it succeeds.
-/// A short timeout keeps the client's retry delay out of the measured startup time.
+/// The first write to a new cluster is repeated until it succeeds. This is the timeout of each attempt. It is
+/// short so that the client's retry delay does not inflate the measured startup time.
 const FIRST_WRITE: Duration = Duration::from_millis(200);
 /// The first port of the range that benchmarks use. Each benchmark picks a block of ports by its process id,
 /// so that concurrent benchmarks do not collide.

@@ -21,7 +21,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(10);
 const IN_FLIGHT_MAX: usize = 50_000;
 /// A duration longer than any benchmark.
 pub(super) const FOREVER: Duration = Duration::from_secs(86_400);
-/// The maximum number of scheduled start times that the timer thread of an open loop may queue.
+/// The capacity of the queue in which an open loop's timer thread puts scheduled start times.
 const AHEAD_MAX: usize = 1_000;
 
 /// Generates load until the measurement window closes, then waits for the pending operations. `operation`

@@ -59,7 +59,7 @@ pub struct Options {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Workload {
-    /// Workflow runs with sequential steps, timed from request to result.
+    /// Executions of a workflow with sequential steps, timed from request to result.
     Runs {
         steps: usize,
     },
@@ -71,7 +71,7 @@ pub enum Workload {
     State(StateOp),
     /// Messages to a component on another node, and their replies.
     Messages,
-    /// Writes to state keys, during which the leader is killed.
+    /// Writing state keys while the leader is killed.
     Crash {
         /// When the leader is killed, counted from the end of the warm-up.
         kill_at: Duration,
@@ -115,7 +115,7 @@ impl Workload {
 
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
-    /// A request failed that was not one of the measured operations.
+    /// A request other than a measured operation failed.
     #[error(transparent)]
     Call(#[from] orc_client::Error),
     /// A node could not be started.

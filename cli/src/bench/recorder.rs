@@ -1,4 +1,4 @@
-//! Records errors, and the latencies of the operations that end within the measurement window.
+//! Records errors and latencies. A latency counts only if its operation ends within the measurement window.
 
 use std::{
     fmt::Display,

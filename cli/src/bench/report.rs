@@ -33,8 +33,8 @@ pub struct RoundResult {
 pub struct Crash {
     /// The longest gap between acknowledged writes after the leader was killed.
     pub no_write_ms: f64,
-    /// The time from killing the leader until the write rate was back at 80 % of its earlier value. Null if
-    /// the rate never recovered.
+    /// How long the write rate took to recover to 80 % after the leader was killed. Null if the rate never
+    /// recovered.
     pub back_to_80_ms: Option<f64>,
     /// Acknowledged writes that were missing at the end.
     pub lost: u64,
@@ -114,7 +114,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns notes on the results that have no column in the report's table.
+    /// Formats results as notes if the report's table has no column for them.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if let (Some(refused @ 1..), Some(ms)) = (self.refused, self.refused_p99_ms) {
@@ -171,8 +171,8 @@ pub(super) fn report(options: &Options, rounds: &[RoundResult], cluster: Option<
     }
 }
 
-/// Combines the crash results of all rounds, using sums for the numbers of writes and medians for the other
-/// figures. A recovery time is reported only if the rate recovered in every round.
+/// Combines the crash results of all rounds. Write counts are summed, and the other figures are medians. A
+/// recovery time is reported only if the rate recovered in every round.
 fn median_crash(rounds: &[RoundResult]) -> Option<Crash> {
     let crashes: Vec<&Crash> = rounds.iter().filter_map(|round| round.crash.as_ref()).collect();
     if crashes.is_empty() {

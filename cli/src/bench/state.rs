@@ -24,8 +24,8 @@ use super::{
 };
 
 pub(super) const KEYS: u64 = 10_000;
-/// The distance between the key indexes of consecutive operations. The distance is prime, so every key is
-/// used once before any key repeats.
+/// Each operation advances the key index by this stride. The stride is prime, so every key is used once
+/// before any key repeats.
 const STRIDE: u64 = 7_919;
 /// Including its quotes, a value is 256 bytes of JSON.
 const VALUE_LENGTH: usize = 254;

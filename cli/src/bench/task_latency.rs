@@ -1,6 +1,5 @@
-//! Workload W2 at a fixed rate. It measures the delay between a task's scheduled enqueue time and the start
-//! of its handler. The two workers run inside the benchmark process, so both timestamps come from the same
-//! clock.
+//! Workload W2 at a fixed rate. Latency is measured from when a task is due to be enqueued until its handler
+//! starts. The two workers run inside the benchmark process, so both timestamps come from the same clock.
 
 use std::{
     sync::{

@@ -93,8 +93,8 @@ async fn enqueue_one(client: &Client, payload: &Raw, recorder: &Recorder) -> Opt
     result.ok()
 }
 
-/// Waits until all tasks have ended, and returns the time at which they did. It first waits for the tasks in
-/// `last`, and then polls the cluster's task counts.
+/// Waits until all tasks have ended, and returns that time. It first waits for the tasks in `last`, and then
+/// polls the cluster's task counts.
 async fn all_done(client: &Client, last: Vec<TaskHandle>) -> Result<Instant, BenchError> {
     let deadline = Instant::now() + DONE_WITHIN;
     try_join_all(last.iter().map(async |task| {

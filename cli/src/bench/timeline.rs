@@ -41,8 +41,8 @@ impl Timeline<'_> {
         longest
     }
 
-    /// Returns the time from the crash until the write rate, taken as a moving average, has recovered. The
-    /// rate cannot count as recovered until the outage has ended.
+    /// Returns how long the moving average of the write rate took to recover after the crash. The rate cannot
+    /// count as recovered until the outage has ended.
     pub(super) fn recovery_time(&self) -> Option<Duration> {
         let whole = self.ended.saturating_sub(self.killed).as_nanos() / WINDOW.as_nanos();
         let mut windows = vec![0_u32; usize::try_from(whole).unwrap_or_default()];
@@ -127,7 +127,8 @@ mod tests {
             (&[(1, 10), (2, 20)], 0),
             (&[(4, 41)], 1),
             (&[(6, 60)], 1),
-            // Two writes cannot have created the same version, so both count as lost.
+            // Two writes claim the same version. That is impossible in a correct cluster, so both count as
+            // lost.
             (&[(2, 20), (2, 21)], 2),
         ] {
             assert_eq!(lost(acknowledged, &stored), expected, "{acknowledged:?}");

@@ -232,7 +232,8 @@ fn changes(file: Option<&Path>, settings: &[(String, String)]) -> Result<Value, 
         return Err(Failure::Usage("the settings must be a JSON object".to_owned()));
     }
     for (name, value) in settings {
-        // Settings have declared types, so there is no need to keep a value such as `1.50` as text.
+        // Parse a value such as `1.50` as a number. Its spelling does not matter, because settings have
+        // declared types.
         let value = serde_json::from_str(value).unwrap_or_else(|_| Value::from(value.as_str()));
         match name.split_once('.') {
             Some((group, name)) if changes[group].is_object() => changes[group][name] = value,

@@ -23,7 +23,7 @@ pub(crate) struct Plan {
     pub(crate) nodes: Vec<NodePlan>,
     /// The folder that contains the data and logs of all nodes.
     pub(super) folder: PathBuf,
-    /// Notes for the startup banner that say where the plan differs from the requested options.
+    /// Notes for the startup banner. Each describes how the plan differs from the requested options.
     pub(super) notes: Vec<String>,
     temporary: bool,
 }

@@ -284,7 +284,7 @@ impl Out {
     }
 
     pub(crate) fn json_line<T: Serialize>(&self, value: &T) -> Result<(), Failure> {
-        // Values are passed on as they were stored, and may have line breaks as white space.
+        // Stored JSON values keep their original formatting, so they may contain line breaks.
         self.line(&serde_json::to_string(value).map_err(Failure::serialization)?.replace(['\n', '\r'], " "))
     }
 

@@ -13,7 +13,7 @@ const TEXT_MIN: usize = 12;
 /// creation time in milliseconds.
 const ID_MIN: usize = 10;
 
-/// A column of a table: its title, its cells, and what happens to it on a narrow terminal.
+/// A column of a table: its title, its cells, and its behavior on a narrow terminal.
 pub(crate) struct Column<T> {
     pub(crate) title: &'static str,
     /// Whether the column is shown only with `-o wide`.

@@ -198,7 +198,8 @@ impl RunActionArgs {
         Ok(self.id.as_deref())
     }
 
-    /// Deleting or retrying a single run leaves no record that could hold a reason.
+    /// Tells the user that `--reason` is ignored. The cluster stores no reason when a single run is deleted
+    /// or retried.
     fn note_unused_reason(&self, out: &Out) {
         if self.reason.is_some() {
             out.hint("note: this command records --reason only with --all-matching");
@@ -293,8 +294,8 @@ async fn get(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
     out.item(&view, &view.id, || run_text(out, &view, &items))
 }
 
-/// Fetches the items of a run's `foreach` steps. If there are too many to show, running and unsuccessful
-/// items take priority.
+/// Fetches the items of a run's `foreach` steps. If there are too many to show, it prefers items that are
+/// still running or did not succeed.
 async fn items_of(client: &Client, view: &RunView) -> Result<Items, Failure> {
     const SHOWN: usize = 20;
     let (run, mut items) = (client.runs().handle(&view.id), Items::default());

@@ -169,7 +169,7 @@ impl Screen {
         bar.tick();
     }
 
-    /// Prints the final line of a step above the lines that are updated in place.
+    /// Prints a step's final line above the live progress display.
     fn finish_step(&mut self, id: &str, line: &str) {
         if let Some(bar) = self.steps.remove(id) {
             bar.finish_and_clear();

@@ -8,8 +8,8 @@ use super::handler::TaskError;
 use super::messages::MessageHandlers;
 use crate::wire::session::{Ack, ComponentMessage, DurableOrder, Nack, Settled};
 
-/// The maximum number of message ids that the worker remembers in order to avoid handling a message twice. An
-/// id is kept until the cluster confirms the message's acknowledgement.
+/// The worker remembers up to this many message ids to avoid handling a message twice. An id is kept until
+/// the cluster confirms the message's acknowledgement.
 const HANDLED_IDS_MAX: usize = 1_024;
 
 /// A message whose handler has finished.
@@ -74,7 +74,8 @@ impl Durable {
         if self.failed_round.is_some_and(|failed_round| order.round <= failed_round) {
             return Vec::new();
         }
-        // A new round invalidates the deliveries of earlier rounds, and brings their messages again.
+        // Drop queued deliveries from earlier rounds. They are no longer valid, and the new round redelivers
+        // the same messages.
         self.waiting.retain(|waiting| waiting.round >= order.round);
         self.waiting.push_back(order);
         self.start_next()
@@ -128,8 +129,9 @@ impl Durable {
         self.waiting.retain(|order| self.failed_round.is_none_or(|failed_round| order.round > failed_round));
     }
 
-    /// Starts handling the next message unless a handler is still running. A message that was already handled
-    /// is acknowledged immediately, because its delivery could expire before that handler ends.
+    /// Starts handling the next message unless a handler is still running. A duplicate of a handled message
+    /// is acknowledged immediately. If the duplicate waited for the running handler, its delivery could
+    /// expire.
     fn start_next(&mut self) -> Vec<ComponentMessage> {
         let mut acks = Vec::new();
         while let Some(order) =
@@ -161,7 +163,8 @@ mod tests {
 
     use super::*;
 
-    /// A delivery whose token has two digits: the round and the number of the message.
+    /// Creates a delivery with a two-digit token. The first digit is the round, and the second is the message
+    /// number.
     fn order(token: u64) -> DurableOrder {
         let (round, number) = (token / 10, token % 10);
         let (message_id, message_type) = (format!("m{number}"), "ping".to_owned());

@@ -47,7 +47,7 @@ impl HeldAttempts {
             .collect()
     }
 
-    /// Whether `token` belongs to a newer attempt than any that the worker holds for the task.
+    /// Whether the attempt with this `token` is newer than the task's held attempt, if there is one.
     pub(super) fn is_newer(&self, task: &str, token: u64) -> bool {
         self.attempts.get(task).is_none_or(|attempt| attempt.token < token)
     }

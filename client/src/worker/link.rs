@@ -52,7 +52,8 @@ impl From<OpenError> for LinkError {
         let (status, body) = (response.status().as_u16(), response.body().as_deref().unwrap_or_default());
         let mut problem = Box::new(read_problem(status, body));
         let is_final = match status {
-            // The worker did ask for an upgrade, so the request was changed on its way.
+            // 426 means "Upgrade Required". The worker did request an upgrade, so a proxy must have changed
+            // the request.
             426 => {
                 problem.detail =
                     "a proxy between this worker and the node does not forward WebSockets".to_owned();
@@ -61,7 +62,8 @@ impl From<OpenError> for LinkError {
             }
             401 | 403 => true,
             408 | 429 => false,
-            // A proxy answers 404, for example, while it has no backend.
+            // Give up only if the error comes from a node. A proxy's error may be temporary, such as a 404
+            // while it has no backend.
             400..500 => node_problem(body).is_some(),
             _ => false,
         };

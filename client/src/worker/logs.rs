@@ -1,6 +1,6 @@
-//! A bounded buffer for log lines, which are sent to a node in batches. When the buffer is full, an attempt
-//! that logs a line either waits for space or loses its oldest buffered lines. A notice in the log reports
-//! how many lines were dropped.
+//! A bounded buffer for log lines, which are sent to a node in batches. When the buffer is full, a logging
+//! call either waits for space or drops the attempt's oldest lines. A notice in the log reports how many
+//! lines were dropped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
@@ -21,14 +21,13 @@ const BATCH_TIME: Duration = Duration::from_millis(50);
 const BATCH_BYTES: usize = 64 * 1024;
 /// The capacity of a worker's log buffer in bytes, including lines that are being sent to a node.
 const BYTES_MAX: usize = 1024 * 1024;
-/// The number of bytes that each line counts towards the buffer's capacity, in addition to its text.
+/// The overhead of each buffered line in bytes. It counts towards the buffer's capacity.
 const LINE_OVERHEAD: usize = 64;
-/// How long an attempt waits for space in the log buffer while no node accepts lines. Waiting longer would
-/// not help, because the cluster considers an attempt lost once its worker has been disconnected for this
-/// long.
+/// How long an attempt waits for buffer space if no node is accepting log lines. Waiting longer would not
+/// help: after a disconnection of this length, the cluster treats the attempt as lost.
 const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The log lines of a worker's attempts that have not been written to a node yet. Cloning is cheap.
+/// A worker's buffer of unsent log lines. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Logs(Arc<Shared>);
 

@@ -194,7 +194,7 @@ impl Worker {
     }
 
     /// Calls `report` with the node's address when the first session opens, and again after each outage. The
-    /// worker logs a warning about an outage once it has had no session for 3 s.
+    /// worker logs an outage warning after 3 s without a session.
     pub fn on_connected(mut self, report: impl Fn(&str) + Send + Sync + 'static) -> Self {
         self.on_connected = Box::new(report);
         self

@@ -1,5 +1,5 @@
-//! Decides when a worker reports that it has no session. It warns once for each address and outage, and
-//! stays quiet during a short failover.
+//! Decides when a worker warns that it cannot connect. During an outage, the worker warns once per address. A
+//! short failover causes no warning.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// An outage that is shorter than this is not reported.
 const QUIET_FOR: Duration = Duration::from_secs(3);
 
-/// The time between two sessions, or before the first one.
+/// A period in which the worker has no session, including the time before it first connects.
 pub(super) struct Outage {
     since: Instant,
     reported: BTreeSet<String>,

@@ -26,8 +26,8 @@ use crate::wire::session::{
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A session that ends sooner than this counts as a failed connection attempt. The worker therefore backs off
-/// instead of reconnecting in a busy loop if a node closes every session.
+/// A session that ends sooner than this counts as a failed connection attempt. If a node keeps closing
+/// sessions, the worker therefore backs off and avoids a busy loop.
 const SESSION_MIN: Duration = Duration::from_secs(1);
 /// A connection is considered lost when the node has sent nothing, not even a pong, for 1.5 heartbeat
 /// intervals. This constant is the minimum for that timeout.
@@ -158,8 +158,8 @@ impl Runtime {
         }
     }
 
-    /// Opens a session with the node at `position`. If `rounds` is set, all nodes have failed that many
-    /// times, and the worker backs off first.
+    /// Opens a session with the node at `position`. If `rounds` is set, the worker backs off first. `rounds`
+    /// counts how often it has tried all nodes without success.
     async fn open(&self, position: usize, rounds: Option<u32>) -> Result<Session, LinkError> {
         if let Some(rounds) = rounds {
             sleep(backoff::pause(rounds - 1)).await;
@@ -245,7 +245,7 @@ impl Runtime {
         }
     }
 
-    /// Queues the results and log lines that are ready to be sent in `outbox`. Buffered log lines are always
+    /// Moves results and log lines to `outbox` when they are ready to be sent. Buffered log lines are always
     /// queued before results. If there is no result to send, the log lines stay buffered until `outbox` is
     /// empty.
     fn fill_outbox(&mut self) {
