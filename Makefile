@@ -52,6 +52,7 @@ check: setup ## what CI runs: format, lints, docs, tests
 	cargo fmt --manifest-path fuzz/Cargo.toml --check
 	tests/mutants/plant.sh --check
 	cargo clippy --workspace --all-targets -- -D warnings
+	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
 	cargo clippy --manifest-path $(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) -- -D warnings
 	cargo clippy --manifest-path fuzz/Cargo.toml --target-dir $(TARGET_DIR) --all-features -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
