@@ -152,7 +152,7 @@ mod tests {
         Injection { at, fault: fault.to_owned(), node: None, end }
     }
 
-    /// A history with three operations: before, during and after the faults. The faults last from 100 to 200.
+    /// The faults last from 100 to 200. One operation runs before them, one during them, and one after them.
     fn ops(last: Outcome) -> History {
         history(vec![
             op("p", (50, 60), write("k", "a"), done(1, 1)),

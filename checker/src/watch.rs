@@ -175,7 +175,7 @@ impl<'a> Stream<'a> {
     }
 
     /// Handles a reset, in which the server claims that the events before `first_seq` were deleted. The
-    /// exported log still contains those events, so any skipped events are reported as missing.
+    /// claim is false for every event that is still in the exported log, so the check reports those events.
     fn reset(&mut self, first_seq: u64, place: &Place, findings: &mut Findings) {
         let quoted = Quote::new(place, &Line::Reset(first_seq));
         let first_seq = first_seq.max(1);

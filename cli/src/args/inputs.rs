@@ -46,8 +46,8 @@ impl InputArgs {
         Ok(inputs)
     }
 
-    /// Fetches the input types of a stored workflow. Only `-i` values need the types, so nothing is fetched
-    /// if there are no such values.
+    /// Fetches the input types of a stored workflow. The request is skipped unless the user passed an input
+    /// as `-i KEY=VALUE`.
     pub(crate) async fn types_of_stored(&self, client: &Client, workflow: &str) -> Result<Types, Failure> {
         Types::of_stored(client, workflow, &self.input_value).await
     }

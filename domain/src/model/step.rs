@@ -117,8 +117,8 @@ pub struct Decision {
     pub inputs: Json,
 }
 
-/// The status of a step. Instead of `Running`, users see the status of the step's task: `ready`, `running` or
-/// `retrying`.
+/// The status of a step. While a step has a task, the API shows the task's more detailed status: `ready`,
+/// `running` or `retrying`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum StepStatus {
     /// The step is waiting for its dependencies.

@@ -1,5 +1,5 @@
 //! A table of live rows. The table tracks changes so that they can be published to readers and written to
-//! disk. When a row ends, it moves from memory to the archive on disk.
+//! disk. When a run or task ends, its row moves from memory to the archive on disk.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},

@@ -139,7 +139,7 @@ fn outputs_too_large_together_fail_the_step() {
     assert_eq!(cluster.run(1).error.as_ref().map(|error| &*error.code), Some("RESULT_TOO_LARGE"));
 }
 
-/// A step that reads an existing state key of 1 MiB.
+/// A step that reads a value of 1 MiB from the state.
 fn reads_much(cluster: &mut Cluster) -> StepKind {
     let key: StateKey = "large".parse().expect("a legal key");
     let value = Some(Json::from(alloc::format!("\"{}\"", "x".repeat((1 << 20) - 2))));

@@ -18,8 +18,7 @@ pub(crate) struct IdleEntry {
     run: RunId,
     /// True if the run is only waiting, either for external input or for child runs.
     is_idle: bool,
-    /// The parent of this run. Set only while this run is busy, because a busy child prevents its parent from
-    /// being suspended.
+    /// The parent that cannot be suspended because this run is busy. `None` if this run is not busy.
     busy_parent: Option<RunId>,
 }
 
