@@ -168,6 +168,9 @@ async fn a_leader_with_a_damaged_snapshot_stops() {
     }
     let made = async || (replica.node_status().await.snapshot? + 50 > rev).then_some(());
     eventually("a snapshot contains all writes", made).await;
+    // Until the log is purged, the follower can still catch up without the snapshot.
+    let purged = async || (replica.node_status().await.purged? + 100 > rev).then_some(());
+    eventually("the log is purged", purged).await;
     for snapshot in snapshots.read_dir().unwrap() {
         for file in snapshot.unwrap().path().read_dir().unwrap() {
             let path = file.unwrap().path();
