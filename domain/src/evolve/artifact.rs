@@ -1,0 +1,86 @@
+//! Applies the events of artifacts and caches, and tracks which runs hold which artifacts.
+
+use alloc::vec::Vec;
+
+use crate::{
+    command::request::CreateRun,
+    model::{
+        artifact::{Artifact, ArtifactEvent, ArtifactHold, ArtifactId, ArtifactPlace},
+        child::Repeat,
+        ids::RunId,
+    },
+    state::State,
+};
+
+pub(super) fn changed(state: &mut State, event: &ArtifactEvent) {
+    match event {
+        ArtifactEvent::Begun(file) => put(state, file),
+        ArtifactEvent::Stored(file) => {
+            put(state, file);
+            if !file.is_cache() {
+                hold(state, file);
+            }
+        }
+        ArtifactEvent::Moved { id, nodes } => {
+            state.artifacts.update(id, |file| {
+                if let Some(content) = &mut file.content {
+                    content.place = ArtifactPlace::Nodes(nodes.clone());
+                }
+            });
+        }
+        ArtifactEvent::Deleted { ids, .. } => ids.iter().for_each(|id| remove(state, id)),
+    }
+}
+
+/// Lets a new run hold the artifacts of the earlier run, if it can have references to them.
+pub(super) fn run_created(state: &mut State, create: &CreateRun) {
+    let Some(earlier) = create.earlier.filter(|_| !state.artifact_holds.is_empty()) else { return };
+    let reuses = earlier.how == Repeat::Retry || !create.carried.is_empty() || !create.kept.is_empty();
+    if !reuses && !create.inputs.as_str().contains("\"art_") {
+        return;
+    }
+    let holder = state.enclosing_workflow_runs(earlier.run).last().map_or(earlier.run, |top| top.id);
+    let Some(ArtifactHold(runs)) = state.artifact_holds.get(&holder) else { return };
+    let newest = runs[runs.len().saturating_sub(ArtifactHold::EARLIER_MAX)..].to_vec();
+    put_hold(state, create.id, ArtifactHold(newest));
+}
+
+/// Releases the artifacts of a deleted run. The leader then collects them in batches.
+pub(super) fn release(state: &mut State, run: &RunId) {
+    if let Some(hold) = state.artifact_holds.get(run) {
+        state.indexes.artifacts.remove_hold(hold);
+        state.artifact_holds.remove(run);
+    }
+}
+
+fn put(state: &mut State, file: &Artifact) {
+    remove(state, &file.id());
+    state.indexes.artifacts.add(file);
+    state.artifacts.insert(file.id(), file.clone());
+}
+
+fn remove(state: &mut State, id: &ArtifactId) {
+    if let Some(file) = state.artifacts.get(id) {
+        state.indexes.artifacts.remove(file);
+        state.artifacts.remove(id);
+    }
+}
+
+/// The run of a called workflow holds the artifacts too, because it can be retried on its own.
+fn hold(state: &mut State, file: &Artifact) {
+    let Some((run, _)) = file.upload.task.step() else { return };
+    let holders: Vec<RunId> = state.enclosing_workflow_runs(run).map(|run| run.id).collect();
+    for holder in holders {
+        let mut hold = state.artifact_holds.get(&holder).cloned().unwrap_or_default();
+        if !hold.0.contains(&file.run) {
+            hold.0.push(file.run);
+            put_hold(state, holder, hold);
+        }
+    }
+}
+
+fn put_hold(state: &mut State, run: RunId, hold: ArtifactHold) {
+    release(state, &run);
+    state.indexes.artifacts.add_hold(&hold);
+    state.artifact_holds.insert(run, hold);
+}

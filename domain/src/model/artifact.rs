@@ -1,0 +1,214 @@
+//! The metadata of artifacts and caches. Their bytes never pass through the log. See decision 029.
+//! All commands and events in this file require [`Rules::V3`](crate::Rules::V3).
+
+use alloc::{boxed::Box, vec::Vec};
+use core::{fmt, str::FromStr};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::model::ids::{BadId, NodeId, RunId, TaskId, Text, Timestamp, Token};
+
+/// Written as `art_` and 32 hexadecimal digits. Each upload has its own id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ArtifactId(pub Uuid);
+
+impl fmt::Display for ArtifactId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "art_{}", self.0.simple())
+    }
+}
+
+impl FromStr for ArtifactId {
+    type Err = BadId;
+    fn from_str(text: &str) -> Result<Self, BadId> {
+        let digits = text.strip_prefix("art_").filter(|digits| digits.len() == 32);
+        let id = digits.and_then(|digits| Uuid::try_parse(digits).ok()).map(ArtifactId);
+        let expected = "an artifact id (art_ and 32 characters)";
+        id.ok_or_else(|| BadId { text: text.chars().take(80).collect(), expected })
+    }
+}
+
+/// A stored file. The row exists before the first byte is written, so a file without a row is garbage.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Artifact {
+    pub upload: ArtifactUpload,
+    /// The top-level run of the task.
+    pub run: RunId,
+    /// The workflow of the task. Each workflow has its own cache keys.
+    pub workflow: Text,
+    /// When the upload ended, or when it began if it is still in progress.
+    pub at: Timestamp,
+    /// The sequence number of the event at that time. It orders files by age.
+    pub seq: u64,
+    /// `None` while the upload is in progress.
+    pub content: Option<ArtifactContent>,
+}
+
+impl Artifact {
+    /// The maximum number of files in the cluster.
+    pub const COUNT_MAX: usize = 200_000;
+    /// The maximum number of artifacts of one top-level run.
+    pub const PER_RUN_MAX: usize = 20_000;
+    /// Beyond this number of caches, the oldest cache is evicted.
+    pub const CACHES_MAX: usize = 5_000;
+
+    pub fn id(&self) -> ArtifactId {
+        self.upload.id
+    }
+
+    pub fn is_cache(&self) -> bool {
+        self.upload.kind == ArtifactKind::Cache
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.content.as_ref().map_or(0, |content| content.bytes)
+    }
+
+    /// The nodes that have a copy. Returns `None` during the upload, and for a file in an object store.
+    pub fn nodes(&self) -> Option<&[NodeId]> {
+        match &self.content.as_ref()?.place {
+            ArtifactPlace::Nodes(nodes) => Some(nodes),
+            ArtifactPlace::Bucket { .. } => None,
+        }
+    }
+
+    /// Whether all copies of the file are known to be gone.
+    pub fn is_lost(&self) -> bool {
+        self.nodes().is_some_and(<[NodeId]>::is_empty)
+    }
+}
+
+/// Identifies a file and the attempt that uploads it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArtifactUpload {
+    pub id: ArtifactId,
+    pub kind: ArtifactKind,
+    /// The name of the artifact, or the key of the cache.
+    pub name: Text,
+    pub task: TaskId,
+    pub token: Token,
+    /// The path of the step within the top-level run, for display.
+    pub step: Text,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ArtifactKind {
+    /// The file is kept as long as a run holds it.
+    Artifact,
+    /// The file is kept until newer caches need its space.
+    Cache,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArtifactContent {
+    pub sha256: [u8; 32],
+    pub bytes: u64,
+    pub place: ArtifactPlace,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArtifactPlace {
+    /// Each of these nodes has a copy on its disk.
+    Nodes(Vec<NodeId>),
+    /// The file is in the object store, in the folder of the cluster that wrote it.
+    Bucket { cluster: Uuid },
+}
+
+/// The top-level runs whose artifacts one run keeps alive, oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArtifactHold(pub Vec<RunId>);
+
+impl ArtifactHold {
+    /// A run holds the artifacts of at most this many earlier runs.
+    pub(crate) const EARLIER_MAX: usize = 100;
+}
+
+/// Limits in bytes. They are settings of a node, so each command carries them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArtifactLimits {
+    pub file: u64,
+    pub run: u64,
+    pub caches: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArtifactCommand {
+    Begin(Box<ArtifactUpload>),
+    /// Records that the bytes are durable.
+    Finish {
+        id: ArtifactId,
+        content: Box<ArtifactContent>,
+        limits: ArtifactLimits,
+    },
+    /// Ends a failed upload. It has no effect on a finished upload.
+    Abort(ArtifactId),
+    /// Changes the list of nodes that have a copy.
+    Move {
+        id: ArtifactId,
+        add: Option<NodeId>,
+        remove: Vec<NodeId>,
+    },
+    /// Deletes those of the files that are no longer wanted.
+    Collect(Vec<ArtifactId>),
+    DeleteCache(ArtifactId),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArtifactEvent {
+    Begun(Box<Artifact>),
+    Stored(Box<Artifact>),
+    Moved { id: ArtifactId, nodes: Vec<NodeId> },
+    Deleted { ids: Vec<ArtifactId>, cause: ArtifactDeletion },
+}
+
+impl ArtifactEvent {
+    pub(crate) fn run(&self) -> Option<RunId> {
+        match self {
+            ArtifactEvent::Begun(file) | ArtifactEvent::Stored(file) => Some(file.run),
+            ArtifactEvent::Moved { .. } | ArtifactEvent::Deleted { .. } => None,
+        }
+    }
+
+    /// The approximate number of bytes that the event holds on the heap.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            ArtifactEvent::Begun(file) | ArtifactEvent::Stored(file) => {
+                size_of::<Artifact>() + file.upload.name.len() + file.upload.step.len()
+            }
+            ArtifactEvent::Moved { nodes, .. } => size_of_val(&**nodes),
+            ArtifactEvent::Deleted { ids, .. } => size_of_val(&**ids),
+        }
+    }
+}
+
+/// Why files were deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArtifactDeletion {
+    Aborted,
+    Replaced,
+    Evicted,
+    Unused,
+    Requested,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum ArtifactRejection {
+    #[error("the cluster's rules are too old for artifacts and caches")]
+    OldRules,
+    #[error("only the task of a step can store files")]
+    NoStep,
+    #[error("the upload {0} was ended or replaced by another upload")]
+    Superseded(ArtifactId),
+    #[error("there is no cache {0}")]
+    CacheUnknown(ArtifactId),
+    #[error("the file is larger than the limit of {0} bytes")]
+    FileTooLarge(u64),
+    #[error("the artifacts of the run would exceed the limit of {0} bytes")]
+    RunTooLarge(u64),
+    #[error("the cache is larger than the limit of {0} bytes for all caches")]
+    CacheTooLarge(u64),
+    #[error("the run has reached the limit of {} artifacts", Artifact::PER_RUN_MAX)]
+    TooManyInRun,
+    #[error("the cluster has reached the limit of {} artifacts and caches", Artifact::COUNT_MAX)]
+    TooMany,
+}
