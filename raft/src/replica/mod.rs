@@ -43,7 +43,7 @@ use crate::{
     store::StateReader,
     transport::{
         BoxFuture, CallError, Server,
-        message::{Joiner, Request, Response},
+        message::{Bulk, Joiner, Request, Response},
     },
 };
 
@@ -52,6 +52,9 @@ const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Answers peer requests that do not go through the log; see [`Replica::ask`].
 pub type AskHandler = Arc<dyn Fn(NodeId, Vec<u8>) -> BoxFuture<Vec<u8>> + Send + Sync>;
+
+/// Answers the requests of [`Replica::bulk`].
+pub type BulkHandler = Arc<dyn Fn(Bulk) -> BoxFuture<Bulk> + Send + Sync>;
 
 /// A handle to a running node. Clones share the node. Dropping the last clone stops the node abruptly, like
 /// `kill -9`.
@@ -196,6 +199,19 @@ impl Replica {
     /// Sets the handler that answers [`Replica::ask`] on this node.
     pub fn set_ask_handler(&self, handler: AskHandler) {
         *self.inner.service.ask.write() = Some(handler);
+    }
+
+    /// Sends a request to another node over a separate connection, so that it delays no other traffic.
+    /// Returns `None` if the node does not answer.
+    pub async fn bulk(&self, node: NodeId, request: Bulk, time_limit: Duration) -> Option<Bulk> {
+        match self.inner.core.peers.call(node.0, &Request::Bulk(request), time_limit).await {
+            Ok(Response::Bulk(answer)) => Some(answer),
+            Ok(_) | Err(_) => None,
+        }
+    }
+
+    pub fn set_bulk_handler(&self, handler: BulkHandler) {
+        *self.inner.service.bulk.write() = Some(handler);
     }
 
     pub async fn node_status(&self) -> NodeStatus {

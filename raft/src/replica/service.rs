@@ -18,7 +18,7 @@ use tokio::{sync::Mutex, time::sleep};
 use uuid::Uuid;
 
 use super::{
-    AskHandler,
+    AskHandler, BulkHandler,
     core::{Core, LeaderRoute},
     handover, status, submit, survey,
 };
@@ -43,6 +43,7 @@ pub(super) struct NodeService {
     /// Confirms this node's leadership for linearizable reads on other nodes.
     pub proofs: SharedRead,
     pub ask: RwLock<Option<AskHandler>>,
+    pub bulk: RwLock<Option<BulkHandler>>,
     pub receiving: Mutex<Option<Receiving>>,
     /// Whether the last offered snapshot did not fit on the disk.
     lacked_room: AtomicBool,
@@ -54,6 +55,7 @@ impl NodeService {
             core,
             proofs,
             ask: RwLock::default(),
+            bulk: RwLock::default(),
             receiving: Mutex::default(),
             lacked_room: AtomicBool::new(false),
         })
@@ -99,6 +101,10 @@ impl Service for PeerService {
             Request::Ask(request) => match service.handle_ask(NodeId(from), request) {
                 Some(answer) => Box::pin(async { Response::Ask(answer.await.into()) }),
                 None => Box::pin(async { Response::Unable("nobody answers requests here".into()) }),
+            },
+            Request::Bulk(request) => match service.bulk.read().as_ref().map(|handler| handler(request)) {
+                Some(answer) => Box::pin(async { Response::Bulk(answer.await) }),
+                None => Box::pin(async { Response::Unable("this node is starting".into()) }),
             },
             request => Box::pin(async move {
                 service.work(from, request).await.unwrap_or_else(|error| Response::Unable(error.to_string()))
@@ -172,7 +178,7 @@ impl NodeService {
             Request::SnapshotBegin(offer) => Response::Snapshot(self.begin_snapshot(*offer).await?),
             Request::SnapshotChunk(chunk) => Response::Snapshot(self.take_chunk(&chunk).await?),
             Request::SnapshotEnd { transfer } => Response::Snapshot(self.end_snapshot(transfer).await?),
-            Request::Propose(_) | Request::Ask(_) | Request::Survey { .. } => {
+            Request::Propose(_) | Request::Ask(_) | Request::Bulk(_) | Request::Survey { .. } => {
                 unreachable!("`serve` handles these")
             }
         })

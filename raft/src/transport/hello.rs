@@ -30,6 +30,8 @@ pub enum Class {
     Snapshot,
     /// Reserved for discovery requests from a node that has not joined a cluster yet.
     Join,
+    /// The content of artifacts. Older releases do not know this class.
+    Bulk,
 }
 
 /// The identity of this node.

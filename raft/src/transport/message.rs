@@ -65,6 +65,15 @@ pub enum Request {
     Survey {
         address: String,
     },
+    /// A request for the [`BulkHandler`](crate::replica::BulkHandler). It requires the rules of version 3.
+    Bulk(Bulk),
+}
+
+/// A message with a large payload. Only the handler interprets its two parts.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Bulk {
+    pub head: Bytes,
+    pub data: Bytes,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +88,7 @@ impl Request {
         match self {
             Request::Append(_) | Request::Vote(_) | Request::PreVote(_) => Class::Raft,
             Request::Cluster { .. } => Class::Join,
+            Request::Bulk(_) => Class::Bulk,
             Request::SnapshotBegin(_) | Request::SnapshotChunk(_) | Request::SnapshotEnd { .. } => {
                 Class::Snapshot
             }
@@ -128,6 +138,7 @@ pub enum Response {
     /// Answers [`Request::Time`] with an estimate, if the node does not know the cluster time.
     Guess(Timestamp),
     Survey(Box<Report>),
+    Bulk(Bulk),
 }
 
 pub fn encode<T: Serialize>(message: &T) -> Bytes {

@@ -19,7 +19,7 @@ use super::{
     socket::{Reader, Writer, split},
 };
 
-/// The maximum number of open connections. Each peer needs four, plus a few while it reconnects.
+/// The maximum number of open connections. Each peer needs five, plus a few while it reconnects.
 const CONNECTIONS_MAX: usize = 256;
 /// The maximum number of concurrent requests per connection. At the limit, reading pauses until a response is
 /// written.
