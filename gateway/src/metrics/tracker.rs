@@ -104,7 +104,7 @@ fn action_of(kind: &StepKind) -> Option<ActionName> {
 fn counts(parent: Option<&Parent>) -> bool {
     parent.is_none_or(|parent| match parent.role {
         Role::Step(_) => true,
-        Role::Item { .. } | Role::Handler(_) => false,
+        Role::Item { .. } | Role::Round { .. } | Role::Handler(_) => false,
     })
 }
 

@@ -5,9 +5,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use orc_actors::{Effects, Events, Leadership, Peers, ReplicatedState, WeakCoordinator};
 use orc_domain::{
-    ClusterConfig, Component, ComponentId, Definition, DefinitionId, Effect, Evaluation, Failure, KeyRecord,
-    NodeId, Outcome, Proposal, QueuedMessage, Rules, Run, RunId, Schedule, ScheduleId, State, StateKey, Task,
-    TaskId, Text, Timestamp, Unavailable, outstanding,
+    ClusterConfig, Component, ComponentId, ContinuedBlock, Definition, DefinitionId, Effect, Evaluation,
+    Failure, Json, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Rules, Run, RunId, Schedule,
+    ScheduleId, ScheduleSpec, State, StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable,
+    outstanding,
 };
 use orc_raft::replica::Replica;
 use orc_workflow::expression::WorkflowCall;
@@ -75,6 +76,30 @@ impl ReplicaAdapter {
 }
 
 impl ReplicatedState for ReplicaAdapter {
+    fn scheduled_title(
+        &self,
+        spec: ScheduleSpec,
+        instant: Timestamp,
+    ) -> BoxFuture<'static, Option<(DefinitionId, Text)>> {
+        let catalog = self.catalog.clone();
+        Box::pin(async move { catalog.scheduled_title(&spec, instant, false).await })
+    }
+
+    fn continued_block(
+        &self,
+        run: RunId,
+        step: StepIx,
+        inputs: Option<Json>,
+    ) -> BoxFuture<'static, Option<ContinuedBlock>> {
+        let cluster = self.cluster.clone();
+        Box::pin(async move {
+            progress::continued_block(&cluster, run, step, inputs.as_ref()).await.unwrap_or_else(|refusal| {
+                tracing::warn!(%run, why = refusal.detail(), "a block starts over");
+                None
+            })
+        })
+    }
+
     fn node(&self) -> NodeId {
         self.replica.node()
     }

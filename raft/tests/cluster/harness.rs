@@ -182,6 +182,7 @@ pub fn create_task(number: u128) -> Proposal {
         run_at: None,
         total_timeout: None,
         heartbeat_timeout: None,
+        scheduling: None,
         requeued_from: None,
     };
     Command::CreateTasks { tasks: vec![task] }.into()

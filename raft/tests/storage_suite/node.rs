@@ -197,6 +197,7 @@ fn task(number: u128) -> NewTask {
         run_at: None,
         total_timeout: None,
         heartbeat_timeout: None,
+        scheduling: None,
         requeued_from: None,
     }
 }
