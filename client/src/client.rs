@@ -168,6 +168,7 @@ impl ClientBuilder {
         let http = http
             // Do not request gzip. Compression by a proxy would delay events and hide the length of backups.
             .no_gzip()
+.http1_only()
             .no_proxy()
             .tcp_nodelay(true)
             .connect_timeout(if uses_tls { TLS_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT })

@@ -13,7 +13,7 @@ use rustls_platform_verifier::Verifier;
 
 /// Returns an HTTP client builder that trusts the system's certificate authorities and those in `ORC_CA`.
 pub fn http_builder() -> reqwest::ClientBuilder {
-    reqwest::Client::builder().tls_backend_preconfigured(config(None))
+    reqwest::Client::builder().http1_only().tls_backend_preconfigured(config(None))
 }
 
 /// Whether the error was caused by a rejected server certificate or by a failure to load the CA certificates.

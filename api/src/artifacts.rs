@@ -1,0 +1,109 @@
+//! Artifacts and caches: the files that steps leave for later steps and later runs.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Timestamp;
+
+/// Refers to a stored file. A step's output has one reference for each of its artifacts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ArtifactRef {
+    /// The id of the file, such as `art_…`.
+    pub id: String,
+    /// The SHA-256 hash of the content, as 64 hexadecimal digits.
+    pub sha256: String,
+    /// The length of the content.
+    pub bytes: u64,
+}
+
+impl ArtifactRef {
+    /// Creates a reference from its parts.
+    pub fn new(id: impl Into<String>, sha256: impl Into<String>, bytes: u64) -> Self {
+        Self { id: id.into(), sha256: sha256.into(), bytes }
+    }
+}
+
+/// A stored file, which is either an artifact of a step or a cache of a workflow.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Artifact {
+    /// The id of the file, such as `art_…`.
+    pub id: String,
+    /// The name of the artifact, or the key of the cache.
+    pub name: String,
+    /// The SHA-256 hash of the content, as 64 hexadecimal digits.
+    pub sha256: String,
+    /// The length of the content.
+    pub bytes: u64,
+    /// The workflow of the step that stored the file.
+    pub workflow: String,
+    /// The top-level run that stored the file.
+    pub run_id: String,
+    /// The path of the step that stored the file, such as `build` or `matrix[2].build`.
+    pub step: String,
+    /// When the file was stored.
+    pub created_at: Timestamp,
+    /// The nodes that have a copy. Absent if the file is in an object store, and empty if it is lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<Vec<u64>>,
+}
+
+impl Artifact {
+    /// Describes a file. The remaining fields are empty.
+    pub fn new(file: ArtifactRef, name: impl Into<String>, created_at: Timestamp) -> Self {
+        let (ArtifactRef { id, sha256, bytes }, [workflow, run_id, step]) = (file, <[String; 3]>::default());
+        Self { id, name: name.into(), sha256, bytes, workflow, run_id, step, created_at, nodes: None }
+    }
+
+    /// Returns the reference to this file.
+    #[must_use]
+    pub fn reference(&self) -> ArtifactRef {
+        ArtifactRef::new(&self.id, &self.sha256, self.bytes)
+    }
+}
+
+/// The query of an upload.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct UploadQuery {
+    /// The fencing token of the running attempt.
+    pub token: u64,
+    /// The name of the artifact, or the key of the cache.
+    pub name: String,
+    /// A lower bound for the length. It lets the node refuse a large file before the file is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
+    /// If set, the node refuses content that has another hash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
+}
+
+/// Asks for the cache that a task should restore.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct FindCache {
+    /// The exact key.
+    pub key: String,
+    /// Prefixes to try in order if no cache has the exact key. The newest match is chosen.
+    #[serde(default)]
+    pub restore_keys: Vec<String>,
+}
+
+/// The query of the lists of artifacts and caches.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ArtifactsQuery {
+    /// Lists only the files of this workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<String>,
+    /// The maximum number of items on the page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<u32>,
+    /// The `nextCursor` of the previous page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
+}

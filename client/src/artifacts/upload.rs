@@ -1,0 +1,137 @@
+//! Uploads an artifact or cache, starts over at another node after a failure, and compares the hashes.
+
+use std::{io, path::Path, pin::pin, sync::Arc};
+
+use bytes::{Bytes, BytesMut};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use reqwest::{Body, header::CONTENT_TYPE};
+use sha2::{Digest, Sha256};
+use tokio::time::{Instant, timeout_at};
+use tokio::{fs::File, io::AsyncReadExt};
+
+use super::Artifacts;
+use super::failover::{Failover, SILENCE_MAX};
+use crate::Error;
+use crate::wire::{self, Artifact, Problem, UploadQuery, codes, paths};
+
+const PIECE: usize = 512 << 10;
+
+/// Says which attempt stores a file, and under which name.
+#[derive(Clone, Debug)]
+pub struct Upload {
+    path: String,
+    query: UploadQuery,
+}
+
+impl Upload {
+    /// An artifact of a step's running attempt. It replaces the task's earlier artifact of that name.
+    #[must_use]
+    pub fn artifact(task: &str, token: u64, name: &str) -> Self {
+        let mut query = UploadQuery::default();
+        (query.token, query.name) = (token, name.to_owned());
+        Self { path: paths::fill(paths::TASK_ARTIFACTS, task), query }
+    }
+
+    /// A cache of the task's workflow. It replaces the workflow's earlier cache with that key.
+    #[must_use]
+    pub fn cache(task: &str, token: u64, key: &str) -> Self {
+        Self { path: paths::fill(paths::TASK_CACHES, task), ..Self::artifact(task, token, key) }
+    }
+
+    /// Announces a lower bound for the length, so that a file beyond a limit is refused at the start.
+    #[must_use]
+    pub fn at_least(mut self, bytes: u64) -> Self {
+        self.query.bytes = Some(bytes);
+        self
+    }
+}
+
+/// The progress of one attempt to send the content.
+struct Sent {
+    hash: Sha256,
+    last_piece: Instant,
+    source_error: Option<io::Error>,
+}
+
+impl Artifacts {
+    /// Stores the content of a file. See [`Artifacts::upload`].
+    ///
+    /// # Errors
+    /// Returns [`Error::Usage`] if the file cannot be read, or another [`Error`] if the call fails.
+    pub async fn upload_file(&self, upload: &Upload, path: &Path) -> Result<Artifact, Error> {
+        let unreadable = |error| Error::Usage(format!("{} cannot be read: {error}", path.display()));
+        let length = tokio::fs::metadata(path).await.map_err(unreadable)?.len();
+        let open = || stream::once(File::open(path.to_owned())).map_ok(pieces).try_flatten();
+        self.upload(&upload.clone().at_least(length), open).await
+    }
+
+    /// Stores a stream, and returns once its content is durable. If a node fails, `open` is called again
+    /// and must return the content from its beginning.
+    ///
+    /// # Errors
+    /// Returns [`Error::Usage`] if the stream fails, or another [`Error`] if the call fails.
+    pub async fn upload<S>(&self, upload: &Upload, mut open: impl FnMut() -> S) -> Result<Artifact, Error>
+    where
+        S: Stream<Item = io::Result<Bytes>> + Send + 'static,
+    {
+        let mut failover = Failover::new(self.client.clone());
+        loop {
+            let sent = Sent { hash: Sha256::new(), last_piece: Instant::now(), source_error: None };
+            let sent = Arc::new(Mutex::new(sent));
+            let stored = send(&failover, upload, observed(open(), sent.clone()), &sent).await;
+            if let Some(error) = sent.lock().source_error.take() {
+                return Err(Error::Usage(format!("the content cannot be read: {error}")));
+            }
+            match stored {
+                Ok(file) => return Ok(file),
+                Err(error) => failover.retry(error).await?,
+            }
+        }
+    }
+}
+
+fn pieces(file: File) -> impl Stream<Item = io::Result<Bytes>> {
+    stream::try_unfold(file, |mut file| async {
+        let mut piece = BytesMut::with_capacity(PIECE);
+        Ok((file.read_buf(&mut piece).await? > 0).then(|| (piece.freeze(), file)))
+    })
+}
+
+fn observed(content: impl Stream<Item = io::Result<Bytes>> + Send + 'static, sent: Arc<Mutex<Sent>>) -> Body {
+    Body::wrap_stream(content.map(move |piece| {
+        let mut sent = sent.lock();
+        sent.last_piece = Instant::now();
+        let piece = piece.map_err(|error| io::Error::from(sent.source_error.insert(error).kind()));
+        piece.inspect(|piece| sent.hash.update(piece))
+    }))
+}
+
+async fn send(
+    failover: &Failover,
+    upload: &Upload,
+    body: Body,
+    sent: &Mutex<Sent>,
+) -> Result<Artifact, Error> {
+    let url = format!("{}{}{}", failover.node(), upload.path, wire::write_query(&upload.query));
+    let request =
+        failover.client.http().post(url).header(CONTENT_TYPE, "application/octet-stream").body(body);
+    let mut exchange = pin!(async {
+        let response = failover.check(request.send().await).await?;
+        response.bytes().await.map_err(|error| failover.broken(error.into()))
+    });
+    let deadline = || sent.lock().last_piece + SILENCE_MAX;
+    let answer = loop {
+        match timeout_at(deadline(), &mut exchange).await {
+            Ok(answer) => break answer?,
+            Err(_) if deadline() <= Instant::now() => return Err(failover.silent()),
+            Err(_) => {}
+        }
+    };
+    let file: Artifact = serde_json::from_slice(&answer).map_err(Error::Decode)?;
+    if file.sha256 != format!("{:x}", sent.lock().hash.clone().finalize()) {
+        let detail = format!("the content was damaged on its way to {}", failover.node());
+        return Err(Error::Problem(Box::new(Problem::new(codes::STORE_UNAVAILABLE, detail))));
+    }
+    Ok(file)
+}
