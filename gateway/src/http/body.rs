@@ -4,7 +4,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
-use orc_api::codes;
+use orc_api::{codes, paths};
 use tokio::time::{Instant, timeout, timeout_at};
 use warp::http::{HeaderMap, header};
 
@@ -18,6 +18,16 @@ pub enum Body {
     Stream(BodyStream),
     /// A complete body that arrived as a WebSocket message.
     Whole(Bytes),
+}
+
+impl Body {
+    /// Returns the body to read into memory, and the body to pass on unread. Only uploads have the latter.
+    pub fn split_for(self, route: &str) -> (Body, Option<Body>) {
+        match route {
+            paths::TASK_ARTIFACTS | paths::TASK_CACHES => (Body::Whole(Bytes::new()), Some(self)),
+            _ => (self, None),
+        }
+    }
 }
 
 pub type BodyStream = Pin<Box<dyn Stream<Item = Result<Bytes, warp::Error>> + Send>>;
@@ -138,7 +148,8 @@ fn refuse_encoding(headers: &HeaderMap) -> Result<(), Refusal> {
     }
 }
 
-fn header_number(headers: &HeaderMap) -> Option<usize> {
+/// The value of `Content-Length`.
+pub fn header_number(headers: &HeaderMap) -> Option<usize> {
     headers.get(header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 

@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use warp::http::{HeaderMap, Method, header};
 
-use crate::http::{json, listen::Slot, problem::Refusal};
+use crate::http::{body::Body, json, listen::Slot, problem::Refusal};
 use orc_workflow::text;
 
 pub struct Call {
@@ -33,6 +33,8 @@ pub struct Call {
     /// The values of the route's placeholders, still percent-encoded.
     pub params: Vec<(String, String)>,
     pub body: Bytes,
+    /// The body of an upload, which the handler reads itself. The mutex only makes a call `Sync`.
+    pub unread: parking_lot::Mutex<Option<Body>>,
     /// Present if the client asked to upgrade the connection to a WebSocket.
     pub upgrade: Option<warp::ws::Ws>,
     /// Counts the request's connection against the connection limits. A WebSocket handler keeps this value,

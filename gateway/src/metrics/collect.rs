@@ -172,6 +172,7 @@ impl Metrics {
         let cluster = &gateway.cluster;
         let (census, queued) = (cluster.census().await, cluster.queued().await);
         let (stored_bytes, progress) = (self.storage.bytes().await, cluster.replica().progress().await);
+        self.artifacts.measure(gateway).await;
         let _turn = self.scrape.lock().await;
         if let Ok(census) = census {
             gauges.count(&census);

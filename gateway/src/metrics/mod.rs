@@ -1,6 +1,7 @@
 //! The Prometheus metrics of this node. `docs/reference/metrics.md` describes each one. Labels contain no
 //! ids, and the number of values per label is limited.
 
+mod artifacts;
 mod collect;
 mod counters;
 mod factory;
@@ -32,6 +33,7 @@ use crate::metrics::{
 };
 
 pub struct Metrics {
+    pub(crate) artifacts: artifacts::ArtifactMetrics,
     registry: Registry,
     http_requests: IntCounterVec,
     http_duration: HistogramVec,
@@ -82,8 +84,10 @@ impl Metrics {
         let leader_changes =
             make.counter("orc_raft_leader_changes_total", "Leaders seen since this node started.");
         let (event_counters, gauges) = (EventCounters::new(&make, actions.clone()), Gauges::new(&make));
+        let artifacts = artifacts::ArtifactMetrics::new(&make);
         let (registry, _known) = make.finish();
         Metrics {
+            artifacts,
             registry,
             http_requests,
             http_duration,

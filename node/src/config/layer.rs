@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 43] = [
+pub(super) const KEYS: [&str; 51] = [
     "node-id",
     "data-dir",
     "listen",
@@ -56,6 +56,14 @@ pub(super) const KEYS: [&str; 43] = [
     "disk",
     "memory.max",
     "memory",
+    "artifacts.store",
+    "artifacts.endpoint",
+    "artifacts.bytes-per-file",
+    "artifacts.bytes-per-run",
+    "artifacts.bytes-per-node",
+    "artifacts.cache-bytes",
+    "artifacts.repair-after",
+    "artifacts",
 ];
 /// The name of the TOML table for cluster settings. These settings are not listed in [`KEYS`].
 pub(super) const CLUSTER: &str = "cluster";

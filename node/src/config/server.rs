@@ -6,13 +6,14 @@ use std::{
     time::Duration,
 };
 
-use orc_domain::{ClusterConfig, NodeId, Rules};
+use orc_domain::{ArtifactLimits, ClusterConfig, NodeId, Rules};
 use orc_raft::{codec::BATCH_BYTES_MAX, store::EventRetention};
 use serde_json::Value;
 use uuid::Uuid;
 
 use super::{ConfigErrors, Layers, Preset, reader::Reader};
 use orc_cli::logging::LogFormat;
+use orc_gateway::artifacts::{ArtifactSettings, BucketAddress};
 use orc_gateway::health::{DiskLimits, default_memory_max};
 use orc_gateway::settings::{Browsers, Network, canonical_origin, host_name, merge_cluster_config};
 use orc_gateway::task_logs::LogLimits;
@@ -45,6 +46,8 @@ pub struct ServerConfig {
     pub notes: Vec<String>,
     /// Limits for stored task logs.
     pub task_logs: LogLimits,
+    /// The place and the limits of artifacts and caches.
+    pub artifacts: ArtifactSettings,
     /// Retention of events.
     pub events: EventRetention,
     /// Two thresholds of free disk space. Below the first, the node rejects new work. Below the second, it
@@ -147,6 +150,7 @@ impl ServerConfig {
         reader.check_advertised_address(&start, &advertise_peer);
         let (limits, raft, snapshot) = (reader.limits(), reader.raft(), reader.snapshot());
         let (task_logs, events, disk) = (reader.task_logs(), reader.events(), reader.disk());
+        let artifacts = reader.artifacts();
         let memory_max = reader.size("memory.max", default_memory_max(), "128MiB", "1024GiB");
         let log_format = match reader.word("log.format", &["text", "json"]).as_deref() {
             Some("json") => LogFormat::Json,
@@ -178,6 +182,7 @@ impl ServerConfig {
             log_format,
             notes,
             task_logs,
+            artifacts,
             events,
             disk,
             memory_max,
@@ -368,6 +373,35 @@ impl Reader<'_> {
             owner_bytes: self.size("task-logs.bytes-per-run", default.owner_bytes, "256KiB", "1GiB"),
             total_bytes: self.size("task-logs.bytes", default.total_bytes, "1MiB", "1024GiB"),
             age_max: self.duration("task-logs.age", default.age_max),
+        }
+    }
+
+    fn artifacts(&mut self) -> ArtifactSettings {
+        let default = ArtifactSettings::default();
+        let endpoint = self.text("artifacts.endpoint");
+        if let Some(text) = endpoint.as_ref().filter(|text| !BucketAddress::is_endpoint(text)) {
+            self.errors
+                .push(format!("artifacts.endpoint: `{text}` is not a URL such as https://s3.example.com"));
+        }
+        let store = self.text("artifacts.store").filter(|store| store != "disk");
+        let bucket = store.as_ref().and_then(|url| BucketAddress::parse(url, endpoint));
+        if let (Some(text), None) = (store, &bucket) {
+            self.errors.push(format!("artifacts.store: `{text}` is neither `disk` nor s3://BUCKET/PREFIX"));
+        }
+        let most = "1048576GiB";
+        ArtifactSettings {
+            bucket,
+            limits: ArtifactLimits {
+                file: self.size("artifacts.bytes-per-file", default.limits.file, "1KiB", "64GiB"),
+                run: self.size("artifacts.bytes-per-run", default.limits.run, "1KiB", most),
+                caches: self.size("artifacts.cache-bytes", default.limits.caches, "0", most),
+            },
+            node_bytes: self.size("artifacts.bytes-per-node", default.node_bytes, "0", most),
+            repair_after: self.duration_from(
+                "artifacts.repair-after",
+                Duration::from_secs(1),
+                default.repair_after,
+            ),
         }
     }
 

@@ -9,6 +9,8 @@ use orc_gateway::health::DiskSpace;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
+    #[error("the store for artifacts cannot be opened")]
+    Artifacts(#[source] std::io::Error),
     /// Raft or the storage failed to start. For example, the data folder may be damaged or belong to another
     /// node, which results in exit code 74.
     #[error("this node cannot start")]
@@ -47,7 +49,7 @@ impl ServerError {
             ServerError::Replica(failure) => u8::try_from(failure.exit_code()).unwrap_or(1),
             ServerError::Excluded(exclusion) => u8::try_from(exclusion.exit_code()).unwrap_or(1),
             ServerError::Listen { .. } => 69,
-            ServerError::Logs { .. } | ServerError::DiskFull { .. } => 74,
+            ServerError::Artifacts(_) | ServerError::Logs { .. } | ServerError::DiskFull { .. } => 74,
             ServerError::Actors(_) => 71,
             ServerError::Settings(_) => 78,
         }

@@ -35,6 +35,7 @@ pub use error::ServerError;
 use crate::config::{ServerConfig, Start};
 use crate::health::Monitor;
 use orc_cli::logging::LogFormat;
+use orc_gateway::artifacts::{self, ArtifactStore};
 use orc_gateway::health::{DiskSpace, Stage, follow_memory, watch_disk_space};
 use orc_gateway::metrics::Metrics;
 use orc_gateway::replica::Cluster;
@@ -75,8 +76,9 @@ pub async fn run(
         () = &mut shutdown => return Ok(()),
     };
     let logs = open_logs(&config).await?;
+    let artifacts = open_artifacts(&config, room.clone()).await?;
     let excluded = replica.excluded();
-    let node = Node::start(&config, secrets, replica, socket, room, logs)?;
+    let node = Node::start(&config, secrets, replica, socket, room, logs, artifacts)?;
     announce(&config, &node);
     let ended = tokio::select! {
         Err(error) = node.become_ready(&config) => Err(error),
@@ -112,6 +114,15 @@ async fn open_logs(config: &ServerConfig) -> Result<Arc<LogStore>, ServerError> 
     let failed = |source| ServerError::Logs { folder: task_logs::folder(&config.data_dir), source };
     let opened = orc_runtime::blocking(move || LogStore::open(folder, limits)).await;
     opened.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(failed)
+}
+
+async fn open_artifacts(
+    config: &ServerConfig,
+    room: watch::Receiver<DiskSpace>,
+) -> Result<ArtifactStore, ServerError> {
+    let (folder, settings) = (config.data_dir.clone(), config.artifacts.clone());
+    let opened = orc_runtime::blocking(move || ArtifactStore::open(&folder, settings, room)).await;
+    opened.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(ServerError::Artifacts)
 }
 
 /// Returns the HTTP address to advertise. A configured port of 0 is replaced by the port that was actually
@@ -197,6 +208,7 @@ impl Node {
         socket: TcpListener,
         room: watch::Receiver<DiskSpace>,
         logs: Arc<LogStore>,
+        artifacts: ArtifactStore,
     ) -> Result<Node, ServerError> {
         let address = socket.local_addr().unwrap_or(config.listen);
         let cluster = Cluster::new(replica.clone());
@@ -208,7 +220,7 @@ impl Node {
         };
         let settings =
             GatewaySettings { limits, browsers: config.browsers.clone(), secrets: secrets.clone() };
-        let gateway = Gateway::new(cluster, metrics.clone(), logs.clone(), settings);
+        let gateway = Gateway::new(cluster, metrics.clone(), logs.clone(), artifacts, settings);
         let connections = listen::ConnectionSettings {
             total_max: config.limits.connections,
             per_peer_max: config.limits.connections_per_peer,
@@ -218,6 +230,7 @@ impl Node {
             trusted_proxies: config.trusted_proxies.clone(),
         };
         let mut background_tasks = vec![
+            tokio::spawn(artifacts::run(gateway.clone())),
             tokio::spawn(follow_events(gateway.clone(), gateway.cluster.events())),
             tokio::spawn(metrics.clone().follow_leadership(replica.leadership())),
             tokio::spawn(metrics.clone().follow_events(gateway.cluster.clone(), gateway.cluster.events())),

@@ -1,0 +1,138 @@
+//! The requests that read and write the copies of a node, whether it is this node or another one. A request
+//! is JSON, and a block travels beside it.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use orc_domain::{ArtifactId, NodeId};
+use orc_raft::transport::message::Bulk;
+use serde::{Deserialize, Serialize};
+
+use super::{disk::Disk, error::CopyError, upkeep};
+use crate::Gateway;
+
+/// The time limits only catch a stuck disk. The connection detects a dead node within seconds.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Operation {
+    Create {
+        announced: u64,
+    },
+    Write {
+        index: u64,
+    },
+    Commit {
+        bytes: u64,
+    },
+    Discard,
+    Read {
+        index: u64,
+        length: usize,
+    },
+    /// Succeeds if the node has a copy without known damage.
+    Check,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+enum Request {
+    Disk(ArtifactId, Operation),
+    /// The node fetches a copy, which replaces the copies of the given nodes.
+    Repair(ArtifactId, Vec<NodeId>),
+}
+
+/// Lets other nodes use this node's copies.
+pub(super) fn listen(gateway: &Arc<Gateway>) {
+    // The gateway owns the replica, so a strong reference would form a cycle.
+    let weak = Arc::downgrade(gateway);
+    gateway.cluster.replica().set_bulk_handler(Arc::new(move |Bulk { head, data }| {
+        let gateway = weak.upgrade();
+        Box::pin(async move {
+            let result = match (gateway, serde_json::from_slice(&head)) {
+                (Some(gateway), Ok(Request::Disk(id, operation))) => {
+                    execute(&gateway, id, operation, data).await
+                }
+                (Some(gateway), Ok(Request::Repair(id, absent))) => {
+                    repair(&gateway, gateway.cluster.node(), id, absent).await.map(|()| Bytes::new())
+                }
+                (None, _) | (_, Err(_)) => Err(CopyError::Unreachable),
+            };
+            Bulk { head: json(&result.as_ref().err()), data: result.unwrap_or_default() }
+        })
+    }));
+}
+
+/// Executes an operation on a node. Only `Write` takes a block, and only `Read` returns one.
+pub(super) async fn ask(
+    gateway: &Gateway,
+    node: NodeId,
+    id: ArtifactId,
+    operation: Operation,
+    block: Bytes,
+) -> Result<Bytes, CopyError> {
+    if node == gateway.cluster.node() {
+        return execute(gateway, id, operation, block).await;
+    }
+    send(gateway, node, Bulk { head: json(&Request::Disk(id, operation)), data: block }, TIMEOUT).await
+}
+
+/// Makes a node fetch a copy, and waits until the copy is recorded.
+pub(super) async fn repair(
+    gateway: &Gateway,
+    node: NodeId,
+    id: ArtifactId,
+    absent: Vec<NodeId>,
+) -> Result<(), CopyError> {
+    if node == gateway.cluster.node() {
+        let fetched = upkeep::fetch(gateway, id, absent).await;
+        return fetched.map_err(|refusal| CopyError::Failed(refusal.detail().to_owned()));
+    }
+    let request = Bulk { head: json(&Request::Repair(id, absent)), data: Bytes::new() };
+    send(gateway, node, request, REPAIR_TIMEOUT).await.map(drop)
+}
+
+async fn send(gateway: &Gateway, node: NodeId, request: Bulk, limit: Duration) -> Result<Bytes, CopyError> {
+    let answer = gateway.cluster.replica().bulk(node, request, limit).await.ok_or(CopyError::Unreachable)?;
+    let error: Option<CopyError> =
+        serde_json::from_slice(&answer.head).map_err(|_| CopyError::Unreachable)?;
+    error.map_or(Ok(answer.data), Err)
+}
+
+async fn execute(
+    gateway: &Gateway,
+    id: ArtifactId,
+    operation: Operation,
+    block: Bytes,
+) -> Result<Bytes, CopyError> {
+    on_disk(gateway, move |disk| {
+        match operation {
+            Operation::Read { index, length } => return disk.read(id, index, length),
+            Operation::Create { announced } => disk.create(id, announced)?,
+            Operation::Write { index } => disk.write(id, index, &block)?,
+            Operation::Commit { bytes } => disk.commit(id, bytes)?,
+            Operation::Discard => disk.discard(id)?,
+            Operation::Check => disk.is_intact(id).then_some(()).ok_or(CopyError::Missing)?,
+        }
+        Ok(Bytes::new())
+    })
+    .await
+}
+
+/// Runs blocking work on one of a few threads.
+pub(super) async fn on_disk<T: Send + 'static>(
+    gateway: &Gateway,
+    work: impl FnOnce(&Disk) -> Result<T, CopyError> + Send + 'static,
+) -> Result<T, CopyError> {
+    let (disk, threads) = (gateway.artifacts.disk.clone(), gateway.artifacts.disk_threads.clone());
+    // A separate task holds the permit, because the future of a stalled reader is not polled.
+    let task = tokio::spawn(async move {
+        let _permit = threads.acquire().await;
+        orc_runtime::blocking(move || work(&disk)).await
+    });
+    task.await.ok().and_then(Result::ok).unwrap_or(Err(CopyError::Unreachable))
+}
+
+fn json(value: &impl Serialize) -> Bytes {
+    serde_json::to_vec(value).expect("the messages contain no maps").into()
+}

@@ -1,0 +1,271 @@
+//! Makes the stored files agree with the replicated state: deletes unwanted rows and files, and replaces
+//! missing copies. Each job examines one page per round, and starts over after the last page.
+
+use std::{ops::Bound, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use orc_api::codes;
+use orc_domain::{Artifact, ArtifactCommand, ArtifactId, NodeId};
+use sha2::{Digest, Sha256};
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info, warn};
+
+use super::{
+    copies::{COPIES, Reader, WINDOW, Writer, candidates},
+    disk::{self, BLOCK},
+    error::lost,
+    inspect,
+    peer::{self, Operation},
+    propose,
+};
+use crate::{Gateway, http::problem::Refusal};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const PAGE: usize = 2_000;
+/// How often the leader lists the object store, to find objects that no running node knows.
+const LIST_INTERVAL: Duration = Duration::from_secs(600);
+/// The pause after a failed repair, which is likely to fail for the next file too.
+const FAILURE_PAUSE: Duration = Duration::from_millis(100);
+
+/// The id after which a job continues.
+#[derive(Default)]
+struct Cursor(Option<ArtifactId>);
+
+impl Cursor {
+    fn start(&self) -> Bound<ArtifactId> {
+        self.0.map_or(Bound::Unbounded, Bound::Excluded)
+    }
+
+    fn advance(&mut self, page: &[ArtifactId]) {
+        self.0 = page.get(PAGE - 1).copied();
+    }
+
+    /// Returns the next page of rows, and says for each whether the file is wanted.
+    async fn rows(&mut self, gateway: &Gateway) -> Result<Vec<(Arc<Artifact>, bool)>, Refusal> {
+        let range = (self.start(), Bound::Unbounded);
+        let rows: Vec<(Arc<Artifact>, bool)> = inspect(gateway, move |state| {
+            let page = state.artifacts.range(range).take(PAGE);
+            page.filter_map(|(id, file)| Some((state.artifacts.share(id)?, state.wants_artifact(file))))
+                .collect()
+        })
+        .await?;
+        self.0 = rows.get(PAGE - 1).map(|(file, _)| file.id());
+        Ok(rows)
+    }
+}
+
+/// Serves the requests of other nodes from now on, and returns the future that does the upkeep.
+pub fn run(gateway: Arc<Gateway>) -> impl Future<Output = ()> + Send {
+    peer::listen(&gateway);
+    async move {
+        tokio::join!(clean_forever(&gateway), clean_bucket_forever(&gateway), repair_forever(&gateway));
+    }
+}
+
+async fn clean_forever(gateway: &Gateway) {
+    let (mut rows, mut copies) = (Cursor::default(), Cursor::default());
+    loop {
+        sleep(INTERVAL).await;
+        if gateway.cluster.leadership().is_leader {
+            postpone(collect(gateway, &mut rows).await);
+        }
+        postpone(clean_disk(gateway, &mut copies).await);
+    }
+}
+
+async fn collect(gateway: &Gateway, cursor: &mut Cursor) -> Result<(), Refusal> {
+    let rows = cursor.rows(gateway).await?;
+    let ids: Vec<ArtifactId> = rows.iter().filter(|(_, wanted)| !wanted).map(|(file, _)| file.id()).collect();
+    if ids.is_empty() { Ok(()) } else { propose(gateway, ArtifactCommand::Collect(ids)).await }
+}
+
+async fn clean_disk(gateway: &Gateway, cursor: &mut Cursor) -> Result<(), Refusal> {
+    let mut ids = gateway.artifacts.disk.copies(cursor.start(), PAGE);
+    cursor.advance(&ids);
+    for (id, is_abandoned) in gateway.artifacts.disk.parts() {
+        if !is_abandoned || peer::on_disk(gateway, move |disk| disk.discard(id)).await.is_err() {
+            ids.push(id);
+        }
+    }
+    for id in garbage(gateway, ids).await? {
+        remove_copy(gateway, id).await;
+    }
+    Ok(())
+}
+
+async fn clean_bucket_forever(gateway: &Gateway) {
+    let Some(bucket) = &gateway.artifacts.bucket else { return };
+    let (cluster, mut cursor, mut list_at) =
+        (gateway.cluster.replica().cluster(), Cursor::default(), Instant::now());
+    loop {
+        sleep(INTERVAL).await;
+        if gateway.cluster.leadership().is_leader && Instant::now() >= list_at {
+            list_at = Instant::now() + LIST_INTERVAL;
+            postpone(bucket.list(cluster).await);
+        }
+        let range = (cursor.start(), Bound::Unbounded);
+        let ids: Vec<ArtifactId> = bucket.known.lock().range(range).take(PAGE).copied().collect();
+        cursor.advance(&ids);
+        for id in postpone(garbage(gateway, ids).await) {
+            postpone(bucket.remove(cluster, id).await);
+        }
+    }
+}
+
+/// Selects the existing files that have no row. A row is committed before its file is created. After a read
+/// barrier, a missing row therefore means that the row was deleted, and not that this node is lagging.
+async fn garbage(gateway: &Gateway, ids: Vec<ArtifactId>) -> Result<Vec<ArtifactId>, Refusal> {
+    let suspects = without_row(gateway, ids).await?;
+    if !suspects.is_empty() {
+        gateway.cluster.read_barrier().await?;
+    }
+    without_row(gateway, suspects).await
+}
+
+async fn without_row(gateway: &Gateway, ids: Vec<ArtifactId>) -> Result<Vec<ArtifactId>, Refusal> {
+    if ids.is_empty() {
+        return Ok(ids);
+    }
+    inspect(gateway, move |state| ids.into_iter().filter(|id| !state.artifacts.contains(id)).collect()).await
+}
+
+async fn remove_copy(gateway: &Gateway, id: ArtifactId) {
+    if let Err(error) = peer::on_disk(gateway, move |disk| disk.remove(id)).await {
+        warn!(%id, %error, "a copy of an artifact cannot be removed");
+    }
+}
+
+async fn repair_forever(gateway: &Gateway) {
+    let (mut cursor, mut degraded) = (Cursor::default(), 0);
+    loop {
+        sleep(INTERVAL).await;
+        let rows = postpone(cursor.rows(gateway).await);
+        let mut reachable = reachable_nodes(gateway);
+        for (file, is_wanted) in rows {
+            let Some(nodes) = file.nodes().filter(|_| is_wanted) else { continue };
+            let Some(checked) = check_own_copy(gateway, file.id(), nodes).await else {
+                let present = nodes.iter().filter(|node| reachable.contains(node)).count();
+                if present < COPIES.min(reachable.len()) && gateway.cluster.leadership().is_leader {
+                    degraded += i64::from(!add_copy(gateway, file.id(), nodes, &reachable).await);
+                    reachable = reachable_nodes(gateway);
+                }
+                continue;
+            };
+            if checked.is_err() {
+                sleep(FAILURE_PAUSE).await;
+            }
+            postpone(checked);
+        }
+        if cursor.0.is_none() {
+            gateway.metrics.artifacts.degraded.set(std::mem::take(&mut degraded));
+        }
+    }
+}
+
+fn reachable_nodes(gateway: &Gateway) -> Vec<NodeId> {
+    let silent = gateway.cluster.replica().silent_nodes(gateway.artifacts.settings.repair_after);
+    gateway.cluster.members().into_iter().filter(|node| !silent.contains(node)).collect()
+}
+
+/// Returns `None` if this node's disk already agrees with the row.
+async fn check_own_copy(gateway: &Gateway, id: ArtifactId, nodes: &[NodeId]) -> Option<Result<(), Refusal>> {
+    let disk = &gateway.artifacts.disk;
+    match nodes.contains(&gateway.cluster.node()) {
+        true if !disk.is_intact(id) => Some(fetch(gateway, id, Vec::new()).await),
+        false if disk.has(id) => Some(drop_or_adopt(gateway, id).await),
+        true | false => None,
+    }
+}
+
+/// Handles a copy that its row does not list. The copy is dropped only if enough other nodes confirm theirs.
+async fn drop_or_adopt(gateway: &Gateway, id: ArtifactId) -> Result<(), Refusal> {
+    let repairing = gateway.artifacts.repairing.lock().await;
+    gateway.cluster.read_barrier().await?;
+    let Some(file) = gateway.cluster.artifact(id).await? else { return Ok(()) };
+    let Some(nodes) = file.nodes().filter(|nodes| !nodes.contains(&gateway.cluster.node())) else {
+        return Ok(());
+    };
+    let mut absent = Vec::new();
+    for &node in nodes {
+        if peer::ask(gateway, node, id, Operation::Check, Bytes::new()).await.is_err() {
+            absent.push(node);
+        }
+    }
+    if nodes.len() - absent.len() >= COPIES {
+        remove_copy(gateway, id).await;
+        return Ok(());
+    }
+    drop(repairing);
+    fetch(gateway, id, absent).await
+}
+
+/// On the leader, asks one more node to fetch the file. Returns whether a node did.
+async fn add_copy(gateway: &Gateway, id: ArtifactId, nodes: &[NodeId], reachable: &[NodeId]) -> bool {
+    let members = candidates(gateway, id);
+    let absent: Vec<NodeId> = nodes.iter().copied().filter(|node| !reachable.contains(node)).collect();
+    if absent.len() == nodes.len() {
+        // A silent member may return with its copy, but a removed member cannot.
+        let remove: Vec<NodeId> = absent.into_iter().filter(|node| !members.contains(node)).collect();
+        if !remove.is_empty() {
+            postpone(propose(gateway, ArtifactCommand::Move { id, add: None, remove }).await);
+        }
+        return false;
+    }
+    for node in members {
+        if reachable.contains(&node) && !nodes.contains(&node) {
+            match peer::repair(gateway, node, id, absent.clone()).await {
+                Ok(()) => return true,
+                Err(error) => debug!(%id, %node, %error, "a node cannot take a copy of an artifact"),
+            }
+        }
+    }
+    sleep(FAILURE_PAUSE).await;
+    false
+}
+
+/// Gives this node a verified copy, and records it in place of the copies of the `absent` nodes.
+pub(super) async fn fetch(gateway: &Gateway, id: ArtifactId, absent: Vec<NodeId>) -> Result<(), Refusal> {
+    let _repairing = gateway.artifacts.repairing.lock().await;
+    gateway.cluster.read_barrier().await?;
+    let Some(file) = gateway.cluster.artifact(id).await? else { return Ok(()) };
+    let me = gateway.cluster.node();
+    if let Err(refusal) = copy(gateway, &file).await {
+        let is_lost = refusal.code() == codes::ARTIFACT_LOST;
+        if is_lost {
+            warn!(%id, reason = refusal.detail(), "an artifact cannot be repaired");
+            remove_copy(gateway, id).await;
+        }
+        // Once the row no longer lists this node, the leader looks for another node.
+        if !gateway.artifacts.disk.has(id) && file.nodes().is_some_and(|nodes| nodes.contains(&me)) {
+            propose(gateway, ArtifactCommand::Move { id, add: None, remove: vec![me] }).await?;
+        }
+        return Err(refusal);
+    }
+    info!(%id, bytes = file.bytes(), "a copy of an artifact was restored");
+    gateway.metrics.artifacts.repairs.inc();
+    propose(gateway, ArtifactCommand::Move { id, add: Some(me), remove: absent }).await
+}
+
+async fn copy(gateway: &Gateway, file: &Artifact) -> Result<(), Refusal> {
+    let (id, bytes) = (file.id(), file.bytes());
+    let (reader, mut hash) = (Reader::new(gateway, file), Sha256::new());
+    let writer = Writer::create(gateway, id, &[gateway.cluster.node()], bytes).await?;
+    let blocks = stream::iter(0..bytes.div_ceil(BLOCK as u64))
+        .map(|index| reader.block(gateway, index))
+        .buffered(WINDOW)
+        .inspect_ok(|block| hash.update(disk::content(block)))
+        .boxed();
+    let written = writer.write(blocks).await.and_then(|()| {
+        let is_equal = file.content.as_ref().is_some_and(|content| content.sha256 == *hash.finalize());
+        if is_equal { Ok(bytes) } else { Err(lost(id, "its content has the wrong hash")) }
+    });
+    writer.end(written).await
+}
+
+/// Logs the failure of work that a later round repeats.
+fn postpone<T: Default>(result: Result<T, Refusal>) -> T {
+    result
+        .inspect_err(|refusal| debug!(reason = refusal.detail(), "the upkeep of artifacts is postponed"))
+        .unwrap_or_default()
+}
