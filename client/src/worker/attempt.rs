@@ -42,6 +42,10 @@ pub(super) async fn run(
             let message = format!("the result has {} bytes, the limit is {RESULT_MAX}", output.get().len());
             failure(task_id, token, TaskError::permanent(codes::INVALID_OUTPUT, message)).into()
         }
+        Ok(_) if attempt.vars().is_some_and(|vars| vars.get().len() > RESULT_MAX) => {
+            let message = format!("the variables have more than {RESULT_MAX} bytes");
+            failure(task_id, token, TaskError::permanent(codes::INVALID_OUTPUT, message)).into()
+        }
         Ok(output) => Complete { task_id, token, output }.into(),
         Err(error) => {
             let output = attempt.left().filter(|output| output.get().len() <= RESULT_MAX);

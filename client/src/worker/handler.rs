@@ -1,6 +1,7 @@
 //! Task handlers, their context and their errors. A handler can be run and tested without a connection to a
 //! cluster.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -16,7 +17,9 @@ use tokio::time::Instant;
 
 use super::logs::Logs;
 use super::time::ClusterTime;
+use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
+use crate::wire::setup::Setup;
 use crate::wire::{self, ErrorBody, LogStream, Raw, codes};
 
 /// The maximum length of an error message in bytes. Longer messages are truncated.
@@ -27,6 +30,11 @@ pub trait TaskHandler: Send + Sync + 'static {
     /// Executes one attempt. The future is dropped if the attempt is cancelled or superseded, so the future
     /// must release its resources on drop.
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>>;
+
+    /// The labels that this handler adds to its worker. The worker's own labels take precedence.
+    fn worker_labels(&self) -> Vec<(String, String)> {
+        Vec::new()
+    }
 }
 
 /// The reason why an attempt failed.
@@ -126,8 +134,17 @@ pub struct TaskCtx {
     logs: Logs,
     /// The channel for the attempt's heartbeats. `None` if the context was created by `TaskCtx::detached`.
     heartbeats: Option<mpsc::Sender<AttemptRef>>,
+    client: Option<Client>,
+    setup: Option<Arc<Setup>>,
+    report: Arc<Mutex<Report>>,
+}
+
+/// The values that a handler reports in addition to its result.
+#[derive(Debug, Default)]
+struct Report {
     /// The output to report if the attempt fails.
-    left: Arc<Mutex<Option<Raw>>>,
+    left: Option<Raw>,
+    vars: BTreeMap<String, Raw>,
 }
 
 impl TaskCtx {
@@ -147,23 +164,61 @@ impl TaskCtx {
     ) -> (Self, StopHandle) {
         let (sender, stop) = watch::channel(None);
         let deadline = order.deadline.map(|deadline| time.instant(deadline));
-        let left = Arc::default();
+        let (order, report) = (Arc::new(order), Arc::default());
         (
-            Self { order: Arc::new(order), deadline, stop, logs, heartbeats, left },
+            Self { order, deadline, stop, logs, heartbeats, client: None, setup: None, report },
             StopHandle(Arc::new(sender)),
         )
+    }
+
+    pub(super) fn in_cluster(self, client: Client, setup: Option<Box<Setup>>) -> Self {
+        Self { client: Some(client), setup: setup.map(Arc::from), ..self }
+    }
+
+    /// The worker's client. `None` if the context was created by [`TaskCtx::detached`].
+    #[must_use]
+    pub fn client(&self) -> Option<&Client> {
+        self.client.as_ref()
+    }
+
+    /// The workspace, files and containers of the task, if it has any.
+    #[must_use]
+    pub fn setup(&self) -> Option<&Setup> {
+        self.setup.as_deref()
+    }
+
+    /// Sets a variable of the run. The value is stored together with the result, and only if the attempt
+    /// succeeds. The attempt fails if the workflow does not declare the variable in `vars`.
+    ///
+    /// # Errors
+    /// Returns `INVALID_OUTPUT` if the value cannot be serialized as JSON.
+    pub fn set_var<T: Serialize + ?Sized>(
+        &self,
+        name: impl Into<String>,
+        value: &T,
+    ) -> Result<(), TaskError> {
+        let value = encode(value)?;
+        self.report.lock().vars.insert(name.into(), value);
+        Ok(())
+    }
+
+    /// The variables that were set with [`TaskCtx::set_var`], as a JSON object.
+    #[must_use]
+    pub fn vars(&self) -> Option<Raw> {
+        let vars = &self.report.lock().vars;
+        if vars.is_empty() { None } else { encode(vars).ok() }
     }
 
     /// Sets the output to report if the attempt fails. Later steps can read this output, for example to clean
     /// up. The output is ignored if it cannot be serialized as JSON or is larger than 256 KiB.
     pub fn leave<T: Serialize + ?Sized>(&self, output: &T) {
-        *self.left.lock() = encode(output).ok();
+        self.report.lock().left = encode(output).ok();
     }
 
     /// The output that was set with [`TaskCtx::leave`].
     #[must_use]
     pub fn left(&self) -> Option<Raw> {
-        self.left.lock().clone()
+        self.report.lock().left.clone()
     }
 
     /// Reports that the attempt is alive. If the task has a `heartbeatTimeout`, the gap between two

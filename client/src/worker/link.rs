@@ -16,6 +16,7 @@ use crate::progress::Progress;
 use crate::socket::{Endpoint, OpenError, Socket};
 use crate::wire::Problem;
 use crate::wire::session::{ByeReason, NodeMessage, Welcome, frame_lines};
+use crate::wire::setup::WithSetup;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for the node's `welcome` message. The node sends it after the new session has been
@@ -98,7 +99,7 @@ impl Link {
         endpoint: &Endpoint,
         path: &str,
         hello: String,
-    ) -> Result<(Self, Welcome, Vec<NodeMessage>), LinkError> {
+    ) -> Result<(Self, Welcome, Vec<WithSetup<NodeMessage>>), LinkError> {
         let progress = Progress::default();
         let (mut sink, frames) = endpoint.open(path, &progress).await?.split();
         sink.send(Message::text(hello)).await?;
@@ -117,11 +118,11 @@ impl Incoming {
         self.progress.silence()
     }
 
-    async fn welcome(&mut self) -> Result<(Welcome, Vec<NodeMessage>), LinkError> {
+    async fn welcome(&mut self) -> Result<(Welcome, Vec<WithSetup<NodeMessage>>), LinkError> {
         while let Some(messages) = self.read().await {
             let mut messages = messages.into_iter();
             while let Some(message) = messages.next() {
-                match message {
+                match message.message {
                     NodeMessage::Welcome(welcome) => return Ok((welcome, messages.collect())),
                     NodeMessage::Bye(bye) => return Err(LinkError::Bye(bye.reason)),
                     NodeMessage::Unknown(_) => {}
@@ -134,7 +135,7 @@ impl Incoming {
 
     /// Reads the messages of the next frame. The list is empty for a frame without messages, such as a pong.
     /// `None` means that the connection is lost.
-    pub(super) async fn read(&mut self) -> Option<Vec<NodeMessage>> {
+    pub(super) async fn read(&mut self) -> Option<Vec<WithSetup<NodeMessage>>> {
         match self.frames.next().await? {
             Ok(Message::Text(text)) => Some(frame_lines(&text).filter_map(read_line).collect()),
             Ok(Message::Binary(_) | Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {
@@ -185,8 +186,8 @@ impl Drop for Outgoing {
     }
 }
 
-fn read_line(line: &str) -> Option<NodeMessage> {
-    NodeMessage::from_line(line)
+fn read_line(line: &str) -> Option<WithSetup<NodeMessage>> {
+    WithSetup::from_line(line)
         .inspect_err(|error| tracing::warn!(%error, "ignored a message that cannot be read"))
         .ok()
 }

@@ -268,7 +268,12 @@ impl Worker {
             kind: self.kind.clone(),
             version: self.version.clone(),
             capabilities: self.handlers.keys().cloned().collect(),
-            labels: self.labels.clone(),
+            labels: self
+                .handlers
+                .values()
+                .flat_map(|handler| handler.worker_labels())
+                .chain(self.labels.clone())
+                .collect(),
             slots: self.slots,
             held,
             ttl: self.ttl.map(Into::into),

@@ -23,6 +23,7 @@ use crate::wire::session::{
     AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NodeMessage, Reply,
     TaskOrder, encode_frame,
 };
+use crate::wire::setup::{Setup, WithSetup, WithVars};
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -273,9 +274,9 @@ impl Runtime {
     }
 
     /// Handles a message from the node. Returns `Some` if the message ends the session.
-    fn handle_message(&mut self, message: NodeMessage) -> Option<SessionEnd> {
-        match message {
-            NodeMessage::Task(order) => self.start(order),
+    fn handle_message(&mut self, received: WithSetup<NodeMessage>) -> Option<SessionEnd> {
+        match received.message {
+            NodeMessage::Task(order) => self.start(order, received.setup),
             NodeMessage::Cancel(order) => self.cancel(order),
             NodeMessage::Message(order) => {
                 if let Some(reply) = self.worker.messages.handle(order, self.time, &self.replies.0) {
@@ -311,7 +312,7 @@ impl Runtime {
         None
     }
 
-    fn start(&mut self, order: TaskOrder) {
+    fn start(&mut self, order: TaskOrder, setup: Option<Box<Setup>>) {
         let (task_id, token) = (order.task_id.clone(), order.token);
         if !self.held.is_newer(&task_id, token) {
             return;
@@ -321,10 +322,14 @@ impl Runtime {
         let (payload, grace) = (order.payload.clone(), self.worker.cancel_grace);
         let (ctx, stop) =
             TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.heartbeats.0.clone()));
+        let ctx = ctx.in_cluster(self.worker.client.clone(), setup);
         let (ended, name, handle) = (self.ended.0.clone(), task_id.clone(), stop.clone());
         let work = tokio::spawn(async move {
-            let message = attempt::run(handler, ctx, handle, payload, grace).await;
-            let line = encode_frame([&message]).into();
+            let message = attempt::run(handler, ctx.clone(), handle, payload, grace).await;
+            let line = match ctx.vars().filter(|_| matches!(message, ComponentMessage::Complete(_))) {
+                None => encode_frame([&message]).into(),
+                vars => encode_frame([&WithVars::new(message, vars)]).into(),
+            };
             // Sending fails only if the worker has been dropped, and then the result is not needed.
             ended.send(AttemptResult { task_id: name, token, line }).await.ok();
         });
@@ -346,7 +351,7 @@ struct Session {
     link: Link,
     heartbeat_interval: Duration,
     time: ClusterTime,
-    first: Vec<NodeMessage>,
+    first: Vec<WithSetup<NodeMessage>>,
 }
 
 async fn until(at: Option<Instant>) {

@@ -1,14 +1,14 @@
 //! Plain HTTP endpoints that complete an attempt, fail it, or send its heartbeat. The fencing token
 //! identifies the attempt, so no session is needed.
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_api::{
-    AttemptHeartbeat, AttemptPulse, CompleteAttempt, ErrorBody, FailAttemptLeaving, TaskChanged, TaskStatus,
-    codes,
+    AttemptHeartbeat, AttemptPulse, ErrorBody, FailAttemptLeaving, Raw, TaskChanged, TaskStatus, codes,
 };
 use orc_domain::{Command, Failure, HeldAttempt, Json, Rejection, Rules, Task, TaskId, Text, Token};
 use orc_workflow::surrogates;
+use serde::Deserialize;
 use serde_json::{Value, value::RawValue};
 
 use crate::{
@@ -24,6 +24,15 @@ use crate::{
     tasks::create::PAYLOAD_MAX,
 };
 
+/// The fields of [`orc_api::CompleteAttempt`], with the variables that the attempt sets.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CompleteAttempt {
+    token: u64,
+    output: Option<Raw>,
+    vars: Option<Raw>,
+}
+
 /// `POST /tasks/{id}/complete`
 pub async fn complete(gateway: Arc<Gateway>, call: Call) -> Answered {
     let task = call.task_id()?;
@@ -32,8 +41,8 @@ pub async fn complete(gateway: Arc<Gateway>, call: Call) -> Answered {
     if output.len() > PAYLOAD_MAX {
         return Err(too_large());
     }
-    let command = gateway.completed(task, Token(body.token), output);
-    let is_complete = matches!(command, Command::CompleteTask { .. });
+    let command = gateway.completed(task, Token(body.token), output, body.vars.as_deref());
+    let is_complete = !matches!(command, Command::FailTask { .. });
     let accepted = gateway.command(&call, command).await?;
     gateway
         .changed(task, accepted, if is_complete { TaskStatus::Completed } else { TaskStatus::Failed })
@@ -103,14 +112,30 @@ pub fn readable(json: &str) -> Result<Cow<'_, str>, String> {
 impl Gateway {
     /// Builds the command that completes an attempt. If the output cannot be stored, the command fails the
     /// attempt instead.
-    pub fn completed(&self, task: TaskId, token: Token, output: &str) -> Command {
-        match self.storable(output) {
-            Ok(output) => Command::CompleteTask { task, token, output },
+    pub fn completed(&self, task: TaskId, token: Token, output: &str, vars: Option<&RawValue>) -> Command {
+        match self.storable(output).and_then(|output| Ok((output, self.storable_vars(task, vars)?))) {
+            Ok((output, vars)) if vars.is_empty() => Command::CompleteTask { task, token, output },
+            Ok((output, vars)) => Command::CompleteTaskWithVars { task, token, output, vars },
             Err(message) => {
                 let failure = failure(codes::INVALID_OUTPUT, &message);
                 Command::FailTask { task, token, failure, retryable: false, retry_after: None }
             }
         }
+    }
+
+    /// Checks the variables that an attempt sets, and removes secrets from their names and values.
+    fn storable_vars(&self, task: TaskId, vars: Option<&RawValue>) -> Result<Vec<(Text, Json)>, String> {
+        let Some(vars) = vars else { return Ok(Vec::new()) };
+        let vars = self.storable(vars.get()).map_err(|reason| format!("in `vars`, {reason}"))?;
+        let vars: BTreeMap<String, Raw> =
+            serde_json::from_str(vars.as_str()).map_err(|_| "`vars` must be a JSON object")?;
+        if !vars.is_empty() && task.step().is_none() {
+            return Err("the task belongs to no run, so it cannot set variables".to_owned());
+        }
+        if !vars.is_empty() && self.cluster.rules() < Rules::V3 {
+            return Err("variables need newer rules: run `orc cluster upgrade`".to_owned());
+        }
+        Ok(vars.into_iter().map(|(name, value)| (name.into(), value.get().into())).collect())
     }
 
     /// Checks the output of an attempt and removes secrets from it.

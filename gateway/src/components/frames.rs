@@ -7,6 +7,7 @@ use std::fmt;
 use orc_api::{
     ErrorBody, codes,
     session::{ComponentMessage, Fail},
+    setup::WithVars,
 };
 use serde::{
     Deserializer as _,
@@ -15,19 +16,23 @@ use serde::{
 use serde_json::{Deserializer, Error};
 
 /// Returns the messages of a frame. A message may span several lines.
-pub fn messages(mut frame: &str) -> impl Iterator<Item = Result<ComponentMessage, Error>> {
+pub fn messages(mut frame: &str) -> impl Iterator<Item = Result<WithVars<ComponentMessage>, Error>> {
     std::iter::from_fn(move || {
         let text = frame.trim_start();
         let line = text.lines().next()?;
         frame = &text[line.len()..];
-        let mut message = ComponentMessage::from_line(line);
+        let mut message = WithVars::from_line(line);
         if message.as_ref().is_err_and(Error::is_eof) {
             let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
             // If the message is malformed, its end is unknown, so the rest of the frame is skipped.
             let end = if values.next()?.is_ok() { values.byte_offset() } else { text.len() };
-            (message, frame) = (ComponentMessage::from_line(&text[..end]), &text[end..]);
+            (message, frame) = (WithVars::from_line(&text[..end]), &text[end..]);
         }
-        Some(message.or_else(|error| failed_attempt(text, &error).ok_or(error)))
+        Some(
+            message.or_else(|error| {
+                failed_attempt(text, &error).map(|fail| WithVars::new(fail, None)).ok_or(error)
+            }),
+        )
     })
 }
 
@@ -94,7 +99,7 @@ mod tests {
             }
             other => panic!("{other:?}"),
         };
-        messages(&frame).map(summary).collect()
+        messages(&frame).map(|read| read.map(|read| read.message)).map(summary).collect()
     }
 
     #[test]

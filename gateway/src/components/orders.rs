@@ -1,13 +1,17 @@
 //! Builds the messages that a component receives through a WebSocket session or a poll. Secrets are filled
 //! into the payload of a task here, just before the task leaves the node.
 
+use std::collections::BTreeMap;
+
 use orc_actors::Delivery;
 use orc_api::{
-    codes,
+    Raw, codes,
     session::{CancelOrder, DurableOrder, MessageOrder, TaskOrder},
+    setup::{Setup, WithSetup, WorkspaceOrder},
 };
-use orc_domain::{Command, Failure, QueuedMessage, StepDef, StepKind, TaskId, Token};
+use orc_domain::{Command, Failure, QueuedMessage, Repeat, Role, Run, StepDef, StepKind, TaskId, Token};
 use orc_workflow::expression::fill_secrets;
+use serde_json::{Map, Value};
 
 use crate::{Gateway, render};
 
@@ -15,8 +19,12 @@ impl Gateway {
     /// Builds the message that delivers an attempt to its component, with secrets filled in. Returns `None`
     /// if the attempt has ended. If this node lacks the run or a secret, the attempt is marked as failed and
     /// the result is also `None`.
-    pub fn task_order(&self, delivery: &Delivery) -> Option<TaskOrder> {
-        let (id, place) = (delivery.task.id, self.step_of(delivery.task.id));
+    pub fn task_order(&self, delivery: &Delivery) -> Option<WithSetup<TaskOrder>> {
+        let id = delivery.task.id;
+        let place = id.step().and_then(|(run, step)| {
+            let run = self.cluster.run(&run)?;
+            Some((self.cluster.definition(&run.definition)?, run, step))
+        });
         if id.step().is_some() && place.is_none() {
             // The task belongs to a step, but this node cannot find the step's definition. The definition is
             // needed to fill in secrets, so fail the attempt. If the run has already ended, the cluster
@@ -27,7 +35,7 @@ impl Gateway {
         }
         let step = place
             .as_ref()
-            .and_then(|(definition, block, step)| definition.block(*block).get(usize::from(*step)));
+            .and_then(|(definition, run, step)| definition.block(run.block).get(usize::from(*step)));
         let name = step.map(|step| step.id.to_string());
         let mut order = crate::tasks::view::order(&delivery.task, delivery.token, name)?;
         if let Some(StepDef { kind: StepKind::Task { config, .. }, .. }) = step {
@@ -40,7 +48,35 @@ impl Gateway {
                 }
             }
         }
-        Some(order)
+        let mut setup = Setup::default();
+        if let Some((_, run, _)) = &place {
+            self.add_related_runs(&mut setup, run);
+        }
+        setup.workspace = delivery
+            .task
+            .workspace()
+            .map(|workspace| WorkspaceOrder::new(&*workspace.id, !workspace.must_exist));
+        if delivery.task.has_setup() {
+            let Some(split) = split_setup(&order.payload) else {
+                let failure =
+                    Failure::new(codes::INVALID_PAYLOAD, "the task's payload has lost its `orc.setup` field");
+                self.fail_undeliverable(id, delivery.token, failure);
+                return None;
+            };
+            (order.payload, setup.step) = split;
+        }
+        Some(WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup))))
+    }
+
+    /// Names the runs whose files a worker with one folder per run should reuse.
+    fn add_related_runs(&self, setup: &mut Setup, run: &Run) {
+        let block = run.parent.as_ref().filter(|parent| matches!(parent.role, Role::Round { .. }));
+        if let Some(outer) = block.and_then(|parent| self.cluster.run(&parent.run)) {
+            setup.outer_run_id = Some(outer.id.to_string());
+            return self.add_related_runs(setup, &outer);
+        }
+        let earlier = run.earlier.as_ref().filter(|earlier| earlier.how == Repeat::Retry);
+        setup.retry_of = earlier.map(|earlier| earlier.run.to_string());
     }
 
     fn missing_secret(&self, secret: &str) -> Failure {
@@ -60,6 +96,13 @@ impl Gateway {
         let command = Command::FailTask { task, token, failure, retryable: true, retry_after: None };
         tokio::spawn(async move { proposer.decide(command, || true).await });
     }
+}
+
+/// Separates the handler's payload from the setup that the compiler has added to it.
+fn split_setup(payload: &Raw) -> Option<(Raw, Map<String, Value>)> {
+    let mut fields: BTreeMap<String, Raw> = serde_json::from_str(payload.get()).ok()?;
+    let setup = serde_json::from_str(fields.remove("orc.setup")?.get()).ok()?;
+    Some((orc_api::raw(&fields).ok()?, setup))
 }
 
 pub fn cancel_order(cancel: &orc_actors::Cancel) -> CancelOrder {

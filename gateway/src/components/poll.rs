@@ -3,8 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use orc_actors::ConnectError;
-use orc_api::{Poll, Polled};
+use orc_api::{
+    Poll,
+    session::{CancelOrder, DurableOrder, MessageOrder, TaskOrder},
+    setup::WithSetup,
+};
 use orc_domain::{Rejection, TaskId};
+use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::{
@@ -23,6 +28,16 @@ const WAIT: Duration = Duration::from_secs(30);
 /// its requested `wait` has elapsed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
+
+/// The fields of [`orc_api::Polled`], with the setup of each task.
+#[derive(Serialize)]
+struct Polled {
+    time: u64,
+    tasks: Vec<WithSetup<TaskOrder>>,
+    messages: Vec<MessageOrder>,
+    cancels: Vec<CancelOrder>,
+    durable: Vec<DurableOrder>,
+}
 
 /// `POST /components/{id}/poll`: answers as soon as there is a task or a message, or when `wait` has elapsed.
 pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -82,7 +97,7 @@ pub fn refuse(error: ConnectError) -> Refusal {
 impl Gateway {
     fn show_polled(&self, polled: orc_actors::Polled) -> Polled {
         Polled {
-            time: Some(self.cluster.now().0),
+            time: self.cluster.now().0,
             tasks: polled.tasks.iter().filter_map(|delivery| self.task_order(delivery)).collect(),
             messages: polled.messages.iter().map(message_order).collect(),
             cancels: polled.cancels.iter().map(cancel_order).collect(),

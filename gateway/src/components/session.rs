@@ -13,6 +13,7 @@ use orc_actors::{ConnectError, Goodbye, Order, SessionHandle, SessionLink};
 use orc_api::{
     self,
     session::{AttemptRef, Bye, ByeReason, ComponentMessage, Hello, NodeMessage, Welcome, encode_frame},
+    setup::{WithSetup, WithVars},
 };
 use orc_domain::{BadId, ComponentId, HeldAttempt, RegisterComponent, Token, Unavailable};
 use orc_workflow::surrogates;
@@ -78,6 +79,7 @@ pub fn upgrade_of(upgrade: Option<Ws>, otherwise: &str) -> Result<Ws, Refusal> {
     upgrade.ok_or_else(missing)
 }
 
+type Outgoing = WithSetup<NodeMessage>;
 type Sink = SplitSink<WebSocket, Message>;
 
 /// Runs a session from the `hello` message to the `bye` message. The connection counts against the connection
@@ -93,7 +95,7 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
     };
     let mut first = messages(&first);
     let hello = match first.next() {
-        Some(Ok(ComponentMessage::Hello(hello))) => hello,
+        Some(Ok(WithVars { message: ComponentMessage::Hello(hello), .. })) => hello,
         _ => return writer.bye(ByeReason::Protocol).await,
     };
     // Stop opening the session if the component disconnects. The component may have reconnected to another
@@ -104,7 +106,7 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
         None => return,
     };
     let link = session.link();
-    if writer.send(&[welcome(&gateway, &id, &link)]).await.is_err() {
+    if writer.send(&[welcome(&gateway, &id, &link).into()]).await.is_err() {
         return;
     }
     let (answers, answered) = mpsc::channel(ANSWERS_MAX);
@@ -235,9 +237,9 @@ struct Reader {
 impl Reader {
     /// Handles one message from the component. Waits if too many of the session's task results are still
     /// being proposed.
-    async fn take(&mut self, message: serde_json::Result<ComponentMessage>) -> Result<(), Broken> {
+    async fn take(&mut self, message: serde_json::Result<WithVars<ComponentMessage>>) -> Result<(), Broken> {
         self.link.heartbeat();
-        let message = message.map_err(|error| {
+        let WithVars { message, vars, .. } = message.map_err(|error| {
             // The text of the error is not logged, because it can quote the payload.
             let (component, cause, column) = (self.link.component(), error.classify(), error.column());
             tracing::warn!(%component, ?cause, column, "a message is malformed: ending the session");
@@ -245,7 +247,7 @@ impl Reader {
         })?;
         match message {
             ComponentMessage::Hello(_) => return Err(Broken),
-            ComponentMessage::Complete(complete) => self.results.complete(complete).await,
+            ComponentMessage::Complete(complete) => self.results.complete(complete, vars.as_deref()).await,
             ComponentMessage::Fail(fail) => self.results.fail(fail).await,
             ComponentMessage::Log(log) => self.logs.take(log).await,
             ComponentMessage::Heartbeat(beat) => {
@@ -305,18 +307,18 @@ impl Writer {
                     Some(order) => to_message(gateway, order),
                     None => return,
                 },
-                Some(answer) = answers.recv() => Some(answer),
+                Some(answer) = answers.recv() => Some(answer.into()),
             };
             if busy {
                 // Applying one log entry often produces many messages for this component. Yield so that they
                 // can be queued in time to share this frame.
                 tokio::task::yield_now().await;
             }
-            let mut frame: Vec<NodeMessage> = first.into_iter().collect();
+            let mut frame: Vec<Outgoing> = first.into_iter().collect();
             let mut over = frame.iter().any(is_bye);
             while !over && frame.len() < COALESCE_MAX && size(&frame) < FRAME_BYTES {
                 let next = session.try_next().and_then(|order| to_message(gateway, order));
-                let Some(next) = next.or_else(|| answers.try_recv().ok()) else { break };
+                let Some(next) = next.or_else(|| answers.try_recv().ok().map(Outgoing::from)) else { break };
                 over = is_bye(&next);
                 frame.push(next);
             }
@@ -334,7 +336,7 @@ impl Writer {
         }
     }
 
-    async fn send(&mut self, messages: &[NodeMessage]) -> Result<(), Gone> {
+    async fn send(&mut self, messages: &[Outgoing]) -> Result<(), Gone> {
         if messages.is_empty() {
             return Ok(());
         }
@@ -344,7 +346,7 @@ impl Writer {
 
     /// Ends the session with a reason.
     async fn bye(&mut self, reason: ByeReason) {
-        if self.send(&[NodeMessage::Bye(Bye { reason })]).await.is_ok() {
+        if self.send(&[NodeMessage::Bye(Bye { reason }).into()]).await.is_ok() {
             // Ignore errors: a failure to send the close frame means that the component has already
             // disconnected.
             let _ = timeout(WRITE_TIMEOUT, self.sink.close()).await;
@@ -352,12 +354,12 @@ impl Writer {
     }
 }
 
-fn is_bye(message: &NodeMessage) -> bool {
-    matches!(message, NodeMessage::Bye(_))
+fn is_bye(outgoing: &Outgoing) -> bool {
+    matches!(outgoing.message, NodeMessage::Bye(_))
 }
 
 /// The approximate size of a frame in bytes.
-fn size(frame: &[NodeMessage]) -> usize {
+fn size(frame: &[Outgoing]) -> usize {
     let payload = |message: &NodeMessage| {
         if let NodeMessage::Task(order) = message {
             return order.payload.get().len();
@@ -368,13 +370,19 @@ fn size(frame: &[NodeMessage]) -> usize {
             _ => 0,
         }
     };
-    frame.iter().map(|message| 256 + payload(message)).sum()
+    let setup = |outgoing: &Outgoing| {
+        outgoing.setup.as_ref().and_then(|setup| serde_json::to_vec(setup).ok()).map_or(0, |json| json.len())
+    };
+    frame.iter().map(|outgoing| 256 + payload(&outgoing.message) + setup(outgoing)).sum()
 }
 
 /// Converts an order to a message of the protocol. Returns `None` for an attempt that has ended.
-fn to_message(gateway: &Gateway, order: Order) -> Option<NodeMessage> {
-    Some(match order {
-        Order::Task(delivery) => NodeMessage::Task(gateway.task_order(&delivery)?),
+fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
+    let message = match order {
+        Order::Task(delivery) => {
+            let order = gateway.task_order(&delivery)?;
+            return Some(WithSetup::new(NodeMessage::Task(order.message), order.setup));
+        }
         Order::Cancel(cancel) => NodeMessage::Cancel(cancel_order(&cancel)),
         Order::Message(message) => NodeMessage::Message(message_order(&message)),
         Order::Durable(message) => NodeMessage::Durable(durable_order(&message)?),
@@ -386,7 +394,8 @@ fn to_message(gateway: &Gateway, order: Order) -> Option<NodeMessage> {
                 Goodbye::Deregistered => ByeReason::from(why.name()),
             },
         }),
-    })
+    };
+    Some(message.into())
 }
 
 #[cfg(test)]

@@ -36,9 +36,9 @@ impl Results {
     }
 
     /// Completes an attempt. If the state cannot store the output, the attempt fails instead.
-    pub async fn complete(&self, complete: Complete) {
+    pub async fn complete(&self, complete: Complete, vars: Option<&RawValue>) {
         let Complete { task_id, token, output } = complete;
-        let command = |task| self.gateway.completed(task, Token(token), output.get());
+        let command = |task| self.gateway.completed(task, Token(token), output.get(), vars);
         self.propose(AttemptRef { task_id, token }, command).await;
     }
 
