@@ -1,10 +1,19 @@
 //! `orc worker`: runs a worker with the built-in actions and the user's own programs.
 
+use std::{
+    fs, io,
+    os::unix::fs::{DirBuilderExt, MetadataExt},
+    path::{Path, PathBuf},
+};
+
 use clap::Args;
-use orc_client::Worker;
-use orc_executors::Workdir;
+use orc_client::{Client, Worker};
+use orc_executors::{ContainerEngine, Workdir, Workspaces};
 
 use crate::{Failure, Global, args::values, connect::retrying_client, output::note, stop_requested};
+
+/// The value of `--allow` that lets scripts run in containers.
+const CONTAINER: &str = "container";
 
 /// Runs a worker. On SIGTERM or Ctrl-C, the worker stops accepting tasks and exits when its running tasks
 /// have ended.
@@ -13,7 +22,8 @@ use crate::{Failure, Global, args::values, connect::retrying_client, output::not
     after_help = "Examples:\n  orc worker --allow echo,sleep,run,http --slots 16 --name w-1\n  orc worker --exec 'train_model=python3 train.py' --label gpu=true --addr http://a:7420,http://b:7421\n  orc worker --allow agent,run --agent 'codex=codex exec -'"
 )]
 pub struct WorkerArgs {
-    /// Built-in actions to offer: echo, sleep, run, http, agent (which runs claude)
+    /// Built-in actions to offer: echo, sleep, run, http, agent (which runs claude), container (scripts with
+    /// an image)
     #[arg(
         long,
         value_delimiter = ',',
@@ -37,6 +47,13 @@ pub struct WorkerArgs {
     /// How long to keep a run's folder after its last use, if --workdir contains {run}
     #[arg(long, env = "ORC_WORKER_KEEP_WORKDIR", value_name = "DURATION", value_parser = values::duration, default_value = "7d")]
     keep_workdir: std::time::Duration,
+    /// Folder for workspaces, which the workers of one machine can share [default:
+    /// ~/.local/state/orc/workspaces]
+    #[arg(long, env = "ORC_WORKER_WORKSPACES", value_name = "DIR")]
+    workspaces: Option<PathBuf>,
+    /// Program that runs containers for --allow container [default: docker, or else podman]
+    #[arg(long, env = "ORC_WORKER_CONTAINER_ENGINE", value_name = "PROGRAM")]
+    container_engine: Option<String>,
     /// Maximum number of concurrent tasks [default: the number of processors]
     #[arg(long, env = "ORC_WORKER_SLOTS", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     slots: Option<u32>,
@@ -55,12 +72,12 @@ pub struct WorkerArgs {
 pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure> {
     supervise_if_first_process().await?;
     // The client keeps retrying, because the worker may start before the cluster does.
-    let mut worker =
-        Worker::new(retrying_client(global)?).labels(args.label).drain_timeout(args.drain_timeout);
+    let client = retrying_client(global)?;
+    let mut worker = Worker::new(client.clone()).labels(args.label).drain_timeout(args.drain_timeout);
     if let Some(slots) = args.slots {
         worker = worker.slots(slots);
     }
-    if let Some(name) = args.name {
+    if let Some(name) = &args.name {
         if name.parse::<orc_domain::ComponentId>().is_err() {
             return Err(Failure::Usage(format!(
                 "--name {name}: write [a-z0-9][a-z0-9._-]*, at most 63 characters"
@@ -71,11 +88,16 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     let id = worker.get_id().to_owned();
     let mut actions: Vec<&str> =
         args.allow.iter().map(|action| action.trim()).filter(|action| !action.is_empty()).collect();
-    let workdir = args.workdir.map(Workdir::at).unwrap_or_default().keep(args.keep_workdir);
-    worker = orc_executors::builtin_in(worker, &actions, &workdir)
-        .map_err(|error| Failure::Usage(format!("--allow: {error}")))?;
+    let mut workdir = args.workdir.map(Workdir::at).unwrap_or_default().keep(args.keep_workdir);
+    let runs_programs = !args.exec.is_empty()
+        || !args.agent.is_empty()
+        || ["run", "agent", CONTAINER].iter().any(|action| actions.contains(action));
+    if runs_programs || args.workspaces.is_some() {
+        workdir = add_workspaces(workdir, args.workspaces.as_deref(), args.name.as_deref(), client).await?;
+    }
+    worker = offer(worker, &actions, &workdir, args.container_engine.as_deref()).await?;
     for (action, command) in &args.exec {
-        worker = worker.handler(action, orc_executors::exec_handler(shell(command)));
+        worker = worker.handler(action, orc_executors::exec_handler_in(shell(command), workdir.clone()));
         actions.push(action);
     }
     if !args.agent.is_empty() {
@@ -105,6 +127,68 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }
+}
+
+/// Registers the actions of `--allow`.
+async fn offer(
+    worker: Worker,
+    allow: &[&str],
+    workdir: &Workdir,
+    engine: Option<&str>,
+) -> Result<Worker, Failure> {
+    let engine = if allow.contains(&CONTAINER) { Some(connect_engine(engine).await?) } else { None };
+    let actions: Vec<&str> = allow.iter().copied().filter(|action| *action != CONTAINER).collect();
+    let worker = orc_executors::builtin_in(worker, &actions, workdir)
+        .map_err(|error| Failure::Usage(format!("--allow: {error}, {CONTAINER}")))?;
+    let Some(engine) = engine else { return Ok(worker) };
+    Ok(worker
+        .handler("run", orc_executors::container_handler(engine, workdir.clone(), allow.contains(&"run"))))
+}
+
+pub(crate) async fn connect_engine(program: Option<&str>) -> Result<ContainerEngine, Failure> {
+    ContainerEngine::connect(program).await.map_err(|error| Failure::Unexpected(error.to_string()))
+}
+
+/// Opens the folder of `--workspaces`. Without that flag, the worker starts even if it can write nowhere.
+async fn add_workspaces(
+    workdir: Workdir,
+    folder: Option<&Path>,
+    name: Option<&str>,
+    client: Client,
+) -> Result<Workdir, Failure> {
+    if let Some(folder) = folder {
+        let opened = Workspaces::open(folder, name, client).await;
+        let unusable = |error| {
+            Failure::Usage(format!("--workspaces {error}: choose a folder that the worker can write"))
+        };
+        return Ok(workdir.with_workspaces(opened.map_err(unusable)?));
+    }
+    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    if let Some(state) = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state"))) {
+        match Workspaces::open(&state.join("orc/workspaces"), name, client.clone()).await {
+            Ok(workspaces) => return Ok(workdir.with_workspaces(workspaces)),
+            Err(error) => tracing::info!(%error, "workspaces go to the temporary folder"),
+        }
+    }
+    let opened = async { Workspaces::open(&private_temp_folder()?, name, client).await }.await;
+    Ok(match opened {
+        Ok(workspaces) => workdir.with_workspaces(workspaces),
+        Err(error) => {
+            tracing::warn!(%error, "this worker gets no steps with a workspace: set --workspaces");
+            workdir
+        }
+    })
+}
+
+/// Returns a temporary folder with a stable name. Another user could have created that name first.
+fn private_temp_folder() -> io::Result<PathBuf> {
+    let user = fs::metadata("/proc/self")?.uid();
+    let path = std::env::temp_dir().join(format!("orc-workspaces-{user}"));
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
+    if fs::symlink_metadata(&path)?.uid() != user {
+        return Err(io::Error::other(format!("{} belongs to another user", path.display())));
+    }
+    Ok(path)
 }
 
 pub(crate) async fn supervise_if_first_process() -> Result<(), Failure> {

@@ -11,14 +11,14 @@ use orc_client::{TaskCtx, TaskError, TaskHandler};
 
 use crate::cut::Cutter;
 use crate::process::{self, Folder, OutputLog, Program};
-use crate::{RESULT_BYTES_MAX, too_large};
+use crate::{RESULT_BYTES_MAX, Workdir, output, too_large};
 
 /// The output limit is slightly higher than the result limit, to allow for surrounding white space.
 const OUTPUT_BYTES_MAX: usize = RESULT_BYTES_MAX + 1024;
 
 /// Returns a handler that runs `command` (a program and its arguments) for every attempt. The program reads
 /// the payload as JSON from its standard input. It inherits the worker's environment and also gets
-/// `ORC_TASK_ID`, `ORC_RUN_ID`, `ORC_ATTEMPT` and `ORC_ATTEMPT_TOKEN`.
+/// `ORC_TASK_ID`, `ORC_RUN_ID`, `ORC_ATTEMPT`, `ORC_ATTEMPT_TOKEN` and `ORC_VARS`.
 ///
 /// The result is the standard output, parsed as JSON. If the whole output is not valid JSON, only its last
 /// line is parsed. Empty output means `null`. Standard error goes to the attempt's log. A non-zero exit
@@ -32,29 +32,40 @@ const OUTPUT_BYTES_MAX: usize = RESULT_BYTES_MAX + 1024;
 /// ```
 #[must_use]
 pub fn exec_handler(command: Vec<String>) -> Arc<dyn TaskHandler> {
-    Arc::new(Exec { argv: command.into_iter().map(OsString::from).collect() })
+    exec_handler_in(command, Workdir::default())
+}
+
+/// Like [`exec_handler`], but the program finds its step's workspace at `$ORC_WORKSPACE`. The program still
+/// starts in the worker's current directory, because its command may contain relative paths.
+#[must_use]
+pub fn exec_handler_in(command: Vec<String>, workdir: Workdir) -> Arc<dyn TaskHandler> {
+    Arc::new(Exec { argv: command.into_iter().map(OsString::from).collect(), workdir })
 }
 
 struct Exec {
+    workdir: Workdir,
     argv: Vec<OsString>,
 }
 
 impl TaskHandler for Exec {
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
-        exec(self.argv.clone(), ctx, payload).boxed()
+        exec(self.argv.clone(), self.workdir.clone(), ctx, payload).boxed()
     }
 }
 
-async fn exec(argv: Vec<OsString>, ctx: TaskCtx, payload: Raw) -> Result<Raw, TaskError> {
+async fn exec(argv: Vec<OsString>, workdir: Workdir, ctx: TaskCtx, payload: Raw) -> Result<Raw, TaskError> {
     if argv.is_empty() {
         return Err(TaskError::permanent("SPAWN_FAILED", "the command is empty"));
     }
     let folder = Folder::new()?;
+    let (vars, workspace) = (folder.path().join("vars"), workdir.workspace(&ctx)?);
+    let mut env = vec![("ORC_VARS".into(), vars.clone().into())];
+    env.extend(workspace.iter().map(|workspace| ("ORC_WORKSPACE".into(), workspace.path().into())));
     let program = Program {
         argv,
         dir: None,
         scrubbed: false,
-        env: Vec::new(),
+        env,
         input: payload.get().as_bytes().to_vec(),
         timeout: None,
         output_bytes: OUTPUT_BYTES_MAX,
@@ -65,6 +76,7 @@ async fn exec(argv: Vec<OsString>, ctx: TaskCtx, payload: Raw) -> Result<Raw, Ta
     if let Some(failure) = finished.failure() {
         return Err(failure);
     }
+    output::set_vars(&ctx, &vars)?;
     let text = finished.stdout.untrimmed(OUTPUT_BYTES_MAX);
     let is_cut = finished.stdout.is_longer_than(OUTPUT_BYTES_MAX);
     let output = if is_cut { read_cut_output(&text) } else { read_output(&text) }?;

@@ -3,17 +3,23 @@
 //! `orc_client`.
 
 mod agent;
+mod container;
 mod cut;
 mod exec;
+mod files;
 mod http;
 mod json;
+mod output;
 mod process;
 mod run;
+mod setup;
 mod shell;
 mod simple;
 mod workdir;
+mod workspaces;
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use orc_client::{TaskError, TaskHandler, Worker};
@@ -21,15 +27,26 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 pub use agent::{Agents, agent_handler};
-pub use exec::exec_handler;
+pub use container::{ContainerEngine, NoContainerEngine};
+pub use exec::{exec_handler, exec_handler_in};
+pub use files::{UnpackError, remove_tree, unpack_artifact};
 pub use process::supervise_if_first_process;
 pub use workdir::Workdir;
+pub use workspaces::{Workspace, Workspaces};
 
 /// The names of the built-in actions.
 pub const BUILTIN: [&str; 5] = ["agent", "echo", "http", "run", "sleep"];
 
 /// The cluster's limit for the size of a result.
 const RESULT_BYTES_MAX: usize = 256 * 1024;
+
+/// The label of a worker that understands the `setup` field of a task.
+const SETUP_LABEL: (&str, &str) = ("orc.setup", "1");
+
+/// Returns 16 random hexadecimal digits.
+fn random_name() -> String {
+    format!("{:016x}", RandomState::new().hash_one(()))
+}
 
 /// Deserializes a map of strings. Numbers and booleans are converted to strings, because a workflow
 /// expression can produce such values.
@@ -77,20 +94,29 @@ pub fn builtin(worker: Worker, allow: &[&str]) -> Result<Worker, UnknownExecutor
 pub fn builtin_in(worker: Worker, allow: &[&str], workdir: &Workdir) -> Result<Worker, UnknownExecutor> {
     process::remove_abandoned();
     workdir.remove_unused();
+    let worker = worker.labels(workdir.workspaces.iter().flat_map(Workspaces::labels));
     allow.iter().try_fold(worker, |worker, &name| {
         let handler: Arc<dyn TaskHandler> = match name {
             "agent" => agent_handler(Agents::default().working_in(workdir.clone())),
             "echo" => Arc::new(simple::Echo),
             "sleep" => return Ok(worker.task_fn("sleep", simple::sleep)),
-            "run" => {
-                let workdir = workdir.clone();
-                return Ok(worker.task_fn("run", move |ctx, task| run::run(ctx, task, workdir.clone())));
-            }
+            "run" => Arc::new(run::Scripts { workdir: workdir.clone(), ..Default::default() }),
             "http" => return Ok(worker.task_fn("http", http::http)),
             other => return Err(UnknownExecutor { name: other.to_owned() }),
         };
         Ok(worker.handler(name, handler))
     })
+}
+
+/// Returns a handler for the `run` action that executes steps with an `image` in containers. Other scripts
+/// run directly on the worker's machine if `allow_host` is set, and are refused otherwise.
+#[must_use]
+pub fn container_handler(
+    engine: ContainerEngine,
+    workdir: Workdir,
+    allow_host: bool,
+) -> Arc<dyn TaskHandler> {
+    Arc::new(run::Scripts { workdir, engine: Some(engine), containers_only: !allow_host })
 }
 
 /// The error for a result larger than [`RESULT_BYTES_MAX`].

@@ -5,25 +5,79 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use orc_client::wire::{Millis, codes};
-use orc_client::{TaskCtx, TaskError};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use orc_client::wire::{self, Millis, Raw, codes};
+use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::cut::Cutter;
 use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
+use crate::setup::StepSetup;
 use crate::shell::Shell;
-use crate::{RESULT_BYTES_MAX, Workdir, too_large};
+use crate::{ContainerEngine, RESULT_BYTES_MAX, SETUP_LABEL, Workdir, container, output, too_large};
+
+/// The path at which a container sees its workspace.
+pub(crate) const MOUNT: &str = "/workspace";
 
 /// How many bytes of stdout and of stderr are kept if the task's result would otherwise be too large.
 const SHORT_TAIL_BYTES: usize = 4 * 1024;
 
+/// The handler of the `run` action.
+#[derive(Clone, Default)]
+pub(crate) struct Scripts {
+    pub(crate) workdir: Workdir,
+    pub(crate) engine: Option<ContainerEngine>,
+    /// Whether scripts without an image are refused.
+    pub(crate) containers_only: bool,
+}
+
+impl TaskHandler for Scripts {
+    fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
+        let scripts = self.clone();
+        async move {
+            let task = serde_json::from_str(payload.get()).map_err(|error| {
+                let message = format!("the payload does not match the type of the handler: {error}");
+                TaskError::permanent(codes::INVALID_PAYLOAD, message)
+            })?;
+            Ok(wire::raw(&run(ctx, task, scripts).await?).expect("JSON values serialize"))
+        }
+        .boxed()
+    }
+
+    fn worker_labels(&self) -> Vec<(String, String)> {
+        let labels = [
+            Some(SETUP_LABEL),
+            self.engine.is_some().then_some(("orc.container", "true")),
+            self.containers_only.then_some(("orc.host", "false")),
+        ];
+        labels.into_iter().flatten().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+}
+
+impl Scripts {
+    /// Checks that this worker may run the script in the place that its step asks for.
+    fn check(&self, setup: &StepSetup) -> Result<(), TaskError> {
+        match &setup.container {
+            Some(_) if self.engine.is_none() => Err(TaskError::permanent(
+                "NO_CONTAINER_ENGINE",
+                "the step has an `image`, but this worker was started without `--allow container`",
+            )),
+            None if self.containers_only => Err(TaskError::permanent(
+                "HOST_NOT_ALLOWED",
+                "this worker runs only containers: give the step an `image`, or add `--allow run`",
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
 #[derive(Debug, Deserialize)]
-pub(crate) struct Run {
+struct Run {
     #[serde(alias = "run")]
     script: String,
     /// The program that executes the script, with its arguments.
@@ -55,18 +109,21 @@ struct Files {
     input: PathBuf,
     /// The path in `$ORC_OUTPUT`.
     output: PathBuf,
+    /// The path in `$ORC_VARS`.
+    vars: PathBuf,
     /// The default working directory.
     work: PathBuf,
 }
 
 impl Files {
     fn write(folder: &Path, run: &Run, shell: &Shell) -> Result<Self, TaskError> {
-        let [input, output, work] = ["input", "output", "work"].map(|name| folder.join(name));
-        let files = Self { script: folder.join(shell.file_name()), input, output, work };
+        let [input, output, vars, work] = ["input", "output", "vars", "work"].map(|name| folder.join(name));
+        let files = Self { script: folder.join(shell.file_name()), input, output, vars, work };
         let given = serde_json::to_vec(&run.input).expect("JSON values serialize");
         fs::write(&files.script, &run.script)
             .and_then(|()| fs::write(&files.input, given))
             .and_then(|()| fs::write(&files.output, ""))
+            .and_then(|()| fs::write(&files.vars, ""))
             .and_then(|()| fs::create_dir_all(&files.work))
             .map_err(|error| {
                 TaskError::new("NO_FOLDER", format!("the script's folder cannot be written: {error}"))
@@ -75,17 +132,25 @@ impl Files {
     }
 }
 
-pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<Value, TaskError> {
+async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, TaskError> {
+    let setup = StepSetup::of(&ctx)?;
+    scripts.check(&setup)?;
     run.input.remove("action");
     let shell = Shell::new(run.shell.as_deref().unwrap_or("sh"), run.errexit)?;
     let folder = Folder::new()?;
     let files = Files::write(folder.path(), &run, &shell)?;
-    let dir = workdir.resolve(&ctx, run.workdir, &files.work)?;
-    let cutter = Cutter::new(&json!([run.env, run.args, run.input]));
+    let dir = scripts.workdir.enter(&ctx, run.workdir, &files.work).await?;
+    let prepared = setup.prepare(&ctx, &dir).await?;
+    let cutter = Cutter::new(&json!([run.env, run.args, run.input, setup.services]));
     let mut env: Vec<(OsString, OsString)> =
         run.env.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
     env.push(("ORC_INPUT".into(), files.input.into()));
     env.push(("ORC_OUTPUT".into(), files.output.clone().into()));
+    env.push(("ORC_VARS".into(), files.vars.clone().into()));
+    if let Some(workspace) = &dir.workspace {
+        let path = if setup.container.is_some() { Path::new(MOUNT) } else { workspace.path() };
+        env.push(("ORC_WORKSPACE".into(), path.into()));
+    }
     let program = Program {
         argv: shell.argv(&files.script, run.args.into_iter().map(crate::text)),
         dir: Some(dir.path.clone()),
@@ -97,7 +162,14 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
         output_log: OutputLog::Lines,
         cutter,
     };
-    let (finished, failure) = match process::run(program, &ctx, &folder).await {
+    let ended = match scripts.engine.as_ref().zip(setup.container.as_ref()) {
+        Some((engine, container)) => {
+            let job = container::Job { engine, container, services: &setup.services, root: &dir.root };
+            Box::pin(container::run(job, program, &ctx, &folder)).await
+        }
+        None => process::run(program, &ctx, &folder).await,
+    };
+    let (finished, failure) = match ended {
         Ok(finished) => {
             let failure = finished.failure();
             (finished, failure)
@@ -105,79 +177,19 @@ pub(crate) async fn run(ctx: TaskCtx, mut run: Run, workdir: Workdir) -> Result<
         Err(Stopped { error, partial: Some(finished) }) => (finished, Some(error)),
         Err(Stopped { error, partial: None }) => return Err(error),
     };
-    let output = read_output(&files.output);
-    let Some(failure) = failure else { return result(&finished, output?) };
-    // A failed script may have left an incomplete line in `$ORC_OUTPUT`. Ignore any error from parsing that
-    // file, because the script's stdout and stderr explain the failure better.
-    let left = result(&finished, output.unwrap_or_default()).or_else(|_| result(&finished, Map::new()));
+    let output = output::read("$ORC_OUTPUT", &files.output);
+    // A failed script may have left an incomplete line in `$ORC_OUTPUT`. The script's own failure comes
+    // first, because it explains more than the error from parsing that file.
+    let failure = failure
+        .or_else(|| output.as_ref().err().cloned())
+        .or_else(|| output::set_vars(&ctx, &files.vars).err());
+    let mut output = output.unwrap_or_default();
+    let Some(failure) = prepared.finish(&mut output, failure).await else { return result(&finished, output) };
+    let left = result(&finished, output).or_else(|_| result(&finished, Map::new()));
     if let Ok(left) = left {
         ctx.leave(&left);
     }
     Err(failure)
-}
-
-fn invalid(message: &str) -> TaskError {
-    TaskError::permanent(codes::INVALID_OUTPUT, format!("$ORC_OUTPUT {message}"))
-}
-
-/// Reads the script's output: one JSON object, or lines in the format of [`read_lines`].
-fn read_output(path: &Path) -> Result<Map<String, Value>, TaskError> {
-    let unreadable = |error: io::Error| invalid(&format!("cannot be read: {error}"));
-    let file = fs::metadata(path).map_err(unreadable)?;
-    if !file.is_file() {
-        return Err(invalid("is no longer a file"));
-    }
-    if file.len() > RESULT_BYTES_MAX as u64 {
-        return Err(too_large());
-    }
-    let text = fs::read_to_string(path).map_err(unreadable)?;
-    if text.trim_start().starts_with('{') {
-        return crate::json::parse(&text)
-            .and_then(serde_json::from_value)
-            .map_err(|error| invalid(&format!("is not a JSON object: {error}")));
-    }
-    read_lines(&text)
-}
-
-/// Parses `key=value` lines. A multi-line value uses heredoc syntax. It starts after the line `key<<WORD` and
-/// ends before the line `WORD`.
-fn read_lines(text: &str) -> Result<Map<String, Value>, TaskError> {
-    let mut output = Map::new();
-    let mut lines = text.lines();
-    while let Some(line) = lines.next() {
-        if line.trim().is_empty() {
-            continue;
-        }
-        let sign = line.find('=').into_iter().chain(line.find("<<")).min();
-        let (key, rest) =
-            line.split_at(sign.ok_or_else(|| invalid(&format!("has a line without `=`: {line}")))?);
-        let value = match rest.strip_prefix("<<") {
-            None => rest[1..].to_owned(),
-            Some(end) => {
-                let mut value = Vec::new();
-                loop {
-                    match lines.next() {
-                        Some(line) if line == end => break value.join("\n"),
-                        Some(line) => value.push(line),
-                        None => return Err(invalid(&format!("has no line `{end}` after `{line}`"))),
-                    }
-                }
-            }
-        };
-        output.insert(key.trim().to_owned(), read_value(value));
-    }
-    Ok(output)
-}
-
-/// Parses a value as JSON and falls back to a string. Text that looks like a number stays a string if the
-/// parsed number would be printed differently. This preserves versions such as 1.10 and commit ids such as
-/// 1234e56.
-fn read_value(text: String) -> Value {
-    let is_whole = |parsed: &Value| match parsed {
-        Value::Number(number) => number.to_string() == text.trim(),
-        _ => true,
-    };
-    crate::json::parse(&text).ok().filter(is_whole).unwrap_or(Value::String(text))
 }
 
 /// Adds the exit code and the tails of stdout and stderr to the script's output. The tails are shortened if
@@ -214,7 +226,7 @@ mod tests {
     }
 
     async fn outcome_of(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
-        run(ctx, serde_json::from_value(payload).expect("a payload"), Workdir::default()).await
+        run(ctx, serde_json::from_value(payload).expect("a payload"), Scripts::default()).await
     }
 
     #[tokio::test]
@@ -241,7 +253,7 @@ mod tests {
         let (ctx, stop) = context();
         let payload =
             serde_json::from_value(json!({ "run": "echo out; echo err >&2; printf half; sleep 600" }));
-        let work = tokio::spawn(run(ctx.clone(), payload.expect("a payload"), Workdir::default()));
+        let work = tokio::spawn(run(ctx.clone(), payload.expect("a payload"), Scripts::default()));
         while ctx.logged().len() < 2 {
             tokio::task::yield_now().await;
         }
@@ -344,17 +356,6 @@ mod tests {
         assert_eq!((failure.code.as_str(), &left(&ctx)["server"]), ("TASK_TIMEOUT", &json!("s1")));
     }
 
-    #[test]
-    fn multi_line_values_use_heredoc_syntax() {
-        let read = |text: &str| read_lines(text).map(Value::Object).map_err(|error| error.message);
-        let text = "notes<<EOF\nfixed a=b\n\n  \"quotes\"\nEOF\n\n rows = 10\ncommand=cat <<EOF\n";
-        let expected = json!({ "notes": "fixed a=b\n\n  \"quotes\"", "rows": 10, "command": "cat <<EOF" });
-        assert_eq!(read(text), Ok(expected));
-        assert_eq!(read("a<<X=1\r\n{\"b\":\r\n2}\r\nX=1"), Ok(json!({ "a": { "b": 2 } })));
-        assert_eq!(read("a<<EOF\nb\n EOF"), Err("$ORC_OUTPUT has no line `EOF` after `a<<EOF`".to_owned()));
-        assert_eq!(read("words"), Err("$ORC_OUTPUT has a line without `=`: words".to_owned()));
-    }
-
     #[tokio::test]
     async fn the_environment_is_scrubbed() {
         assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some());
@@ -374,6 +375,7 @@ mod tests {
                 "ORC_RUN_ID",
                 "ORC_TASK_ID",
                 "ORC_TASK_TOKEN",
+                "ORC_VARS",
                 "PATH"
             ]
         );

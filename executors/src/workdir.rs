@@ -8,12 +8,14 @@ use std::time::{Duration, Instant, SystemTime};
 
 use orc_client::{TaskCtx, TaskError};
 
-use crate::process;
+use crate::{Workspace, Workspaces, process};
 
 /// The placeholder for the run's id in a folder name.
 const RUN: &str = "{run}";
 /// How long the folder of a run is kept after its last use, by default.
 const DEFAULT_RETENTION: Duration = Duration::from_secs(7 * 86_400);
+/// The maximum number of earlier runs in which a retry looks for its folder.
+const EARLIER_RUNS_MAX: usize = 100;
 /// The shortest interval between two searches for unused folders.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -24,7 +26,10 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
 ///
 /// A run's folder is removed after it has been unused for a week. [`Workdir::keep`] changes this period.
 #[derive(Clone, Debug, Default)]
-pub struct Workdir(Option<Arc<Shared>>);
+pub struct Workdir {
+    shared: Option<Arc<Shared>>,
+    pub(crate) workspaces: Option<Workspaces>,
+}
 
 #[derive(Debug)]
 struct Shared {
@@ -37,7 +42,17 @@ struct Shared {
 #[derive(Debug)]
 pub(crate) struct AttemptDir {
     pub(crate) path: PathBuf,
+    /// The working directory without the step's `workdir`.
+    pub(crate) root: PathBuf,
+    pub(crate) workspace: Option<Workspace>,
     _run: Option<FolderLock>,
+}
+
+impl AttemptDir {
+    fn inside(root: PathBuf, step_dir: Option<PathBuf>) -> Self {
+        let path = step_dir.map_or_else(|| root.clone(), |step_dir| root.join(step_dir));
+        Self { path, root, workspace: None, _run: None }
+    }
 }
 
 /// A lock that is held on a run's folder while an attempt uses the folder.
@@ -48,6 +63,7 @@ impl FolderLock {
     /// Creates the folder if it is missing, and locks it.
     fn acquire(folder: &Path) -> std::io::Result<Self> {
         loop {
+            remove_if_dangling(folder);
             fs::create_dir_all(folder)?;
             let lock = File::open(folder)?;
             // Ignore the error if the file system does not support locks. In that case, only a recent
@@ -73,37 +89,68 @@ impl Workdir {
     /// Uses the given folder on the worker's machine. The folder is created if it does not exist.
     #[must_use]
     pub fn at(folder: impl Into<String>) -> Self {
-        Self(Some(Arc::new(Shared {
-            template: folder.into(),
-            retention: DEFAULT_RETENTION,
-            last_cleanup: Mutex::new(None),
-        })))
+        Self { shared: Some(Shared::new(folder.into(), DEFAULT_RETENTION)), workspaces: None }
     }
 
     /// Sets how long the folder of a run is kept after its last use (default one week).
     #[must_use]
     pub fn keep(self, kept: Duration) -> Self {
-        let template = self.0.map(|shared| shared.template.clone());
-        Self(
-            template.map(|template| {
-                Arc::new(Shared { template, retention: kept, last_cleanup: Mutex::new(None) })
-            }),
-        )
+        Self { shared: self.shared.map(|shared| Shared::new(shared.template.clone(), kept)), ..self }
+    }
+
+    /// Lets steps that have a `workspace` run in these folders. Other steps are not affected.
+    #[must_use]
+    pub fn with_workspaces(self, workspaces: Workspaces) -> Self {
+        Self { workspaces: Some(workspaces), ..self }
+    }
+
+    /// Returns the workspace of an attempt, or `None` if its step has no workspace.
+    ///
+    /// # Errors
+    /// Returns `WORKSPACE_LOST` if the folder has disappeared, and `NO_FOLDER` if it cannot be created.
+    pub fn workspace(&self, ctx: &TaskCtx) -> Result<Option<Workspace>, TaskError> {
+        let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) else { return Ok(None) };
+        let missing = || TaskError::permanent("NO_FOLDER", "this worker has no folder for workspaces");
+        self.workspaces.as_ref().ok_or_else(missing)?.enter(order).map(Some)
     }
 
     /// Returns the working directory of an attempt. `temp_dir` is the attempt's temporary folder. `step_dir`
     /// is the `workdir` setting of the step.
-    pub(crate) fn resolve(
+    pub(crate) async fn enter(
         &self,
         ctx: &TaskCtx,
         step_dir: Option<PathBuf>,
         temp_dir: &Path,
     ) -> Result<AttemptDir, TaskError> {
-        let Some(shared) = &self.0 else {
-            return Ok(AttemptDir { path: step_dir.unwrap_or_else(|| temp_dir.to_owned()), _run: None });
+        if let Some(workspace) = self.workspace(ctx)? {
+            let dir = AttemptDir::inside(workspace.path().to_owned(), step_dir);
+            return Ok(AttemptDir { workspace: Some(workspace), ..dir });
+        }
+        if let Some(shared) = &self.shared {
+            ctx.alive_while(shared.link_earlier_folder(ctx)).await;
+        }
+        self.resolve(ctx, step_dir, temp_dir)
+    }
+
+    fn resolve(
+        &self,
+        ctx: &TaskCtx,
+        step_dir: Option<PathBuf>,
+        temp_dir: &Path,
+    ) -> Result<AttemptDir, TaskError> {
+        let Some(shared) = &self.shared else {
+            // A relative `workdir` starts at the worker's current directory, but downloads and containers
+            // stay in the temporary folder.
+            let is_contained = ctx.setup().is_some_and(|setup| {
+                setup.step.contains_key("files") || setup.step.contains_key("container")
+            });
+            return Ok(match step_dir {
+                Some(step_dir) if !is_contained => AttemptDir::inside(step_dir, None),
+                step_dir => AttemptDir::inside(temp_dir.to_owned(), step_dir),
+            });
         };
         self.remove_unused();
-        let run = ctx.run_id().unwrap_or(ctx.task_id());
+        let run = folder_owner(ctx);
         let folder = PathBuf::from(shared.template.replace(RUN, run));
         let run_folder = shared.run_folders().map(|(parent, name)| parent.join(name.replace(RUN, run)));
         let lock = run_folder.map(|run_folder| FolderLock::acquire(&run_folder)).transpose();
@@ -111,12 +158,12 @@ impl Workdir {
         let lock = made.map_err(|error| {
             TaskError::new("NO_FOLDER", format!("the folder {} cannot be made: {error}", folder.display()))
         })?;
-        Ok(AttemptDir { path: step_dir.map_or(folder.clone(), |step_dir| folder.join(step_dir)), _run: lock })
+        Ok(AttemptDir { _run: lock, ..AttemptDir::inside(folder, step_dir) })
     }
 
     /// Removes unused per-run folders in the background.
     pub(crate) fn remove_unused(&self) {
-        let Some(shared) = self.0.clone() else { return };
+        let Some(shared) = self.shared.clone() else { return };
         {
             let mut last_cleanup = shared.last_cleanup.lock().unwrap_or_else(PoisonError::into_inner);
             if last_cleanup.is_some_and(|last_cleanup| last_cleanup.elapsed() < CLEANUP_INTERVAL) {
@@ -128,7 +175,40 @@ impl Workdir {
     }
 }
 
+/// The id that replaces `{run}`. The steps in a block use the folder of the run around the block.
+fn folder_owner(ctx: &TaskCtx) -> &str {
+    ctx.setup().and_then(|setup| setup.outer_run_id.as_deref()).or(ctx.run_id()).unwrap_or(ctx.task_id())
+}
+
+/// Removes the link of a retry if the earlier run's folder has expired.
+fn remove_if_dangling(path: &Path) {
+    if path.is_symlink() && path.try_exists().is_ok_and(|exists| !exists) {
+        fs::remove_file(path).ok();
+    }
+}
+
 impl Shared {
+    fn new(template: String, retention: Duration) -> Arc<Self> {
+        Arc::new(Self { template, retention, last_cleanup: Mutex::new(None) })
+    }
+
+    /// Makes the folder of a retry a link to the folder of the latest earlier run that used this worker. The
+    /// files keep their paths, which reused outputs may contain. Returns `None` if no link was made.
+    async fn link_earlier_folder(&self, ctx: &TaskCtx) -> Option<()> {
+        let mut earlier = ctx.setup()?.retry_of.clone()?;
+        let (parent, name) = self.run_folders()?;
+        let folder_of = |run: &str| parent.join(name.replace(RUN, run));
+        let own = Some(folder_of(folder_owner(ctx))).filter(|own| !own.exists())?;
+        for _ in 0..EARLIER_RUNS_MAX {
+            if let Ok(folder) = folder_of(&earlier).canonicalize() {
+                return std::os::unix::fs::symlink(folder, own).ok();
+            }
+            let run = ctx.client()?.runs().get(&earlier).await.ok()?;
+            earlier = run.origin.filter(|origin| origin.how == "retry")?.run_id;
+        }
+        None
+    }
+
     /// Returns the directory that contains the per-run folders, and the template for their names.
     fn run_folders(&self) -> Option<(&Path, &str)> {
         let has_run =
@@ -148,6 +228,7 @@ impl Shared {
         for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
             if entry.file_name().to_str().is_some_and(is_run_folder) {
                 process::remove_unused(&entry.path(), self.retention);
+                remove_if_dangling(&entry.path());
             }
         }
     }
@@ -196,7 +277,7 @@ mod tests {
             names.sort();
             names
         };
-        let shared = workdir.0.clone().expect("a shared folder is configured");
+        let shared = workdir.shared.clone().expect("a shared folder is configured");
         *shared.last_cleanup.lock().expect("no thread panicked") = Some(Instant::now());
         let dir = workdir.resolve(&ctx, None, Path::new("/fresh")).expect("the folder can be created");
         shared.remove_unused();

@@ -32,6 +32,12 @@ pub struct DevArgs {
     /// Working directory of scripts and agents, such as . [default: a new folder for each]
     #[arg(long, value_name = "FOLDER")]
     workdir: Option<PathBuf>,
+    /// Lets the built-in worker run steps that have an image
+    #[arg(long, conflicts_with = "no_worker")]
+    containers: bool,
+    /// Program that runs containers [default: docker, or else podman]
+    #[arg(long, value_name = "PROGRAM", requires = "containers")]
+    container_engine: Option<String>,
     /// Does not start the built-in worker
     #[arg(long)]
     no_worker: bool,
@@ -80,7 +86,11 @@ pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
         restart_delay: args.restart_delay,
         verbose: global.verbose > 0,
     };
-    super::run(options, stop_requested()).await.map_err(|error| match error {
+    let engine = match args.containers {
+        true => Some(crate::worker::connect_engine(args.container_engine.as_deref()).await?),
+        false => None,
+    };
+    super::run(options, engine, stop_requested()).await.map_err(|error| match error {
         DevError::Plan(message) => Failure::Usage(message),
         DevError::Folder { .. } | DevError::Program(_) | DevError::Node { .. } => {
             Failure::Unexpected(error.to_string())

@@ -11,7 +11,7 @@ use orc_client::{
     Client, Worker,
     wire::{ClusterStatus, NodeRole},
 };
-use orc_executors::Workdir;
+use orc_executors::{ContainerEngine, Workdir, Workspaces};
 use tokio::{sync::watch, task::JoinSet};
 
 pub(crate) use node::{SupervisedNode, tail};
@@ -64,7 +64,11 @@ pub enum DevError {
 }
 
 /// Runs the cluster until `shutdown` completes or a node fails permanently.
-pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Result<(), DevError> {
+pub async fn run(
+    options: DevOptions,
+    engine: Option<ContainerEngine>,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), DevError> {
     let plan = Plan::make(&options)?;
     let program = std::env::current_exe().map_err(DevError::Program)?;
     let ((stop, stopped), (drain, draining)) = (watch::channel(false), watch::channel(false));
@@ -84,7 +88,8 @@ pub async fn run(options: DevOptions, shutdown: impl Future<Output = ()>) -> Res
         .timeout(Duration::from_secs(5))
         .build();
     let client = client.map_err(|error| DevError::Plan(error.to_string()))?;
-    let worker = tokio::spawn(work(client.clone(), options.clone(), draining));
+    let worker =
+        tokio::spawn(work(client.clone(), options.clone(), plan.folder.join("workspaces"), engine, draining));
     let announce = async {
         let status = formed(&client, plan.nodes.len()).await;
         // Data from an older release may still use an older version of the cluster's rules. Upgrading the
@@ -143,20 +148,33 @@ pub(crate) async fn formed(client: &Client, nodes: usize) -> Option<ClusterStatu
 }
 
 /// Runs the built-in worker until the cluster stops.
-async fn work(client: Client, options: DevOptions, mut stopped: watch::Receiver<bool>) {
+async fn work(
+    client: Client,
+    options: DevOptions,
+    workspaces: PathBuf,
+    engine: Option<ContainerEngine>,
+    mut stopped: watch::Receiver<bool>,
+) {
     if options.worker_slots == 0 {
         return;
     }
-    let workdir = match options.workdir.map(std::path::absolute).transpose() {
+    let mut workdir = match options.workdir.map(std::path::absolute).transpose() {
         Ok(folder) => folder.map(|folder| Workdir::at(folder.to_string_lossy())).unwrap_or_default(),
         Err(error) => return tracing::error!(%error, "the worker has no folder"),
     };
+    match Workspaces::open(&workspaces, Some("dev-worker"), client.clone()).await {
+        Ok(workspaces) => workdir = workdir.with_workspaces(workspaces),
+        Err(error) => tracing::warn!(%error, "the built-in worker gets no steps with a workspace"),
+    }
     let worker = Worker::new(client).id("dev-worker").name("built-in worker").slots(options.worker_slots);
     let worker = worker.drain_timeout(Duration::from_secs(2));
-    let worker = match orc_executors::builtin_in(worker, &orc_executors::BUILTIN, &workdir) {
+    let mut worker = match orc_executors::builtin_in(worker, &orc_executors::BUILTIN, &workdir) {
         Ok(worker) => worker,
         Err(error) => return tracing::error!(%error, "there is no built-in worker"),
     };
+    if let Some(engine) = engine {
+        worker = worker.handler("run", orc_executors::container_handler(engine, workdir, true));
+    }
     if let Err(error) = worker.run(node::stop_requested(&mut stopped)).await {
         tracing::warn!(%error, "the built-in worker ended");
     }

@@ -137,7 +137,7 @@ impl Plan {
     pub(super) fn clean_up(&self) {
         if self.temporary {
             // If the removal fails, the operating system will eventually clean up the temporary folder.
-            std::fs::remove_dir_all(&self.folder).ok();
+            orc_executors::remove_tree(&self.folder).ok();
         }
     }
 

@@ -15,9 +15,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use orc_client::wire::{self, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
+use serde_json::{Map, Value};
 
 use crate::cut::Cutter;
 use crate::process::{self, Folder, OutputLog, Program};
+use crate::setup::StepSetup;
 use answer::{Answer, OutputSchema};
 use request::Request;
 use stream::ResultMessage;
@@ -73,6 +75,12 @@ impl TaskHandler for Handler {
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
         run_agent(Arc::clone(&self.agents), ctx, payload).boxed()
     }
+
+    fn worker_labels(&self) -> Vec<(String, String)> {
+        let providers = self.agents.offered().map(|name| (format!("orc.provider.{name}"), "true".to_owned()));
+        let (name, value) = crate::SETUP_LABEL;
+        providers.chain([(name.to_owned(), value.to_owned())]).collect()
+    }
 }
 
 async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Raw, TaskError> {
@@ -85,13 +93,17 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     let provider = agents.find(request.provider())?;
     let schema = request.output_schema.as_ref().map(OutputSchema::new).transpose()?;
     let folder = Folder::new()?;
-    let dir = agents.workdir.resolve(&ctx, request.workdir.clone(), folder.path())?;
+    let dir = agents.workdir.enter(&ctx, request.workdir.clone(), folder.path()).await?;
+    let setup = StepSetup::of(&ctx)?;
+    let prepared = setup.prepare(&ctx, &dir).await?;
+    let mut env = request.environment(std::env::vars_os());
+    env.extend(dir.workspace.iter().map(|workspace| ("ORC_WORKSPACE".into(), workspace.path().into())));
     let cutter = Cutter::from_json(payload.get());
     let program = Program {
         argv: provider.argv(&request)?,
         dir: Some(dir.path.clone()),
         scrubbed: true,
-        env: request.environment(std::env::vars_os()),
+        env,
         input: request.full_prompt().into_bytes(),
         timeout: request.timeout.map(Duration::from),
         output_bytes: OUTPUT_BYTES_MAX,
@@ -112,12 +124,22 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         (None, Some(schema)) => answer.to_json_output(&schema),
         (None, None) => answer.to_text_output(),
     };
+    let mut files = Map::new();
+    let failure = prepared.finish(&mut files, output.as_ref().err().cloned()).await;
+    let output = failure.map_or(output, Err);
+    let with_files = |mut output: Value| {
+        if let Value::Object(fields) = &mut output {
+            fields.extend(files.clone());
+        }
+        output
+    };
     if output.is_err()
-        && result.is_some()
+        && (result.is_some() || !files.is_empty())
         && let Ok(left) = answer.to_text_output()
     {
-        ctx.leave(&left);
+        ctx.leave(&with_files(left));
     }
     let output = output.map_err(|error| answer.with_cost(error))?;
-    wire::raw(&output).map_err(|error| TaskError::permanent(codes::INVALID_OUTPUT, error.to_string()))
+    wire::raw(&with_files(output))
+        .map_err(|error| TaskError::permanent(codes::INVALID_OUTPUT, error.to_string()))
 }

@@ -1,0 +1,100 @@
+//! Packs files into tar streams and unpacks them. A script may change the tree at the same time, so all
+//! access goes through open folders, and symbolic links are never followed.
+
+mod pack;
+mod patterns;
+#[cfg(test)]
+mod tests;
+mod transfer;
+mod unpack;
+
+use std::ffi::OsStr;
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Component, Path};
+
+use rustix::fs::{Mode, OFlags, mkdirat, openat};
+use rustix::io::Errno;
+
+pub(crate) use pack::Selection;
+pub use transfer::{UnpackError, unpack_artifact};
+pub(crate) use transfer::{measure, packed, receive};
+
+/// The maximum number of files, folders and links in one archive.
+const ENTRIES_MAX: u64 = 10_000_000;
+/// The maximum nesting of folders. Each level holds an open file.
+const DEPTH_MAX: usize = 128;
+/// The size of the pieces in which content is copied.
+const PIECE_BYTES: usize = 256 * 1024;
+
+/// Opens the folder at a relative `path` inside `root`. With `create`, missing folders are created.
+pub(crate) fn open_inside(root: &Path, path: &Path, create: bool) -> io::Result<File> {
+    let root = File::open(root).map_err(about(root))?;
+    let open = |parent, name| open_folder(&parent, name, create);
+    names(path).and_then(|names| names.into_iter().try_fold(root, open)).map_err(about(path))
+}
+
+/// Splits a path that must stay inside its folder.
+fn names(path: &Path) -> io::Result<Vec<&OsStr>> {
+    let parts = path.components().filter(|part| *part != Component::CurDir);
+    parts
+        .map(|part| match part {
+            Component::Normal(name) => Ok(name),
+            _ => Err(invalid("the path leaves its folder: use a relative path without `..`")),
+        })
+        .collect()
+}
+
+fn open_folder(parent: &File, name: &OsStr, create: bool) -> io::Result<File> {
+    if create {
+        match mkdirat(parent, name, Mode::from_raw_mode(0o777)) {
+            Ok(()) | Err(Errno::EXIST) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    match openat(parent, name, OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty()) {
+        Err(Errno::NOTDIR | Errno::LOOP) => {
+            Err(invalid(format!("{} is a file or a symbolic link, but a folder is needed", name.display())))
+        }
+        opened => Ok(opened?.into()),
+    }
+}
+
+fn check_limits(entries: u64, depth: usize) -> io::Result<()> {
+    if entries > ENTRIES_MAX || depth > DEPTH_MAX {
+        return Err(invalid(format!("an archive has at most {ENTRIES_MAX} entries in {DEPTH_MAX} levels")));
+    }
+    Ok(())
+}
+
+/// An error that another attempt would repeat.
+fn invalid(message: impl Into<String>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidInput, message.into())
+}
+
+/// Adds a path to an error.
+pub(crate) fn about(path: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+/// Removes a folder with its content, even if it contains read-only folders. A missing folder is no error.
+///
+/// # Errors
+/// Returns an error if a file remains, for example because it belongs to another user.
+pub fn remove_tree(path: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
+        removed => return removed,
+    }
+    let mut paths = vec![path.to_owned()];
+    while let Some(path) = paths.pop() {
+        if fs::symlink_metadata(&path).is_ok_and(|found| found.is_dir()) {
+            // If this fails, the removal below reports the error.
+            fs::set_permissions(&path, Permissions::from_mode(0o700)).ok();
+            paths.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
+        }
+    }
+    fs::remove_dir_all(path)
+}

@@ -1,0 +1,67 @@
+//! The glob patterns that select the files of an artifact or a cache.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use globset::{GlobBuilder, GlobMatcher};
+
+use super::{about, invalid, names};
+
+#[derive(Default)]
+pub(super) struct Patterns {
+    included: Vec<Pattern>,
+    excluded: Vec<Pattern>,
+}
+
+struct Pattern {
+    glob: GlobMatcher,
+    /// The leading names that contain no wildcard.
+    prefix: PathBuf,
+    /// The greatest number of names in a matching path.
+    depth: usize,
+}
+
+impl Patterns {
+    pub(super) fn new(texts: &[String]) -> io::Result<Self> {
+        let mut patterns = Self::default();
+        for text in texts {
+            let (list, glob) = match text.strip_prefix('!') {
+                Some(glob) => (&mut patterns.excluded, glob),
+                None => (&mut patterns.included, text.as_str()),
+            };
+            list.push(Pattern::new(glob).map_err(about(Path::new(text)))?);
+        }
+        Ok(patterns)
+    }
+
+    pub(super) fn includes(&self, path: &Path) -> bool {
+        self.included.iter().any(|pattern| pattern.glob.is_match(path))
+    }
+
+    pub(super) fn excludes(&self, path: &Path) -> bool {
+        self.excluded.iter().any(|pattern| pattern.glob.is_match(path))
+    }
+
+    /// Whether a path inside this folder can match. Other folders need not be read.
+    pub(super) fn may_match_inside(&self, folder: &Path) -> bool {
+        self.included.iter().any(|Pattern { prefix, depth, .. }| {
+            (folder.starts_with(prefix) || prefix.starts_with(folder)) && folder.iter().count() < *depth
+        })
+    }
+}
+
+impl Pattern {
+    fn new(text: &str) -> io::Result<Self> {
+        if text.is_empty() || text.starts_with("~/") {
+            return Err(invalid("a pattern names files inside the working directory, such as dist/**"));
+        }
+        let names: Vec<&str> = names(Path::new(text))?.into_iter().filter_map(|name| name.to_str()).collect();
+        let text = if names.is_empty() { "*".to_owned() } else { names.join("/") };
+        let glob = GlobBuilder::new(&text).literal_separator(true).empty_alternates(true).build();
+        Ok(Self {
+            glob: glob.map_err(|error| invalid(error.kind().to_string()))?.compile_matcher(),
+            prefix: names.iter().take_while(|name| !name.contains(['*', '?', '[', '{', '\\'])).collect(),
+            depth: if text.contains("**") { usize::MAX } else { names.len() },
+        })
+    }
+}

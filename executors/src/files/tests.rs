@@ -1,0 +1,122 @@
+//! Tests packing and unpacking in temporary folders.
+
+use std::process::Command;
+
+use tar::{Archive, Builder, EntryType, Header};
+use tempfile::TempDir;
+
+use super::{unpack::unpack, *};
+
+fn shell(folder: &TempDir, script: &str) -> String {
+    let output = Command::new("sh").args(["-ec", script]).current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    output.stdout.escape_ascii().to_string()
+}
+
+fn tree(script: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    shell(&folder, script);
+    folder
+}
+
+fn pack(folder: &TempDir, patterns: &str) -> io::Result<Vec<u8>> {
+    let patterns: Vec<String> = patterns.split(' ').map(str::to_owned).collect();
+    let mut archive = Vec::new();
+    Selection::new(File::open(folder)?, &patterns)?.pack(&mut archive, &|| false)?;
+    Ok(archive)
+}
+
+#[test]
+fn a_tree_arrives_unchanged_even_over_an_older_copy() {
+    let source = tree(
+        r#"long=$(printf 'ä%.0s' $(seq 110)); mkdir -p empty locked/inner "$long"; seq 99999 > "$long/$long"
+        echo a > "$(printf 'new\nline \377*')"; echo b > locked/inner/tool; touch .hidden ./-rf
+        echo c > "$(printf '\377')$long"; ln -s ./locked//inner/ short; ln -s "../$long" dangling
+        touch -d 2001-02-03 locked/inner/tool locked empty; chmod -R 555 locked; chmod 600 .hidden"#,
+    );
+    let list = r"find . -mindepth 1 \( -type l -printf '%p %l\n' -o -printf '%p %M %Ts\n' \) \
+        -type f -exec cksum {} + | LC_ALL=C sort";
+    let (archive, target) = (pack(&source, ".").unwrap(), tree(""));
+    for _ in 0..2 {
+        assert_eq!(unpack(&archive[..], File::open(&target).unwrap()).unwrap(), 12);
+        assert_eq!(shell(&target, list), shell(&source, list));
+    }
+    let with_tar = tree("");
+    fs::write(target.path().join("archive"), archive).unwrap();
+    shell(&with_tar, &format!("tar -xpf '{}/archive'", target.path().display()));
+    assert_eq!(shell(&with_tar, list), shell(&source, list));
+    for folder in [source, target, with_tar] {
+        remove_tree(folder.path()).unwrap();
+        assert!(!folder.path().exists());
+    }
+}
+
+#[test]
+fn patterns_select_files_and_whole_folders() {
+    let folder = tree("mkdir -p d/e; touch a.js d/b.js d/e/c.js d/x.map; mkfifo d/pipe; ln -s d link");
+    for (patterns, expected) in [
+        ("./d/", "d d/b.js d/e d/e/c.js d/x.map"),
+        ("d/** !**/*.map !d/e", "d/b.js"),
+        ("*.js a.js", "a.js"),
+        ("**/*.js", "a.js d/b.js d/e/c.js"),
+        ("{d/e,f}/*", "d/e/c.js"),
+        ("link", "link"),
+        ("link/** missing", ""),
+    ] {
+        let bytes = pack(&folder, patterns).unwrap();
+        let mut archive = Archive::new(&bytes[..]);
+        let entries = archive.entries().unwrap();
+        let mut paths: Vec<_> =
+            entries.map(|entry| entry.unwrap().path().unwrap().display().to_string()).collect();
+        paths.sort();
+        assert_eq!(paths.join(" "), expected, "{patterns}");
+    }
+    for pattern in ["", "../a", "/a", "~/a", "[a"] {
+        assert_eq!(pack(&folder, pattern).unwrap_err().kind(), ErrorKind::InvalidInput, "{pattern}");
+    }
+}
+
+#[test]
+fn only_changed_files_are_replaced() {
+    let folder = tree("printf new | tee same changed; touch -d 2001-02-03 *; ln -s same link");
+    let archive = pack(&folder, ".").unwrap();
+    let inodes = shell(&folder, "printf old > changed; touch -r same changed; stat -c %i same link");
+    unpack(&archive[..], File::open(&folder).unwrap()).unwrap();
+    assert_eq!(shell(&folder, "stat -c %i same link; cat changed"), inodes + "new");
+}
+
+fn archive_with(kind: EntryType, path: &str, content: &[u8]) -> Vec<u8> {
+    let mut header = Header::new_gnu();
+    header.as_old_mut().name[..path.len()].copy_from_slice(path.as_bytes());
+    header.set_entry_type(kind);
+    header.set_mode(0o4755);
+    header.set_size(content.len() as u64);
+    header.set_cksum();
+    let mut archive = Builder::new(Vec::new());
+    archive.append(&header, content).unwrap();
+    archive.into_inner().unwrap()
+}
+
+#[test]
+fn nothing_is_written_outside_the_target() {
+    let folder = tree("mkdir in out; printf old > out/f; ln -s ../out in/link; ln -s ../out/f in/f");
+    let target = folder.path().join("in");
+    let write =
+        |kind, path: &str| unpack(&archive_with(kind, path, b"new")[..], File::open(&target).unwrap());
+    for path in ["../out/f", "link/f", folder.path().join("out/f").to_str().unwrap()] {
+        assert_eq!(write(EntryType::Regular, path).unwrap_err().kind(), ErrorKind::InvalidInput, "{path}");
+    }
+    assert!(write(EntryType::Link, "hard").is_err() && write(EntryType::Directory, "link").is_err());
+    assert!(open_inside(&target, Path::new("link/new"), true).is_err());
+    write(EntryType::Regular, "f").unwrap();
+    assert_eq!(shell(&folder, "cat out/* in/f; stat --printf %a in/f"), "oldnew755");
+}
+
+#[test]
+fn a_damaged_archive_leaves_no_partial_file() {
+    let (folder, content) = (tree(""), vec![b'a'; 2 << 20]);
+    let error = |bytes: &[u8]| unpack(bytes, File::open(&folder).unwrap()).unwrap_err().to_string();
+    assert!(error(&archive_with(EntryType::Regular, "f", &content)[..9000]).contains("ends inside"));
+    assert!(error(&archive_with(EntryType::GNULongName, "f", &content)).contains("more than 1 MiB"));
+    assert_eq!(shell(&folder, "ls -A"), "");
+}

@@ -1,0 +1,201 @@
+//! Unpacks a tar stream into a folder. Each file appears under its name only when it is complete, so steps
+//! that share a workspace never read a partial file.
+
+use std::cell::Cell;
+use std::ffi::{OsStr, OsString};
+use std::fs::{File, Permissions};
+use std::io::{self, BufWriter, ErrorKind, Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, openat, readlinkat, renameat, symlinkat, unlinkat};
+use tar::{Archive, Entry, EntryType};
+
+use super::{PIECE_BYTES, about, check_limits, invalid, names, open_folder};
+
+/// The maximum size of the headers of one entry. The tar reader keeps them in memory.
+const HEADER_BYTES_MAX: u64 = 1024 * 1024;
+
+/// Unpacks an archive and returns the number of its entries.
+pub(super) fn unpack(input: impl Read, target: File) -> io::Result<u64> {
+    let allowance = Cell::new(HEADER_BYTES_MAX);
+    let mut archive = Archive::new(Limited { input, allowance: &allowance });
+    let (mut cursor, mut count) = (Cursor { target, open: Vec::new() }, 0);
+    for entry in archive.entries()? {
+        let mut entry = entry?;
+        let path = entry.path()?.into_owned();
+        count += 1;
+        check_limits(count, path.iter().count())?;
+        allowance.set(u64::MAX);
+        cursor.write(&path, &mut entry).map_err(about(&path))?;
+        allowance.set(HEADER_BYTES_MAX);
+    }
+    cursor.enter(&[])?;
+    Ok(count)
+}
+
+struct Limited<'a, R> {
+    input: R,
+    allowance: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for Limited<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.input.read(buffer)?;
+        let rest = self.allowance.get().checked_sub(length as u64);
+        self.allowance.set(rest.ok_or_else(|| invalid("the archive has a header of more than 1 MiB"))?);
+        Ok(length)
+    }
+}
+
+/// The chain of open folders from the target to the current entry.
+struct Cursor {
+    target: File,
+    open: Vec<OpenFolder>,
+}
+
+struct OpenFolder {
+    name: OsString,
+    file: File,
+    /// Applied after the folder's content, because writing needs permission and changes the time.
+    attributes: Option<Attributes>,
+}
+
+#[derive(Clone, Copy)]
+struct Attributes {
+    mode: u32,
+    modified: SystemTime,
+}
+
+impl Attributes {
+    fn apply(self, file: &File) -> io::Result<()> {
+        file.set_modified(self.modified)?;
+        file.set_permissions(Permissions::from_mode(self.mode & 0o777))
+    }
+}
+
+impl Cursor {
+    fn write(&mut self, path: &Path, entry: &mut Entry<'_, impl Read>) -> io::Result<()> {
+        let names = names(path)?;
+        let Some((name, parents)) = names.split_last() else { return Ok(()) };
+        let modified = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(entry.header().mtime()?));
+        let modified = modified.unwrap_or(SystemTime::UNIX_EPOCH);
+        let attributes = Attributes { mode: entry.header().mode()?, modified };
+        match entry.header().entry_type() {
+            EntryType::Directory => {
+                self.enter(&names)?;
+                self.open[parents.len()].attributes = Some(attributes);
+                Ok(())
+            }
+            EntryType::Regular => write_file(self.enter(parents)?, name, entry, attributes),
+            EntryType::Symlink => {
+                let target = entry.link_name()?.ok_or_else(|| invalid("the link has no target"))?;
+                let parent = self.enter(parents)?;
+                let present = readlinkat(parent, *name, Vec::new());
+                if present.is_ok_and(|present| present.as_bytes() == target.as_os_str().as_bytes()) {
+                    return Ok(());
+                }
+                link(parent, name, |name| Ok(symlinkat(&*target, parent, name)?))
+            }
+            EntryType::XGlobalHeader => Ok(()),
+            _ => Err(invalid("an archive may contain only files, folders and symbolic links")),
+        }
+    }
+
+    /// Moves to a folder, and creates it if necessary.
+    fn enter(&mut self, names: &[&OsStr]) -> io::Result<&File> {
+        let shared = self.open.iter().zip(names).take_while(|(open, name)| open.name == **name).count();
+        for OpenFolder { file, attributes, .. } in self.open.drain(shared..).rev() {
+            attributes.map_or(Ok(()), |attributes| attributes.apply(&file))?;
+        }
+        for name in &names[shared..] {
+            let file = open_folder(self.current(), name, true)?;
+            let (found, mut attributes) = (file.metadata()?, None);
+            if found.mode() & 0o700 != 0o700 {
+                attributes = Some(Attributes { mode: found.mode(), modified: found.modified()? });
+                file.set_permissions(Permissions::from_mode(found.mode() | 0o700))?;
+            }
+            self.open.push(OpenFolder { name: name.into(), file, attributes });
+        }
+        Ok(self.current())
+    }
+
+    fn current(&self) -> &File {
+        self.open.last().map_or(&self.target, |folder| &folder.file)
+    }
+}
+
+fn write_file(
+    parent: &File,
+    name: &OsStr,
+    entry: &mut Entry<'_, impl Read>,
+    attributes: Attributes,
+) -> io::Result<()> {
+    let (flags, mode) = (OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR);
+    let mut fill = |file: &File| {
+        let capacity = entry.size().min(PIECE_BYTES as u64) as usize;
+        let mut writer = BufWriter::with_capacity(capacity, file);
+        if io::copy(entry, &mut writer)? != entry.size() {
+            return Err(io::Error::new(ErrorKind::UnexpectedEof, "the archive ends inside this file"));
+        }
+        writer.flush()?;
+        attributes.apply(file)
+    };
+    // A file without a name disappears if the process is killed. Some file systems lack this feature.
+    if let Ok(file) = openat(parent, ".", flags | OFlags::TMPFILE, mode).map(File::from) {
+        let source = format!("/proc/self/fd/{}", file.as_raw_fd());
+        if Path::new(&source).exists() {
+            fill(&file)?;
+            if is_present(parent, name, &file).unwrap_or(false) {
+                return Ok(());
+            }
+            return link(parent, name, |name| {
+                Ok(linkat(CWD, &source, parent, name, AtFlags::SYMLINK_FOLLOW)?)
+            });
+        }
+    }
+    replace(parent, name, |name| {
+        fill(&openat(parent, name, flags | OFlags::CREATE | OFlags::EXCL, mode)?.into())
+    })
+}
+
+/// Whether an equal file already has this name. Replacing it would disturb steps that are reading the folder.
+fn is_present(parent: &File, name: &OsStr, new: &File) -> io::Result<bool> {
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let old = File::from(openat(parent, name, flags, Mode::empty())?);
+    let describe = |file: &File| file.metadata().map(|found| (found.len(), found.mode(), found.mtime()));
+    let description @ (bytes, ..) = describe(new)?;
+    if describe(&old)? != description {
+        return Ok(false);
+    }
+    for offset in (0..bytes).step_by(PIECE_BYTES) {
+        let read = |file: &File| {
+            let mut piece = vec![0; (bytes - offset).min(PIECE_BYTES as u64) as usize];
+            file.read_exact_at(&mut piece, offset).map(|()| piece)
+        };
+        if read(&old)? != read(new)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Creates a name with `create`, and replaces an existing file or link.
+fn link(parent: &File, name: &OsStr, create: impl Fn(&OsStr) -> io::Result<()>) -> io::Result<()> {
+    match create(name) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => replace(parent, name, create),
+        created => created,
+    }
+}
+
+fn replace(parent: &File, name: &OsStr, create: impl FnOnce(&OsStr) -> io::Result<()>) -> io::Result<()> {
+    let temporary = OsString::from(format!(".orc-{}", crate::random_name()));
+    let replaced = create(&temporary).and_then(|()| Ok(renameat(parent, &temporary, parent, name)?));
+    if replaced.is_err() {
+        unlinkat(parent, &temporary, AtFlags::empty()).ok();
+    }
+    replaced
+}

@@ -1,0 +1,368 @@
+//! Carries out the setup of a script or an agent. Before the program starts, the worker restores the cache
+//! and downloads `files`. Afterwards, it uploads the artifacts and saves the cache.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use orc_client::wire::container::{Container, Service};
+use orc_client::wire::{ArtifactRef, LogStream, codes};
+use orc_client::{Client, Problem, TaskCtx, TaskError, Upload};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+use crate::files::{self, Selection, UnpackError};
+use crate::workdir::AttemptDir;
+
+/// The time between two log lines about a long transfer.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct StepSetup {
+    artifacts: BTreeMap<String, ArtifactSetup>,
+    files: Vec<FilesSetup>,
+    cache: Option<CacheSetup>,
+    pub(crate) container: Option<Container>,
+    pub(crate) services: BTreeMap<String, Service>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct ArtifactSetup {
+    #[serde(deserialize_with = "text_list")]
+    paths: Vec<String>,
+    optional: bool,
+    when: When,
+}
+
+#[derive(Debug, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum When {
+    #[default]
+    Success,
+    Always,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct FilesSetup {
+    from: Value,
+    path: Value,
+    name: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct CacheSetup {
+    key: Value,
+    #[serde(deserialize_with = "text_list")]
+    restore_keys: Vec<String>,
+    #[serde(deserialize_with = "text_list")]
+    paths: Vec<String>,
+}
+
+/// Deserializes a list of strings, in which expressions may have produced numbers or nested lists.
+fn text_list<'de, D: serde::Deserializer<'de>>(list: D) -> Result<Vec<String>, D::Error> {
+    Ok(leaves(&Value::deserialize(list)?).into_iter().cloned().map(crate::text).collect())
+}
+
+/// Flattens nested lists and drops nulls.
+fn leaves(value: &Value) -> Vec<&Value> {
+    match value {
+        Value::Null => Vec::new(),
+        Value::Array(values) => values.iter().flat_map(leaves).collect(),
+        other => vec![other],
+    }
+}
+
+impl StepSetup {
+    pub(crate) fn of(ctx: &TaskCtx) -> Result<Self, TaskError> {
+        let Some(setup) = ctx.setup() else { return Ok(Self::default()) };
+        Self::deserialize(&setup.step).map_err(|error| {
+            TaskError::permanent(codes::INVALID_PAYLOAD, format!("the step's setup is not valid: {error}"))
+        })
+    }
+
+    /// Restores the cache and downloads the step's files.
+    pub(crate) async fn prepare<'a>(
+        &'a self,
+        ctx: &'a TaskCtx,
+        dir: &'a AttemptDir,
+    ) -> Result<Prepared<'a>, TaskError> {
+        let mut prepared = Prepared { setup: self, ctx, dir, cache_hit: false };
+        ctx.alive_while(Box::pin(prepared.fetch())).await?;
+        Ok(prepared)
+    }
+}
+
+/// An attempt whose files are in place.
+pub(crate) struct Prepared<'a> {
+    setup: &'a StepSetup,
+    ctx: &'a TaskCtx,
+    dir: &'a AttemptDir,
+    /// Whether a cache with the exact key was restored.
+    cache_hit: bool,
+}
+
+impl Prepared<'_> {
+    async fn fetch(&mut self) -> Result<(), TaskError> {
+        if let Some(cache) = &self.setup.cache {
+            match self.restore(cache).await {
+                Ok(hit) => self.cache_hit = hit,
+                Err(error) => self.log(format!("Warning: the cache was not restored: {}", error.message)),
+            }
+        }
+        for files in &self.setup.files {
+            let fetched = self.fetch_files(files).await;
+            fetched.map_err(during(format!("cannot get the files of {}", files.name)))?;
+        }
+        if self.ctx.is_cancelled() { Err(stopped()) } else { Ok(()) }
+    }
+
+    async fn restore(&self, cache: &CacheSetup) -> Result<bool, TaskError> {
+        let (key, store) = (crate::text(cache.key.clone()), self.client()?.artifacts());
+        let found = store.find_cache(self.ctx.task_id(), &key, &cache.restore_keys);
+        let Some(found) = self.unless_cancelled(found).await?.map_err(transfer_failed)? else {
+            self.log(format!("There is no cache for the key {key}"));
+            return Ok(false);
+        };
+        self.download(&format!("cache {}", found.name), &found.reference(), "", true).await?;
+        Ok(found.name == key)
+    }
+
+    async fn fetch_files(&self, files: &FilesSetup) -> Result<(), TaskError> {
+        let references = leaves(&files.from);
+        if references.is_empty() {
+            self.log(format!("There are no files from {}", files.name));
+        }
+        for (index, reference) in references.into_iter().enumerate() {
+            let reference = ArtifactRef::deserialize(reference).map_err(|_| {
+                let message =
+                    "`from` is not an artifact: use a value such as steps.build.outputs.artifacts.dist";
+                TaskError::permanent(codes::INVALID_PAYLOAD, message)
+            })?;
+            let path = crate::text(files.path.clone()).replace("{index}", &index.to_string());
+            self.download(&files.name, &reference, &path, false).await?;
+        }
+        Ok(())
+    }
+
+    /// A step continues after a failed download of its cache, so a cache is verified before it is unpacked.
+    async fn download(
+        &self,
+        name: &str,
+        file: &ArtifactRef,
+        path: &str,
+        is_cache: bool,
+    ) -> Result<(), TaskError> {
+        let _turn = self.unless_cancelled(turn_to_unpack(&self.dir.root)).await?;
+        let target = self.open(path, true).map_err(files_failed)?;
+        let (download, progress) = (self.client()?.artifacts().download(file), AtomicU64::new(0));
+        let began = Instant::now();
+        let work = files::receive(download, target, is_cache, &progress, self.ctx.cancelled());
+        match self.with_progress(&format!("Downloading {name}"), file.bytes, &progress, work).await {
+            Ok(entries) => self.log(format!("Downloaded {name}: {}", summary(entries, began))),
+            Err(_) if self.ctx.is_cancelled() => return Err(stopped()),
+            Err(UnpackError::Download(error)) => return Err(transfer_failed(error)),
+            Err(UnpackError::Files(error)) => return Err(files_failed(error)),
+        }
+        Ok(())
+    }
+
+    /// Uploads the artifacts, saves the cache, and adds `artifacts` and `cacheHit` to the output. `failure` is
+    /// the error of the program. The result is the first error of the attempt.
+    pub(crate) async fn finish(
+        &self,
+        output: &mut Map<String, Value>,
+        mut failure: Option<TaskError>,
+    ) -> Option<TaskError> {
+        let mut references = Map::new();
+        for (name, artifact) in &self.setup.artifacts {
+            let mut reference = None;
+            if !self.ctx.is_cancelled() && (failure.is_none() || artifact.when == When::Always) {
+                match Box::pin(self.store(name, artifact)).await {
+                    Ok(stored) => reference = stored,
+                    Err(error) if failure.is_some() => self.log(format!("Warning: {}", error.message)),
+                    Err(error) => failure = Some(error),
+                }
+            } else {
+                failure.get_or_insert_with(stopped);
+            }
+            references.insert(name.clone(), json!(reference));
+        }
+        if !references.is_empty() {
+            output.insert("artifacts".to_owned(), references.into());
+        }
+        if let Some(cache) = &self.setup.cache {
+            output.insert("cacheHit".to_owned(), self.cache_hit.into());
+            if failure.is_none() && !self.cache_hit {
+                Box::pin(self.save(cache)).await;
+            }
+        }
+        failure
+    }
+
+    async fn store(&self, name: &str, artifact: &ArtifactSetup) -> Result<Option<ArtifactRef>, TaskError> {
+        let upload = Upload::artifact(self.ctx.task_id(), self.ctx.token(), name);
+        let stored = self.upload(&format!("artifact {name}"), upload, &artifact.paths).await;
+        let stored = stored.map_err(during(format!("cannot store the artifact {name}")))?;
+        if stored.is_none() {
+            let reason = self.no_match(&artifact.paths);
+            if !artifact.optional {
+                let message = format!(
+                    "the artifact {name} is empty: {reason}. Correct its paths, or set `optional: true`"
+                );
+                return Err(TaskError::permanent("ARTIFACT_EMPTY", message));
+            }
+            self.log(format!("Skipped artifact {name}: {reason}"));
+        }
+        Ok(stored)
+    }
+
+    async fn save(&self, cache: &CacheSetup) {
+        let key = crate::text(cache.key.clone());
+        let (name, upload) =
+            (format!("cache {key}"), Upload::cache(self.ctx.task_id(), self.ctx.token(), &key));
+        // A slow upload must not make a successful step exceed its time limit.
+        let limit = self.ctx.time_left().map_or(Duration::MAX, |left| left / 5 * 4);
+        let reason = match tokio::time::timeout(limit, self.upload(&name, upload, &cache.paths)).await {
+            Ok(Ok(Some(_))) => return,
+            Ok(Ok(None)) => self.no_match(&cache.paths),
+            Ok(Err(error)) => error.message,
+            Err(_) => "the step is close to its `timeout`".to_owned(),
+        };
+        self.log(format!("Warning: the cache was not saved: {reason}"));
+    }
+
+    /// Returns `None` if nothing matches the paths.
+    async fn upload(
+        &self,
+        name: &str,
+        upload: Upload,
+        paths: &[String],
+    ) -> Result<Option<ArtifactRef>, TaskError> {
+        let selection = self.open("", false).and_then(|folder| Selection::new(folder, paths));
+        let (selection, began) = (Arc::new(selection.map_err(files_failed)?), Instant::now());
+        let size = self.unless_cancelled(files::measure(selection.clone())).await?.map_err(files_failed)?;
+        if size.entries == 0 {
+            return Ok(None);
+        }
+        let (store, upload) = (self.client()?.artifacts(), upload.at_least(size.bytes));
+        let progress = Arc::new(AtomicU64::new(0));
+        let work = store.upload(&upload, || files::packed(selection.clone(), progress.clone()));
+        let work = self.unless_cancelled(work);
+        let stored = self.with_progress(&format!("Uploading {name}"), size.bytes, &progress, work).await?;
+        let reference = stored.map_err(transfer_failed)?.reference();
+        self.log(format!("Uploaded {name}: {}", summary(size.entries, began)));
+        Ok(Some(reference))
+    }
+
+    /// Opens a folder inside the working directory. A container step reaches only its mounted folder.
+    fn open(&self, path: &str, create: bool) -> io::Result<File> {
+        let AttemptDir { root, path: working, .. } = self.dir;
+        if self.setup.container.is_some() {
+            let inside = working.strip_prefix(root).or_else(|_| working.strip_prefix(crate::run::MOUNT));
+            let inside: PathBuf = inside.unwrap_or(working).join(path);
+            return files::open_inside(root, &inside, create);
+        }
+        if create {
+            std::fs::create_dir_all(working).map_err(files::about(working))?;
+        }
+        files::open_inside(working, Path::new(path), create)
+    }
+
+    async fn with_progress<T>(
+        &self,
+        title: &str,
+        total: u64,
+        done: &AtomicU64,
+        work: impl Future<Output = T>,
+    ) -> T {
+        self.log(format!("{title} ({})", size(total)));
+        let mut work = pin!(work);
+        loop {
+            match tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
+                Ok(result) => return result,
+                Err(_) => self.log(format!("{title}: {} so far", size(done.load(Ordering::Relaxed)))),
+            }
+        }
+    }
+
+    /// Sends heartbeats while `work` runs, and drops it if the attempt is cancelled.
+    async fn unless_cancelled<T>(&self, work: impl Future<Output = T>) -> Result<T, TaskError> {
+        tokio::select! {
+            done = self.ctx.alive_while(Box::pin(work)) => Ok(done),
+            () = self.ctx.cancelled() => Err(stopped()),
+        }
+    }
+
+    fn client(&self) -> Result<&Client, TaskError> {
+        self.ctx.client().ok_or_else(|| TaskError::permanent("FILES_FAILED", "the attempt has no cluster"))
+    }
+
+    fn no_match(&self, paths: &[String]) -> String {
+        format!("nothing in {} matches `{}`", self.dir.path.display(), paths.join("`, `"))
+    }
+
+    fn log(&self, line: String) {
+        self.ctx.log_to(&LogStream::System, line);
+    }
+}
+
+/// Steps that share a folder unpack one at a time. Otherwise, one step could make a folder read-only while
+/// another is still filling it.
+async fn turn_to_unpack(folder: &Path) -> OwnedMutexGuard<()> {
+    static TURNS: Mutex<BTreeMap<PathBuf, Weak<Mutex<()>>>> = Mutex::const_new(BTreeMap::new());
+    let mut turns = TURNS.lock().await;
+    turns.retain(|_, turn| turn.strong_count() > 0);
+    let turn = turns.get(folder).and_then(Weak::upgrade).unwrap_or_default();
+    turns.insert(folder.to_owned(), Arc::downgrade(&turn));
+    drop(turns);
+    turn.lock_owned().await
+}
+
+fn stopped() -> TaskError {
+    TaskError::cancelled("the attempt was stopped")
+}
+
+fn during(action: String) -> impl FnOnce(TaskError) -> TaskError {
+    move |error| TaskError { message: format!("{action}: {}", error.message), ..error }
+}
+
+fn files_failed(error: io::Error) -> TaskError {
+    let retryable = error.kind() != ErrorKind::InvalidInput;
+    TaskError { retryable, ..TaskError::new("FILES_FAILED", error.to_string()) }
+}
+
+fn transfer_failed(error: orc_client::Error) -> TaskError {
+    let message = match error.problem() {
+        Some(Problem { detail, hint: Some(hint), .. }) => format!("{detail}; {hint}"),
+        Some(problem) => problem.detail.clone(),
+        None => error.to_string(),
+    };
+    match error {
+        // The client reports an error of the packed stream in this way.
+        orc_client::Error::Usage(_) => TaskError::new("FILES_FAILED", message),
+        _ => TaskError { retryable: error.is_retryable(), ..TaskError::new(error.code(), message) },
+    }
+}
+
+fn summary(entries: u64, began: Instant) -> String {
+    let unit = if entries == 1 { "entry" } else { "entries" };
+    format!("{entries} {unit} in {:.2} s", began.elapsed().as_secs_f64())
+}
+
+fn size(bytes: u64) -> String {
+    match bytes {
+        0..1024 => format!("{bytes} B"),
+        1024..1_048_576 => format!("{:.1} KiB", bytes as f64 / 1024.0),
+        _ => format!("{:.1} MiB", bytes as f64 / 1_048_576.0),
+    }
+}

@@ -1,0 +1,199 @@
+//! Tests the worker's side of pipelines with real workers: workspace folders, files, caches and variables.
+
+use std::{fs, path::Path, process::Stdio};
+
+use orc_client::{Client, TaskCtx, Worker};
+use serde_json::{Value, json};
+use tokio::process::{Child, Command};
+
+use crate::{
+    driver::{PollingWorker, ended, id_of, start_run},
+    examples::Fixture,
+    node::{NodeClient, until},
+};
+
+/// Starts a worker without a name. Its home cannot be written, so its workspaces are in `temp`.
+fn worker(node: &NodeClient, temp: &Path, arguments: &[&str]) -> Child {
+    fs::write(temp.join("home"), "").expect("a file");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
+    command.args(["worker", "--allow", "run", "--addr", &node.base]).args(arguments);
+    command.env("HOME", temp.join("home")).env("TMPDIR", temp).env_remove("XDG_STATE_HOME");
+    command.stdin(Stdio::null()).kill_on_drop(true).spawn().expect("the binary starts")
+}
+
+async fn run(node: &NodeClient, definition: &Value, status: &str) -> Value {
+    let view = ended(node, &start_run(node, definition).await).await;
+    assert_eq!(view["status"], status, "{view}");
+    view
+}
+
+async fn logs(node: &NodeClient, run: &Value) -> String {
+    node.read(&format!("/runs/{}/logs", run["id"].as_str().expect("an id"))).await.text
+}
+
+async fn retry(node: &NodeClient, run: &Value) -> Value {
+    ended(
+        node,
+        &id_of(&node.post(&format!("/runs/{}/retry", run["id"].as_str().expect("an id")), "{}").await.json()),
+    )
+    .await
+}
+
+fn stdout(run: &Value, step: usize) -> &str {
+    run["steps"][step]["output"]["stdout"].as_str().unwrap_or_else(|| panic!("{run}")).trim()
+}
+
+#[tokio::test]
+async fn a_workspace_survives_a_killed_worker_and_is_removed_after_its_run() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let node = &fixture.client;
+    let mut first = worker(node, temp.path(), &[]);
+    let definition = json!({"name": "w", "workspace": {"keep": "1s"}, "steps": [
+        {"id": "fill", "run": "ls -A; mkdir src; echo 7 > src/f; chmod 500 src; echo $ORC_WORKSPACE"},
+        {"id": "exec", "action": "show", "workspace": "default"},
+        {"id": "read", "run": "cat f", "workdir": "src"},
+    ]});
+    let id = start_run(node, &definition).await;
+    until(|| async {
+        node.read(&format!("/runs/{id}")).await.json()["steps"][0]["output"].is_object().then_some(())
+    })
+    .await;
+    first.kill().await.unwrap();
+    let _second = worker(node, temp.path(), &["--exec", "show=cat $ORC_WORKSPACE/src/f"]);
+    let view = ended(node, &id).await;
+    assert_eq!((stdout(&view, 2), &view["steps"][1]["output"]), ("7", &json!(7)));
+    let folder = Path::new(stdout(&view, 0)).parent().unwrap();
+    assert!(folder.starts_with(temp.path()), "{view}");
+    until(|| async { (!folder.exists()).then_some(()) }).await;
+}
+
+#[tokio::test]
+async fn a_missing_folder_is_a_lost_workspace() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let _worker = worker(&fixture.client, temp.path(), &[]);
+    let steps = json!([{"run": "rmdir \"$ORC_WORKSPACE\""}, {"run": "true"}]);
+    let view = run(&fixture.client, &json!({"name": "w", "workspace": true, "steps": steps}), "failed").await;
+    assert_eq!(view["steps"][1]["error"]["code"], "WORKSPACE_LOST", "{view}");
+}
+
+#[tokio::test]
+async fn files_travel_between_scripts_and_agents() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    fixture.worker("agents", &["--agent", "joiner=cat in/0/d/f in/1/d/f > both; echo done"]).await;
+    let definition = json!({"name": "f", "steps": [
+        {"id": "make", "foreach": {"items": [1, 2]}, "env": {"N": "${{ item }}"},
+         "run": "mkdir d; echo $N > d/f; seq 200000 > d/large", "artifacts": {"d": "d/**"}},
+        {"id": "join", "agent": {"provider": "joiner", "prompt": "join"},
+         "files": [{"from": "make.d", "path": "in/{index}"}],
+         "artifacts": {"both": "both", "none": {"paths": ["none"], "optional": true}}},
+        {"id": "read", "run": "cat * $ORC_INPUT", "files": ["join.both", "join.none"]},
+    ]});
+    let view = run(&fixture.client, &definition, "completed").await;
+    assert_eq!(stdout(&view, 2), "1\n2\n{}");
+    let logs = logs(&fixture.client, &view).await;
+    assert!(logs.contains("Uploaded artifact both") && logs.contains("Downloaded join.both"), "{logs}");
+}
+
+#[tokio::test]
+async fn parallel_steps_can_unpack_the_same_read_only_folder() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let _worker = worker(&fixture.client, temp.path(), &["--slots", "4"]);
+    let read = json!({"run": "test $(ls -A d | wc -l) = 500", "files": ["make.d"], "retry": 1});
+    let definition = json!({"name": "f", "steps": [
+        {"id": "make", "run": "mkdir d; cd d; touch $(seq 500); chmod -R a-w .", "artifacts": {"d": "d"}},
+        {"parallel": [read, read, read, read], "workspace": true},
+    ]});
+    run(&fixture.client, &definition, "completed").await;
+    Command::new("chmod").args(["-R", "u+w"]).arg(temp.path()).status().await.unwrap();
+}
+
+#[tokio::test]
+async fn an_empty_artifact_is_an_error_and_a_failed_step_can_leave_files() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    let artifacts = json!({"dist": "dist/**", "report": {"paths": ["report"], "when": "always"}});
+    for (script, code) in [("echo why > report", "ARTIFACT_EMPTY"), ("echo why > report; exit 3", "EXIT_3")] {
+        let definition = json!({"name": "f",
+            "steps": [{"id": "test", "run": script, "retry": 1, "artifacts": artifacts}],
+            "finally": [{"run": "echo found $(cat report)", "files": ["test.report", "test.dist"]}]});
+        let view = run(&fixture.client, &definition, "failed").await;
+        assert_eq!(view["steps"][0]["error"]["code"], code, "{view}");
+        assert!(logs(&fixture.client, &view).await.contains("found why"), "{view}");
+    }
+}
+
+#[tokio::test]
+async fn a_cache_is_restored_by_key_or_prefix_and_never_fails_its_step() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    let cached = |key: &str, script: &str| {
+        let cache = json!({"key": key, "restoreKeys": ["deps-"], "paths": ["deps"]});
+        json!({"name": "c", "steps": [{"run": script, "cache": cache}]})
+    };
+    for (key, content, hit) in [("deps-1", "x", false), ("deps-1", "xx", true), ("deps-2", "xx", false)] {
+        let definition = cached(key, "mkdir -p deps; printf x >> deps/f; cat deps/f");
+        let view = run(&fixture.client, &definition, "completed").await;
+        assert_eq!((stdout(&view, 0), &view["steps"][0]["output"]["cacheHit"]), (content, &json!(hit)));
+    }
+    let view = run(&fixture.client, &cached("deps-3", "truncate -s 1T deps/f"), "completed").await;
+    assert!(logs(&fixture.client, &view).await.contains("Warning: the cache was not saved"));
+}
+
+#[tokio::test]
+async fn every_kind_of_worker_sets_variables_without_secrets() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run", "--exec", "program=echo b=2 > $ORC_VARS"]).await;
+    let node = &fixture.client;
+    let client = Client::builder().nodes([&node.base]).build().unwrap();
+    let _rust =
+        Worker::new(client).task_fn("rust", async |ctx: TaskCtx, _: Value| ctx.set_var("c", &3)).start();
+    let poller = PollingWorker::new(node, "poller", &["poll"]).await;
+    let definition = json!({"name": "v", "secrets": ["DEPLOY_TOKEN"],
+        "vars": {"a": "", "b": 0, "c": 0, "d": 0}, "steps": [
+        {"run": "echo a=is $KEY >> $ORC_VARS", "env": {"KEY": "${{ secrets.DEPLOY_TOKEN }}"}},
+        {"action": "program"}, {"action": "rust"}, {"action": "poll"},
+    ], "outputs": {"all": "${{ [vars.a, vars.b, vars.c, vars.d] }}"}});
+    let id = start_run(node, &definition).await;
+    let task = poller.take().await;
+    let body = json!({"token": task["token"], "vars": {"d": 4}}).to_string();
+    node.post(&format!("/tasks/{}/complete", task["taskId"].as_str().unwrap()), &body).await.ok(200);
+    assert_eq!(ended(node, &id).await["outputs"]["all"], json!(["is ***", 2, 3, 4]));
+    for script in ["echo t0p-s3cret=1 > $ORC_VARS", "echo t0p-s3cret > $ORC_VARS"] {
+        let view = run(node, &json!({"name": "v", "steps": [{"run": script}]}), "failed").await;
+        let error = view["steps"][0]["error"].to_string();
+        assert!(error.contains("INVALID_OUTPUT") && !error.contains("s3cret"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_poll_delivers_the_setup_beside_the_payload() {
+    let fixture = Fixture::new().await;
+    let node = &fixture.client;
+    let body = json!({"capabilities": ["run"], "labels": {"orc.setup": "1", "orc.disk": "d"}});
+    node.put("/components/p", &body.to_string()).await.ok(200);
+    let steps = json!([{"run": "true", "workspace": true, "artifacts": {"a": "*"}}]);
+    start_run(node, &json!({"name": "p", "steps": steps})).await;
+    let task =
+        until(|| async { node.post("/components/p/poll", "{}").await.ok(200)["tasks"].get(0).cloned() })
+            .await;
+    assert_eq!(task["setup"]["workspace"]["create"], true, "{task}");
+    assert_eq!(task["setup"]["artifacts"]["a"]["paths"], json!(["*"]));
+    assert_eq!(task["payload"].get("orc.setup"), None);
+}
+
+#[tokio::test]
+async fn retries_and_blocks_find_the_files_in_the_folder_of_their_run() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let node = &fixture.client;
+    let _worker = worker(node, temp.path(), &["--workdir", &format!("{}/{{run}}", temp.path().display())]);
+    let gate = PollingWorker::new(node, "gate", &["gate"]).await;
+    let definition = json!({"name": "r", "steps": [
+        {"run": "echo kept > f"}, {"action": "gate"}, {"steps": [{"run": "cp f g", "retry": 1}]}, {"run": "cat g"},
+    ]});
+    let (first, _) = tokio::join!(run(node, &definition, "failed"), gate.fail());
+    // This retry executes no script, so it leaves no folder.
+    let (second, _) = tokio::join!(retry(node, &first), gate.fail());
+    let (third, _) = tokio::join!(retry(node, &second), gate.complete(json!({})));
+    assert_eq!(stdout(&third, 3), "kept");
+}
