@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use orc_domain::{
-    ClusterConfig, Component, ComponentId, Definition, DefinitionId, Effect, Evaluation, Failure, KeyRecord,
-    NodeId, Outcome, Proposal, QueuedMessage, Recorded, Rules, Run, RunId, Schedule, ScheduleId, StateKey,
-    Task, TaskId, Text, Timestamp, Unavailable,
+    ClusterConfig, Component, ComponentId, ContinuedBlock, Definition, DefinitionId, Effect, Evaluation,
+    Failure, Json, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded, Rules, Run, RunId,
+    Schedule, ScheduleId, ScheduleSpec, StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable,
 };
 use orc_workflow::expression::WorkflowCall;
 use tokio::sync::{broadcast, watch};
@@ -60,7 +60,20 @@ pub trait ReplicatedState: Send + Sync + 'static {
     /// Resolves the child run of a `workflow` step, and checks the run's inputs against the workflow's
     /// declarations.
     fn child(&self, call: WorkflowCall) -> BoxFuture<'static, Result<Evaluation, Failure>>;
+    /// Finds the work that a block reuses from the run that `run` retries. `inputs` are those of a template.
+    fn continued_block(
+        &self,
+        run: RunId,
+        step: StepIx,
+        inputs: Option<Json>,
+    ) -> BoxFuture<'static, Option<ContinuedBlock>>;
     fn schedule(&self, id: &ScheduleId) -> Option<Arc<Schedule>>;
+    /// The title for the run of an occurrence, and the definition that gives it. Requires [`Rules::V3`].
+    fn scheduled_title(
+        &self,
+        spec: ScheduleSpec,
+        instant: Timestamp,
+    ) -> BoxFuture<'static, Option<(DefinitionId, Text)>>;
     fn config(&self) -> Arc<ClusterConfig>;
     /// The version of the state machine's rules that the cluster has agreed on. It determines which commands
     /// may be proposed.

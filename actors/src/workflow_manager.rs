@@ -10,8 +10,8 @@ use std::{
 
 use actix::prelude::*;
 use orc_domain::{
-    Command, DefinitionId, Effect, EvalPoint, Evaluation, Failure, Rules, RunId, StateKey, StepIx, StepKind,
-    StepStatus,
+    Command, DefinitionId, Effect, EvalPoint, Evaluation, Failure, Rules, Run, RunId, StateKey, StepIx,
+    StepKind, StepStatus,
 };
 use orc_workflow::expression::{Evaluated, ReadKey, RunAncestry, evaluate};
 use parking_lot::Mutex;
@@ -278,27 +278,43 @@ impl WorkflowManager {
         let processors = self.processors.clone();
         let (state, gauges) = (self.state.clone(), self.gauges.clone());
         async move {
-            let id = family.runs[0].id;
+            let run = family.runs[0].clone();
             let permit = processors.acquire_owned().await;
             let found = orc_runtime::blocking(move || {
                 let _permit = permit;
                 evaluate(&family, point)
             });
             let evaluation = match found.await {
-                Ok(Evaluated::Known(evaluation)) => evaluation,
+                Ok(Evaluated::Known(evaluation)) => complete(&*state, &run, point, evaluation).await,
                 Ok(Evaluated::Workflow(call)) => state.child(call).await.unwrap_or_else(Evaluation::Failed),
                 // This case is reached only if the evaluator has a bug. Report a failure, so that the run
                 // does not wait forever.
                 Err(_) => Evaluation::Failed(Failure::new("EXPRESSION_FAILED", "the evaluator failed")),
             };
             count(&gauges.evaluations);
-            tracing::debug!(run = %id, ?point, failed = matches!(evaluation, Evaluation::Failed(_)), "evaluated");
+            tracing::debug!(run = %run.id, ?point, failed = matches!(evaluation, Evaluation::Failed(_)), "evaluated");
             let versions: Vec<(StateKey, u64)> = std::mem::take(&mut *read.lock()).into_iter().collect();
             if versions.is_empty() || !counts_versions {
                 return evaluation;
             }
             Evaluation::OfState { found: Box::new(evaluation), versions }
         }
+    }
+}
+
+/// Adjusts an evaluation to facts that expressions cannot see: the active rules, and the results of a retried
+/// run.
+async fn complete(state: &dyn ReplicatedState, run: &Run, point: EvalPoint, found: Evaluation) -> Evaluation {
+    match (found, point) {
+        // Older rules do not place an agent by its provider.
+        (Evaluation::Scheduled { found, .. }, _) if state.rules() < Rules::V3 => *found,
+        (Evaluation::Block(mut start), EvalPoint::Step(step))
+            if run.kept.iter().any(|kept| kept.step == step) =>
+        {
+            start.continued = state.continued_block(run.id, step, start.inputs.clone()).await;
+            Evaluation::Block(start)
+        }
+        (found, _) => found,
     }
 }
 

@@ -7,33 +7,42 @@ use std::{
 };
 
 use orc_domain::{
-    Conclusion, Definition, EvalPoint, OnFalse, Role, Run, Skip, StepDef, StepIx, StepKind, StepStatus,
+    Block, Conclusion, Definition, EvalPoint, Job, OnFalse, Role, Run, Skip, StepDef, StepIx, StepKind,
+    StepStatus, join_of,
 };
 use serde_json::{Map, Value, json};
 
-use super::{error::ExpressionError, scope::parsed};
+use super::{
+    error::ExpressionError,
+    scope::{RunAncestry, parsed},
+};
 
 /// A run and the point in that run at which an expression is evaluated.
 pub(super) struct Frame<'a> {
     pub(super) run: &'a Run,
     pub(super) steps: &'a [StepDef],
+    /// The block that the run executes, if the run is one of its rounds.
+    pub(super) block: Option<&'a Block>,
     point: EvalPoint,
     outputs: RefCell<BTreeMap<StepIx, Rc<Value>>>,
 }
 
 impl<'a> Frame<'a> {
-    pub(super) fn new(run: &'a Run, definition: &'a Definition, point: EvalPoint) -> Self {
-        Frame { run, steps: definition.block(run.block), point, outputs: RefCell::default() }
-    }
-
-    /// Creates the frame of a parent run, positioned at the step that started `child`. If `child` executes a
-    /// handler, the frame is positioned after the parent's last step.
-    pub(super) fn around(child: &Run, parent: &'a Run, definition: &'a Definition) -> Self {
-        let point = match child.parent.as_ref().map(|parent| parent.role) {
-            Some(Role::Item { step, .. } | Role::Step(step)) => EvalPoint::Step(step),
-            Some(Role::Handler(_)) | None => EvalPoint::Outputs,
+    /// Creates the frame of the run at `level` of a family. The innermost run is positioned at `point`. A
+    /// parent is positioned at the step that started its child, or after its last step if the child is a
+    /// handler.
+    pub(super) fn new(family: &'a RunAncestry, level: usize, point: EvalPoint) -> Self {
+        let child = level.checked_sub(1).and_then(|child| family.runs[child].parent.as_ref());
+        let point = match child.map(|child| child.role) {
+            Some(Role::Item { step, .. } | Role::Round { step, .. } | Role::Step(step)) => {
+                EvalPoint::Step(step)
+            }
+            Some(Role::Handler(_)) => EvalPoint::Outputs,
+            None => point,
         };
-        Frame::new(parent, definition, point)
+        let run = &family.runs[level];
+        let steps = family.definition.block(run.block);
+        Frame { run, steps, block: family.block(level), point, outputs: RefCell::default() }
     }
 
     pub(super) fn output(&self, step: StepIx) -> Rc<Value> {
@@ -224,7 +233,11 @@ impl<'a> Frame<'a> {
             return false;
         }
         let source = parsed(&definition.source);
-        let listed = source.get(job.name()).and_then(Value::as_array);
+        let is_of_block = job == Job::OnFailure && definition.handlers.on_failure != Some(self.run.block);
+        let listed = match is_of_block {
+            true => block_handler(&source, step),
+            false => source.get(job.name()).and_then(Value::as_array),
+        };
         let is_graph = listed.is_some_and(|steps| steps.iter().any(|step| step.get("needs").is_some()));
         is_graph || failed().any(|need| self.is_in_same_parallel_group(place, *need))
     }
@@ -240,10 +253,14 @@ impl<'a> Frame<'a> {
 
     /// Whether the step failed, or was skipped because an earlier one had failed.
     fn has_failed(&self, place: StepIx) -> bool {
+        // The members of a `join` do not count, because the group itself fails if too many of them fail.
+        let counts = || join_of(self.steps, place).is_none();
         let step = &self.run.steps[usize::from(place)];
         match step.status {
-            StepStatus::Failed | StepStatus::TimedOut => !self.steps[usize::from(place)].continue_on_error,
-            StepStatus::Skipped => step.skip == Some(Skip::Failure),
+            StepStatus::Failed | StepStatus::TimedOut => {
+                !self.steps[usize::from(place)].continue_on_error && counts()
+            }
+            StepStatus::Skipped => step.skip == Some(Skip::Failure) && counts(),
             StepStatus::Completed
             | StepStatus::Pending
             | StepStatus::Evaluating
@@ -251,5 +268,18 @@ impl<'a> Frame<'a> {
             | StepStatus::Waiting
             | StepStatus::Cancelled => false,
         }
+    }
+}
+
+/// Finds the `onFailure` list that contains `step` in a document.
+fn block_handler<'s>(source: &'s Value, step: &StepDef) -> Option<&'s Vec<Value>> {
+    let is_step = |written: &Value| written["id"] == *step.id || written["name"] == *step.name;
+    match source {
+        Value::Array(items) => items.iter().find_map(|item| block_handler(item, step)),
+        Value::Object(fields) => {
+            let own = source["onFailure"].as_array().filter(|steps| steps.iter().any(is_step));
+            own.or_else(|| fields.values().find_map(|field| block_handler(field, step)))
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
     }
 }

@@ -12,7 +12,7 @@ use cel::{
     },
 };
 
-use super::{budget, extensions, operators, pattern, time};
+use super::{artifacts, budget, extensions, operators, pattern, time};
 
 pub(super) type Outcome<'b, 'v> = Result<CowVal<'b, 'v>, ExecutionError>;
 
@@ -62,7 +62,8 @@ pub(super) const ARGUMENT_CONVERSIONS: [(&str, &str); 10] = [
 
 /// The standard functions that are allowed. The macros `has`, `all`, `exists`, `exists_one`, `map` and
 /// `filter` are not listed, because they are expanded before function names are checked.
-pub(super) const KNOWN: [&str; 32] = [
+pub(super) const KNOWN: [&str; 33] = [
+    artifacts::FIND,
     "size",
     "contains",
     "startsWith",
@@ -98,7 +99,8 @@ pub(super) const KNOWN: [&str; 32] = [
 ];
 
 /// All functions defined here, with the number of their arguments.
-const FUNCTIONS: [(&str, usize, Function); 25] = [
+const FUNCTIONS: [(&str, usize, Function); 26] = [
+    (artifacts::FIND, 2, artifacts::find),
     (TICK, 1, tick),
     (WEIGH, 1, weigh),
     (ITERATE, 1, iterate),

@@ -2,7 +2,9 @@
 //! by the `cel` crate.
 
 mod analysis;
+mod artifacts;
 mod binding;
+mod block;
 mod budget;
 mod cache;
 mod convert;

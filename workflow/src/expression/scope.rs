@@ -1,6 +1,7 @@
 //! Resolves the names in an expression, such as `inputs`, `steps`, `run`, `output` and `trigger`. An
 //! unqualified name refers to a `foreach` item, an output of the nearest earlier step, or an input. A child
-//! run can also use the names of its ancestors. Step outputs are parsed only when they are needed.
+//! run can also use the names of its ancestors, except from inside a template.
+//! Step outputs are parsed only when they are needed.
 
 use std::{
     cell::{OnceCell, RefCell},
@@ -11,7 +12,9 @@ use std::{
 };
 
 use cel::Value as Cel;
-use orc_domain::{Conclusion, Definition, DefinitionId, EvalPoint, Json, Run, RunId};
+use orc_domain::{
+    Block, Conclusion, Definition, DefinitionId, EvalPoint, Json, Role, Round, Run, RunId, TemplateUse, Text,
+};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -32,6 +35,9 @@ use super::{
 const TIME_MAX: Duration = Duration::from_secs(5);
 /// The maximum length of a chain of `env` entries that refer to each other.
 const ENV_DEPTH_MAX: usize = 16;
+/// The compiler puts this mark before an expression that a template's step inherits from the template's
+/// caller.
+const OF_CALLER: char = '^';
 /// The maximum nesting depth of runs that share a definition.
 const FAMILY_MAX: usize = 64;
 
@@ -62,6 +68,17 @@ impl RunAncestry {
         }
         Some(RunAncestry { runs: family, definition, key })
     }
+
+    /// The block that the run at `level` executes, if that run is a round.
+    pub(super) fn block(&self, level: usize) -> Option<&Block> {
+        let (_, step) = self.runs[level].block_step()?;
+        self.definition.block(self.runs.get(level + 1)?.block)[usize::from(step)].as_block()
+    }
+
+    /// The templates around the innermost run, from the inside out.
+    pub(super) fn templates(&self) -> impl Iterator<Item = &TemplateUse> {
+        (0..self.runs.len()).filter_map(|level| self.block(level)?.template.as_ref())
+    }
 }
 
 /// Reads a state key. Returns `None` if the key has no value.
@@ -69,15 +86,19 @@ pub type ReadKey = Arc<dyn Fn(&str) -> Option<Json> + Send + Sync>;
 
 /// The names and values that are available at one point of a run.
 pub(super) struct Scope<'a> {
-    /// One frame for each run, from the current run up to the top-level run.
+    /// One frame for each run, from the current run up to the nearest template or the top-level run.
     frames: Vec<Frame<'a>>,
+    family: &'a RunAncestry,
+    /// The position of the first frame in the family.
+    level: usize,
+    /// The nearest template, and the scope of the step that uses it.
+    template: Option<(&'a TemplateUse, Box<Scope<'a>>)>,
     definition: &'a Definition,
     /// Whether the outputs of a step or run are being evaluated. In outputs, missing values become null.
     in_outputs: bool,
     source: OnceCell<Value>,
     /// The `env` entries that are currently being evaluated. This list is used to detect cycles.
     open_env: RefCell<Vec<String>>,
-    key: &'a ReadKey,
     until: Instant,
     inputs: OnceCell<Rc<Value>>,
     /// The names bound by [`Scope::bind`]. They shadow all other names.
@@ -105,16 +126,29 @@ impl Computed {
 
 impl<'a> Scope<'a> {
     pub(super) fn new(family: &'a RunAncestry, point: EvalPoint) -> Self {
-        let RunAncestry { runs, definition, key } = family;
-        let own = runs.iter().take(1).map(|run| Frame::new(run, definition, point));
-        let around = runs.windows(2).map(|pair| Frame::around(&pair[0], &pair[1], definition));
+        let in_outputs = matches!(point, EvalPoint::Outputs | EvalPoint::StepOutputs(_));
+        Scope { in_outputs, ..Scope::from_level(family, 0, point) }
+    }
+
+    /// The scope of a loop's `until` after a round. For a template, this is the scope of its caller.
+    pub(super) fn after_round(family: &'a RunAncestry, block: &Block) -> Self {
+        Scope::from_level(family, usize::from(block.template.is_some()), EvalPoint::Outputs)
+    }
+
+    fn from_level(family: &'a RunAncestry, level: usize, point: EvalPoint) -> Self {
+        let count = family.runs.len();
+        let nearest = (level..count).find_map(|at| Some((family.block(at)?.template.as_ref()?, at + 1)));
+        let end = nearest.map_or(count, |(_, caller)| caller);
         Scope {
-            frames: own.chain(around).collect(),
-            definition,
-            in_outputs: matches!(point, EvalPoint::Outputs | EvalPoint::StepOutputs(_)),
+            frames: (level..end).map(|at| Frame::new(family, at, point)).collect(),
+            family,
+            level,
+            template: nearest
+                .map(|(used, caller)| (used, Box::new(Scope::from_level(family, caller, point)))),
+            definition: &family.definition,
+            in_outputs: false,
             source: OnceCell::new(),
             open_env: RefCell::default(),
-            key,
             until: Instant::now() + TIME_MAX,
             inputs: OnceCell::new(),
             bound: RefCell::default(),
@@ -133,7 +167,7 @@ impl<'a> Scope<'a> {
 
     /// The top-level run of the workflow.
     fn root_run(&self) -> &'a Run {
-        self.frames[self.frames.len() - 1].run
+        &self.family.runs[self.family.runs.len() - 1]
     }
 
     pub(super) fn evaluate(&self, source: &str) -> Result<Computed, ExpressionError> {
@@ -142,6 +176,9 @@ impl<'a> Scope<'a> {
                 expression: truncated(source),
                 limit: "5 seconds for a step",
             });
+        }
+        if let (Some(inherited), Some((_, caller))) = (source.strip_prefix(OF_CALLER), &self.template) {
+            return caller.evaluate(inherited);
         }
         let program = cache::program(source)?;
         let paths = program.paths();
@@ -161,10 +198,10 @@ impl<'a> Scope<'a> {
             }
         }
         for status in program.status() {
-            bindings.add(status.to_owned(), &Value::Bool(self.status(status)));
+            bindings.add(status.to_owned(), &Value::Bool(self.status(0, status)));
         }
         for key in program.keys() {
-            let value = (self.key)(key).map_or(Value::Null, |value| parsed(&value));
+            let value = (self.family.key)(key).map_or(Value::Null, |value| parsed(&value));
             bindings.add(state_variable(key), &value);
         }
         let (names, has_gaps) = (bindings.recorded(), bindings.has_gaps());
@@ -185,6 +222,7 @@ impl<'a> Scope<'a> {
                 return self.declared().is_null(path, gap) || is_absent_trigger(path, gap);
             }
             "run" | "env" => return false,
+            "repeat" if gap.index == 2 && gap.parent.is_null() && self.repeat().is_some() => return true,
             "steps" => gap.index >= 3,
             _ => true,
         };
@@ -197,7 +235,16 @@ impl<'a> Scope<'a> {
         let [steps, id, outputs, name, ..] = path.names.as_slice() else { return false };
         let mut all = self.frames.iter().flat_map(|frame| frame.steps);
         let step = all.find(|step| *step.id == **id).filter(|_| steps == "steps" && outputs == "outputs");
-        step.is_some_and(|step| step.outputs.iter().any(|(known, _)| **known == **name))
+        let Some(mut step) = step else { return false };
+        let declares = |outputs: &[(Text, Text)]| outputs.iter().any(|(known, _)| **known == **name);
+        while let Some(block) = step.as_block().filter(|_| step.outputs.is_empty()) {
+            match (&block.template, self.definition.block(block.body)) {
+                (Some(used), _) => return declares(&used.outputs),
+                (None, [.., wrapped]) if block.is_wrapper => step = wrapped,
+                (None, _) => break,
+            }
+        }
+        declares(&step.outputs)
     }
 
     /// Whether the path is an input declared as a number or boolean.
@@ -210,10 +257,15 @@ impl<'a> Scope<'a> {
     }
 
     /// Evaluates a status function. In a handler, the result also depends on the conclusion of the parent
-    /// run.
-    fn status(&self, function: &str) -> bool {
-        let own = self.frames[0].status(function);
-        let handling = self.frames.get(1).filter(|_| self.frames[0].is_handler());
+    /// run. A step that the compiler has wrapped in a block also sees the steps before that block.
+    fn status(&self, place: usize, function: &str) -> bool {
+        let (frame, parent) = (&self.frames[place], self.frames.get(place + 1));
+        let own = frame.status(function);
+        if parent.is_some() && frame.block.is_some_and(|block| block.is_wrapper) {
+            let outer = self.status(place + 1, function);
+            return if function == "success()" { own && outer } else { own || outer };
+        }
+        let handling = parent.filter(|_| frame.is_handler());
         let Some(handling) = handling.and_then(|frame| frame.run.handling.as_ref()) else { return own };
         match function {
             "success()" => own && handling.conclusion == Conclusion::Success,
@@ -229,8 +281,15 @@ impl<'a> Scope<'a> {
             "trigger" => {
                 Ok(Some(self.root_run().origin.trigger.as_ref().map_or_else(manual_trigger, parsed)))
             }
-            "env" => self.env(paths).map(Some),
+            "env" => self.env(paths).map(|env| Some(Value::Object(env))),
             "steps" => self.steps_object(paths).map(Some),
+            "vars" if !self.definition.options.vars.is_empty() => {
+                let vars = self.root_run().vars(self.definition);
+                Ok(Some(vars.map(|(name, value)| (name.to_string(), parsed(value))).collect()))
+            }
+            "repeat" if self.repeat().is_some() => Ok(self.repeat().map(
+                |round| json!({ "index": round.index, "previous": round.previous.as_ref().map(parsed) }),
+            )),
             "output" if self.frames[0].own_output().is_some() => {
                 Ok(self.frames[0].own_output().map(|output| output.as_ref().clone()))
             }
@@ -243,13 +302,26 @@ impl<'a> Scope<'a> {
         }
     }
 
-    fn inputs(&self) -> Rc<Value> {
-        self.inputs.get_or_init(|| Rc::new(parsed(&self.root_run().inputs))).clone()
+    /// The current round of the nearest loop. The step that repeats a template sees the template's round,
+    /// too.
+    fn repeat(&self) -> Option<&'a Round> {
+        let repeats = |at: &usize| self.family.block(*at).is_some_and(|block| block.repeat.is_some());
+        let at = (self.level.saturating_sub(1)..self.family.runs.len()).find(repeats)?;
+        self.family.runs[at].round()
     }
 
-    /// The workflow's document.
+    /// The inputs of the nearest template, or of the workflow.
+    fn inputs(&self) -> Rc<Value> {
+        self.inputs.get_or_init(|| Rc::new(parsed(&self.frames[self.frames.len() - 1].run.inputs))).clone()
+    }
+
+    /// The workflow's document, or the declarations of the nearest template.
     fn source(&self) -> &Value {
-        self.source.get_or_init(|| parsed(&self.definition.source))
+        self.source.get_or_init(|| {
+            let source = parsed(&self.definition.source);
+            let Some((used, _)) = &self.template else { return source };
+            json!({ "inputs": parsed(&used.schema), "env": source["templates"][&*used.name]["env"] })
+        })
     }
 
     fn declared(&self) -> DeclaredInputs<'_> {
@@ -257,18 +329,24 @@ impl<'a> Scope<'a> {
     }
 
     /// Evaluates the `env` entries that `paths` refer to. A bare `env` selects all entries. An entry may
-    /// refer to other entries.
-    fn env(&self, paths: &[&Path]) -> Result<Value, ExpressionError> {
+    /// refer to other entries. A template inherits the entries that it does not set itself.
+    fn env(&self, paths: &[&Path]) -> Result<Map<String, Value>, ExpressionError> {
         let of_env = || paths.iter().filter(|path| path.root() == "env");
         let all = of_env().any(|path| path.names.len() == 1);
         let entries = self.source().get("env").and_then(Value::as_object);
         let mut object = Map::new();
+        if let Some((_, caller)) = &self.template {
+            let is_own = |name| entries.is_some_and(|entries| entries.contains_key(name));
+            let inherited: Vec<&Path> =
+                of_env().copied().filter(|path| !path.names.get(1).is_some_and(is_own)).collect();
+            object = caller.env(&inherited)?;
+        }
         for (name, text) in entries.into_iter().flatten() {
             if all || of_env().any(|path| path.names.get(1) == Some(name)) {
                 object.insert(name.clone(), self.env_entry(name, text)?);
             }
         }
-        Ok(Value::Object(object))
+        Ok(object)
     }
 
     fn env_entry(&self, name: &str, text: &Value) -> Result<Value, ExpressionError> {
@@ -289,6 +367,9 @@ impl<'a> Scope<'a> {
 
     fn run_object(&self) -> Value {
         let run = self.root_run();
+        let handled = self.handled_block().unwrap_or(run);
+        let error =
+            handled.error.as_ref().map(|error| json!({ "code": &*error.code, "message": &*error.message }));
         let labels = run.labels.iter().map(|(name, value)| (name.to_string(), Value::from(&**value)));
         json!({
             "id": run.id.to_string(),
@@ -298,8 +379,16 @@ impl<'a> Scope<'a> {
             "labels": labels.collect::<Map<_, _>>(),
             "createdAt": run.created_at.0,
             "startedAt": run.started_at.map(|at| at.0),
-            "conclusion": run.handling.as_ref().map(|handling| handling.conclusion.name()),
-            "error": run.error.as_ref().map(|error| json!({ "code": &*error.code, "message": &*error.message })),
+            "conclusion": handled.handling.as_ref().map(|handling| handling.conclusion.name()),
+            "error": error,
+        })
+    }
+
+    /// The nearest block whose `onFailure` or compensations are running because the block itself has failed.
+    fn handled_block(&self) -> Option<&'a Run> {
+        self.family.runs.windows(2).find_map(|pair| {
+            let is_handler = matches!(pair[0].parent.as_ref()?.role, Role::Handler(_));
+            (is_handler && pair[1].round().is_some() && !pair[1].undoes()).then_some(&*pair[1])
         })
     }
 

@@ -3,13 +3,16 @@
 
 use cel::Value as Cel;
 use chrono::DateTime;
-use orc_domain::{CacheKey, Decision, EvalPoint, Evaluation, Json, RunId, StepIx, StepKind, Text, Timestamp};
+use orc_domain::{
+    CacheKey, Decision, EvalPoint, Evaluation, Json, RunId, Scheduling, StepDef, StepIx, StepKind, Text,
+    Timestamp, provider_label,
+};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
 use super::{
-    RESULT_BYTES_MAX,
-    convert::number_of,
+    RESULT_BYTES_MAX, block,
+    convert::{number_of, text_of},
     error::ExpressionError,
     items::{ItemExpressions, items_of},
     scope::{RunAncestry, Scope, parsed},
@@ -50,7 +53,7 @@ pub fn evaluate(family: &RunAncestry, point: EvalPoint) -> Evaluated {
         EvalPoint::Outputs => of_run(family).map(Evaluated::Known),
         EvalPoint::StepOutputs(step) => {
             let outputs = &family.definition.block(family.runs[0].block)[usize::from(step)].outputs;
-            outputs_of(&Scope::new(family, point), outputs).map(Evaluated::Known)
+            outputs_of(&Scope::new(family, point), outputs).map(|outputs| Evaluation::Outputs(outputs).into())
         }
     };
     found.unwrap_or_else(|error| Evaluation::Failed(error.failure()).into())
@@ -69,17 +72,12 @@ fn of_step(family: &RunAncestry, place: StepIx) -> Result<Evaluated, ExpressionE
         }
     }
     let mut filler = TemplateFiller { scope: &scope, bytes: 0 };
-    if let (Some(wanted), StepKind::Task { action, config, templated }) = (&step.cache, &step.kind) {
-        let key = filler.fill(&Json::from(Value::from(&*wanted.key).to_string()))?;
-        let workflow = family.runs[family.runs.len() - 1].workflow_name();
-        let key = cache_key(&[&workflow, &step.id, action, config.as_str(), key.as_str()]);
-        let config = if *templated { Some(filler.fill(config)?) } else { None };
-        return Ok(Evaluation::Cacheable { key, config }.into());
-    }
     Ok(match &step.kind {
         StepKind::Condition { expression, .. } => Evaluation::Condition(decide(&scope, expression)?).into(),
-        StepKind::Task { config: template, templated: true, .. }
-        | StepKind::Approval { request: template, templated: true, .. }
+        StepKind::Task { .. } => of_task(family, step, &mut filler)?.into(),
+        StepKind::Block(block) => block::start(family, step, block, &mut filler)?.into(),
+        StepKind::Stop(stop) => block::stop(stop, &mut filler)?.into(),
+        StepKind::Approval { request: template, templated: true, .. }
         | StepKind::Message { request: template, templated: true }
         | StepKind::Emit { data: template, templated: true, .. } => {
             Evaluation::Proceed { config: Some(filler.fill(template)?) }.into()
@@ -103,8 +101,7 @@ fn of_step(family: &RunAncestry, place: StepIx) -> Result<Evaluated, ExpressionE
                 inputs,
             })
         }
-        StepKind::Task { .. }
-        | StepKind::Parallel { .. }
+        StepKind::Parallel { .. }
         | StepKind::Delay { .. }
         | StepKind::Signal { .. }
         | StepKind::Event { .. }
@@ -113,6 +110,59 @@ fn of_step(family: &RunAncestry, place: StepIx) -> Result<Evaluated, ExpressionE
         | StepKind::Message { .. }
         | StepKind::Emit { .. } => Evaluation::Proceed { config: None }.into(),
     })
+}
+
+fn of_task(
+    family: &RunAncestry,
+    step: &StepDef,
+    filler: &mut TemplateFiller<'_>,
+) -> Result<Evaluation, ExpressionError> {
+    let StepKind::Task { action, config: written, templated } = &step.kind else {
+        unreachable!("the caller has matched a task")
+    };
+    let key = step.cache.as_ref().map(|cache| filler.fill(&quoted(&cache.key))).transpose()?;
+    let config = templated.then(|| filler.fill(written)).transpose()?;
+    let mut scheduling =
+        step.options.scheduling.as_ref().map(|wanted| scheduling_of(wanted, filler)).transpose()?;
+    if **action == *"agent"
+        && let Some(provider) = parsed(config.as_ref().unwrap_or(written))["provider"].as_str()
+    {
+        scheduling.get_or_insert_default().labels.insert(provider_label(provider), "true".into());
+    }
+    let found = match key {
+        Some(key) => {
+            let workflow = family.runs[family.runs.len() - 1].workflow_name();
+            let mut parts: Vec<&str> = vec![&workflow, &step.id, action, written.as_str(), key.as_str()];
+            // Two uses of a template with different `with` do different work.
+            parts.extend(family.templates().flat_map(|used| [&*used.name, used.inputs.as_str()]));
+            Evaluation::Cacheable { key: cache_key(&parts), config }
+        }
+        None => Evaluation::Proceed { config },
+    };
+    Ok(match scheduling {
+        Some(scheduling) => {
+            Evaluation::Scheduled { found: Box::new(found), scheduling: Box::new(scheduling) }
+        }
+        None => found,
+    })
+}
+
+/// Fills in the label values and the keys. The state machine checks their lengths.
+fn scheduling_of(
+    wanted: &Scheduling,
+    filler: &mut TemplateFiller<'_>,
+) -> Result<Scheduling, ExpressionError> {
+    let mut filled = wanted.clone();
+    let rates = filled.rate_limits.iter_mut().map(|limit| &mut limit.key);
+    let fairness = filled.fairness.iter_mut().map(|fairness| &mut fairness.key);
+    for text in filled.labels.values_mut().chain(rates).chain(fairness) {
+        *text = filler.text(text)?.into();
+    }
+    Ok(filled)
+}
+
+fn quoted(text: &str) -> Json {
+    Json::from(Value::from(text).to_string())
 }
 
 /// Hashes `parts` into a cache key. Equal parts yield the same key in every run and on every node.
@@ -128,13 +178,17 @@ fn cache_key(parts: &[&str]) -> CacheKey {
 
 /// Fills in templates and limits the total size of the results. A config that expands to thousands of large
 /// values is therefore rejected early.
-struct TemplateFiller<'s> {
+pub(super) struct TemplateFiller<'s> {
     scope: &'s Scope<'s>,
     bytes: usize,
 }
 
 impl TemplateFiller<'_> {
-    fn fill(&mut self, template: &Json) -> Result<Json, ExpressionError> {
+    pub(super) fn text(&mut self, template: &str) -> Result<String, ExpressionError> {
+        Ok(text_of(&parsed(&self.fill(&quoted(template))?)))
+    }
+
+    pub(super) fn fill(&mut self, template: &Json) -> Result<Json, ExpressionError> {
         let template = parsed(template);
         let filled = template::fill(&template, &mut |source| {
             let value = self.scope.evaluate(source)?.json()?;
@@ -166,22 +220,25 @@ fn time_of(scope: &Scope<'_>, expression: &str) -> Result<Timestamp, ExpressionE
 }
 
 fn of_run(family: &RunAncestry) -> Result<Evaluation, ExpressionError> {
+    if let Some(block) = family.block(0) {
+        return block::after_round(family, block);
+    }
     if family.definition.outputs.is_empty() {
         let last = family.runs[0].steps.last().and_then(|step| step.output.clone());
         return Ok(Evaluation::Outputs(last.unwrap_or_else(Json::null)));
     }
-    outputs_of(&Scope::new(family, EvalPoint::Outputs), &family.definition.outputs)
+    outputs_of(&Scope::new(family, EvalPoint::Outputs), &family.definition.outputs).map(Evaluation::Outputs)
 }
 
-fn outputs_of(scope: &Scope<'_>, named: &[(Text, Text)]) -> Result<Evaluation, ExpressionError> {
+pub(super) fn outputs_of(scope: &Scope<'_>, named: &[(Text, Text)]) -> Result<Json, ExpressionError> {
     let mut outputs = Map::new();
     for (name, expression) in named {
         outputs.insert(name.to_string(), scope.evaluate(expression)?.json()?);
     }
-    Ok(Evaluation::Outputs(bounded(&Value::Object(outputs))?))
+    bounded(&Value::Object(outputs))
 }
 
-fn decide(scope: &Scope<'_>, expression: &str) -> Result<Decision, ExpressionError> {
+pub(super) fn decide(scope: &Scope<'_>, expression: &str) -> Result<Decision, ExpressionError> {
     let found = scope.evaluate(expression)?;
     Ok(Decision { value: found.program.boolean(&found.value)?, inputs: found.inputs() })
 }

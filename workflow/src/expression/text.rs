@@ -1,7 +1,7 @@
 //! Evaluates templates that are needed before a run exists, such as the name of the concurrency group. Only
 //! the run's inputs and its trigger are available.
 
-use orc_domain::{Definition, Group, Json, Text};
+use orc_domain::{Concurrency, Definition, Group, Json, Text};
 use serde_json::Value;
 
 use super::{
@@ -18,7 +18,7 @@ use super::{
 };
 
 /// The maximum length of a concurrency group's name, in bytes.
-const NAME_MAX: usize = 256;
+pub(super) const NAME_MAX: usize = 256;
 
 /// The values that a template can use before the run exists.
 struct Variables<'k> {
@@ -57,13 +57,17 @@ pub fn group_of(
         Some(template) => text_before_run(template, definition, inputs, trigger)?,
         None => definition.name.to_string(),
     };
+    named_group(concurrency, name).map(Some)
+}
+
+pub(super) fn named_group(concurrency: &Concurrency, name: String) -> Result<Group, ExpressionError> {
     if name.is_empty() || name.len() > NAME_MAX {
         let expression = truncated(concurrency.group.as_deref().unwrap_or_default());
         let got = if name.is_empty() { "an empty text" } else { "a longer text" };
         return Err(ExpressionError::WrongType { expression, got, wanted: "a name of 1 to 256 bytes" });
     }
     let (name, limit, on_conflict) = (Text::from(name), concurrency.limit, concurrency.on_conflict);
-    Ok(Some(Group { name, limit, on_conflict }))
+    Ok(Group { name, limit, on_conflict })
 }
 
 fn evaluate(source: &str, variables: &Variables<'_>) -> Result<Value, ExpressionError> {
@@ -95,7 +99,7 @@ fn evaluate(source: &str, variables: &Variables<'_>) -> Result<Value, Expression
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orc_domain::{Concurrency, DefinitionId, OnConflict};
+    use orc_domain::{DefinitionId, OnConflict};
     use serde_json::json;
 
     fn check(template: &str, expected: Result<&str, &str>) {

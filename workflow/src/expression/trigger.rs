@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{analysis::Path, binding::MissingSegment};
 
 /// All possible fields of `trigger`. The fields that are actually present depend on how the run was started.
-pub const TRIGGER_FIELDS: [&str; 19] = [
+pub const TRIGGER_FIELDS: [&str; 20] = [
     "type",
     "hook",
     "event",
@@ -25,6 +25,7 @@ pub const TRIGGER_FIELDS: [&str; 19] = [
     "outputs",
     "error",
     "chain",
+    "debounced",
 ];
 
 /// The value of `trigger` for a run that was started manually.

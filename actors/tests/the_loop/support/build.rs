@@ -74,6 +74,7 @@ pub(crate) fn single_task(payload: &str) -> (TaskId, Command) {
         total_timeout: None,
         heartbeat_timeout: None,
         requeued_from: None,
+        scheduling: None,
     };
     (id, Command::CreateTasks { tasks: vec![task] })
 }

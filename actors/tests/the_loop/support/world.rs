@@ -163,6 +163,23 @@ pub(crate) struct View {
 }
 
 impl ReplicatedState for View {
+    fn continued_block(
+        &self,
+        _: RunId,
+        _: orc_domain::StepIx,
+        _: Option<orc_domain::Json>,
+    ) -> BoxFuture<'static, Option<orc_domain::ContinuedBlock>> {
+        Box::pin(async { None })
+    }
+
+    fn scheduled_title(
+        &self,
+        _: orc_domain::ScheduleSpec,
+        _: Timestamp,
+    ) -> BoxFuture<'static, Option<(DefinitionId, Text)>> {
+        Box::pin(async { None })
+    }
+
     fn node(&self) -> NodeId {
         self.node
     }

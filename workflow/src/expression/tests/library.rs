@@ -93,3 +93,27 @@ fn long_integers_still_calculate_as_numbers() {
         assert_eq!(value_of(&format!("['12345678901234567890123'].all(x, {claim})")), "true", "{claim}");
     }
 }
+
+#[test]
+fn artifacts_are_found_at_any_depth_and_listed_once() {
+    let nested = "[null, {'b': {'artifacts': {'d': [[{'id': '2'}, null], {'id': '1'}]} }, \
+                  'a': {'artifacts': {'d': {'id': '1'}, 'other': {'id': '3'} } } }]";
+    check_values(&[
+        (&format!("findArtifacts({nested}, 'd').map(found, found.id)"), r#"["1","2"]"#),
+        ("findArtifacts(steps.train.outputs, 'd')", "[]"),
+    ]);
+    assert!(value_of("findArtifacts([], 1)").contains("the name of an artifact"));
+}
+
+#[test]
+fn an_agent_demands_its_provider_beside_its_own_labels() {
+    let mut definition = definition();
+    let step = &mut definition.steps[usize::from(GATE)];
+    let config = Json::from(r#"{"provider":"${{ files[0] }}"}"#);
+    step.kind = StepKind::Task { action: "agent".into(), config, templated: true };
+    step.options.scheduling.get_or_insert_default().labels.insert("zone".into(), "${{ epochs }}".into());
+    let Evaluation::Scheduled { scheduling, .. } = at_step(&run(), &definition, GATE) else {
+        panic!("the step has scheduling settings")
+    };
+    assert_eq!(json!(scheduling.labels), json!({"orc.provider.a": "true", "zone": "3"}));
+}
