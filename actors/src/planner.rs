@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
-use orc_domain::{Command, Effect, Missed, Rejection, Schedule, ScheduleId, Timestamp};
+use orc_domain::{Command, Effect, Missed, Rejection, Schedule, ScheduleId, Timestamp, TitledPlan};
 use tokio::sync::{broadcast::error::RecvError, watch};
 
 use orc_workflow::calendar::Calendar;
@@ -76,6 +76,7 @@ impl Planner {
                 tracing::error!(schedule = %id, "this schedule has no next instant");
                 return true;
             };
+            let plan = self.with_title(&schedule, plan).await;
             let outcome = self.proposer.decide(plan, || leadership.borrow().is_leader).await;
             match outcome.map(|outcome| outcome.result) {
                 // These rejections mean that the schedule was changed or deleted. No retry is needed, because
@@ -93,6 +94,17 @@ impl Planner {
                 }
             }
         }
+    }
+
+    /// Adds the title of the run to a plan, because the state machine cannot evaluate templates.
+    async fn with_title(&self, of: &Schedule, plan: Command) -> Command {
+        if let Command::PlanSchedule { schedule, version, after, instant, missed } = plan.clone()
+            && let Some((definition, title)) = self.state.scheduled_title(of.spec.clone(), instant).await
+        {
+            let titled = TitledPlan { schedule, version, after, instant, missed, definition, title };
+            return Command::PlanTitledSchedule(Box::new(titled));
+        }
+        plan
     }
 }
 
@@ -151,6 +163,7 @@ mod tests {
             started: 0,
             skipped: 0,
             missed: 0,
+            titles: Vec::new(),
         };
         let Some(Command::PlanSchedule { instant, missed, .. }) = plan(&schedule, Timestamp(now)) else {
             panic!("the schedule has a next instant")

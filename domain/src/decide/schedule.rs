@@ -12,10 +12,13 @@ use crate::{
     decide::{Decided, holds, run, workflow},
     event::Event,
     model::{
+        definition::Definition,
         ids::{Json, RunId, Text, Timestamp},
         names::ScheduleId,
-        schedule::{DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, seed},
-        workflow::{Origin, StartedBy, WorkflowRef},
+        schedule::{
+            DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, TitledPlan, seed,
+        },
+        workflow::{Origin, StartedBy, TITLE_LABEL, WorkflowRef},
     },
     rules::Rules,
     state::State,
@@ -27,7 +30,7 @@ pub(super) fn set(state: &State, spec: &ScheduleSpec, expect: Expect) -> Decided
     if !holds(expect, version) {
         return Err(Rejection::ScheduleConflict { schedule: spec.id.clone(), version: version.unwrap_or(0) });
     }
-    workflow::known(state, &spec.workflow)?;
+    let workflow = workflow::known(state, &spec.workflow)?;
     if let Some(known) = known {
         not_of_file(known)?;
     }
@@ -39,7 +42,28 @@ pub(super) fn set(state: &State, spec: &ScheduleSpec, expect: Expect) -> Decided
     if known.is_some_and(|known| known.spec == *spec) {
         return Ok(Vec::new());
     }
-    Ok(vec![Event::Schedule(ScheduleEvent::Set(Box::new(spec.clone())))])
+    let mut events = vec![Event::Schedule(ScheduleEvent::Set(Box::new(spec.clone())))];
+    if let Some(definition) = state.definitions.get(&workflow.definition) {
+        events.extend(outdate_titles(state, known.into_iter(), definition));
+    }
+    Ok(events)
+}
+
+/// Makes the leader plan these schedules again, if their runs have had a title or get one from `definition`.
+pub(super) fn outdate_titles<'s>(
+    state: &State,
+    schedules: impl Iterator<Item = &'s Schedule>,
+    definition: &Definition,
+) -> Vec<Event> {
+    if state.rules() < Rules::V3 {
+        return Vec::new();
+    }
+    // The state machine has no JSON parser. A false match only repeats the planning.
+    let may_have_title = definition.source.as_str().contains("\"title\":");
+    schedules
+        .filter(|schedule| may_have_title || !schedule.titles.is_empty())
+        .map(|schedule| Event::Schedule(ScheduleEvent::TitleOutdated { schedule: schedule.spec.id.clone() }))
+        .collect()
 }
 
 /// Rejects settings that cannot work.
@@ -98,6 +122,14 @@ pub(super) fn trigger(state: &State, id: &ScheduleId, run: RunId) -> Decided {
     start(state, schedule, state.meta.now, DueReason::Manual, run)
 }
 
+pub(super) fn trigger_titled(state: &State, id: &ScheduleId, run: RunId, title: &Text) -> Decided {
+    let mut events = trigger(state, id, run)?;
+    if let Some(Event::RunCreated(create)) = events.last_mut() {
+        create.labels.insert(TITLE_LABEL.into(), title.clone());
+    }
+    Ok(events)
+}
+
 /// The next occurrence, as the leader computed it.
 pub(super) struct Plan<'a> {
     pub(super) instant: Timestamp,
@@ -126,6 +158,18 @@ pub(super) fn plan(
     }
     let (schedule, missed) = (id.clone(), plan.missed.cloned());
     Ok(vec![Event::Schedule(ScheduleEvent::Planned { schedule, instant: plan.instant, missed })])
+}
+
+/// Records the next occurrence and its title, unless the schedule or its workflow has changed.
+pub(super) fn plan_titled(state: &State, titled: &TitledPlan) -> Decided {
+    let (schedule, instant) = (titled.schedule.clone(), titled.instant);
+    if workflow::known(state, &known(state, &schedule)?.spec.workflow)?.definition != titled.definition {
+        return Err(Rejection::PlanNotAwaited { schedule });
+    }
+    let next = Plan { instant, missed: titled.missed.as_ref() };
+    let mut events = plan(state, &schedule, titled.version, titled.after, &next)?;
+    events.push(Event::Schedule(ScheduleEvent::Titled { schedule, instant, title: titled.title.clone() }));
+    Ok(events)
 }
 
 /// Handles the occurrence of a schedule that is now due.
@@ -241,7 +285,10 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
         .get(&workflow.definition)
         .expect("a stored workflow's latest definition is in memory");
     let priority = definition.priority;
-    let labels = state.run_labels.get(&workflow.name).map(|labels| labels.0.clone()).unwrap_or_default();
+    let mut labels = state.run_labels.get(&workflow.name).map(|labels| labels.0.clone()).unwrap_or_default();
+    if let Some((_, title)) = schedule.titles.iter().find(|(planned, _)| *planned == instant) {
+        labels.insert(TITLE_LABEL.into(), title.clone());
+    }
     let create =
         CreateRun { inputs, labels, priority, origin, group, ..CreateRun::new(run, workflow.definition) };
     let mut events = run::make_room(state, &create, &[])?;

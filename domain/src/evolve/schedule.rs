@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::{
     model::{
-        ids::{RunId, Timestamp},
+        ids::{RunId, Text, Timestamp},
         names::ScheduleId,
         schedule::{DueReason, Missed, Schedule, ScheduleSpec, SkipCause, Started},
         workflow::StartedBy,
@@ -29,6 +29,7 @@ pub(super) fn set(state: &mut State, spec: &ScheduleSpec) {
         started: 0,
         skipped: 0,
         missed: 0,
+        titles: Vec::new(),
     };
     let schedule = match state.schedules.get(&spec.id) {
         None => fresh,
@@ -59,6 +60,20 @@ pub(super) fn planned(state: &mut State, id: &ScheduleId, instant: Timestamp, mi
             schedule.missed += missed.count;
             schedule.after = missed.last;
         }
+    });
+}
+
+pub(super) fn titled(state: &mut State, id: &ScheduleId, instant: Timestamp, title: &Text) {
+    state.change_schedule(id, |schedule| {
+        schedule.titles.retain(|(instant, _)| schedule.waiting.contains(instant));
+        schedule.titles.push((instant, title.clone()));
+    });
+}
+
+pub(super) fn title_outdated(state: &mut State, id: &ScheduleId) {
+    state.change_schedule(id, |schedule| {
+        schedule.titles.retain(|(instant, _)| schedule.waiting.contains(instant));
+        schedule.next = None;
     });
 }
 

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::{
     decide::deterministic_random,
     model::{
-        ids::{Json, RunId, Text, Timestamp},
+        extension::extended,
+        ids::{DefinitionId, Json, RunId, Text, Timestamp},
         names::{ScheduleId, WorkflowName},
         run::Group,
     },
@@ -100,6 +101,7 @@ impl Overlap {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Schedule {
     pub spec: ScheduleSpec,
     pub paused: bool,
@@ -115,13 +117,36 @@ pub struct Schedule {
     /// The queued occurrences, oldest first. They are waiting for the schedule's live runs to end.
     pub waiting: Vec<Timestamp>,
     /// The most recently started run.
+    #[serde(skip)]
     pub last: Option<Started>,
     /// The number of runs that the schedule has started.
+    #[serde(skip)]
     pub started: u64,
     /// The number of skipped occurrences. This excludes the occurrences counted in `missed`.
+    #[serde(skip)]
     pub skipped: u64,
     /// The number of occurrences that were too late to start a run.
+    #[serde(skip)]
     pub missed: u64,
+    /// The titles for the runs of the next occurrence and of the queued ones.
+    #[serde(skip)]
+    pub titles: Vec<(Timestamp, Text)>,
+}
+
+extended!(Schedule, last, titles, started, skipped, missed);
+
+/// The next occurrence of a schedule, together with the title of its run. The other fields are those of
+/// [`Command::PlanSchedule`](crate::Command::PlanSchedule).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TitledPlan {
+    pub schedule: ScheduleId,
+    pub version: u64,
+    pub after: Timestamp,
+    pub instant: Timestamp,
+    pub missed: Option<Missed>,
+    /// The definition from which the title was computed.
+    pub definition: DefinitionId,
+    pub title: Text,
 }
 
 impl Schedule {
@@ -240,5 +265,15 @@ pub enum ScheduleEvent {
     Queued {
         schedule: ScheduleId,
         instant: Timestamp,
+    },
+    /// The leader computed the title for the run of the next occurrence.
+    Titled {
+        schedule: ScheduleId,
+        instant: Timestamp,
+        title: Text,
+    },
+    /// The workflow or the inputs have changed, so the leader plans the next occurrence again.
+    TitleOutdated {
+        schedule: ScheduleId,
     },
 }

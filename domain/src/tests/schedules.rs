@@ -466,3 +466,30 @@ fn each_occurrence_is_handled_once_whichever_node_leads() {
     }
     assert!(started > 0 && skipped > 0, "{}", format!("{started} started, {skipped} skipped"));
 }
+
+#[test]
+fn a_scheduled_run_has_the_title_from_the_latest_workflow_version() {
+    let mut cluster = Cluster::new();
+    cluster.clock = Timestamp(10 * MINUTE);
+    cluster.ok(applied("deploy", 1));
+    cluster.ok(set(minutely()));
+    let titled = |content: u128| {
+        Command::PlanTitledSchedule(Box::new(TitledPlan {
+            schedule: id("minutely"),
+            version: 1,
+            after: Timestamp(10 * MINUTE),
+            instant: Timestamp(11 * MINUTE),
+            missed: None,
+            definition: apply_workflow("deploy", content).definition.id,
+            title: format!("version {content}").into(),
+        }))
+    };
+    cluster.ok(titled(1));
+    cluster.ok(applied("deploy", 2));
+    assert_eq!(cluster.effects, [Effect::PlanSchedule { schedule: id("minutely") }]);
+    assert_eq!(cluster.refused(titled(1)), Rejection::PlanNotAwaited { schedule: id("minutely") });
+    cluster.ok(titled(2));
+    cluster.pass(Duration::from_millis(MINUTE));
+    let titles: Vec<&str> = cluster.state.runs.iter().map(|(_, run)| &*run.labels[TITLE_LABEL]).collect();
+    assert_eq!(titles, ["version 2"]);
+}

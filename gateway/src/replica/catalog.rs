@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
-use orc_domain::{ChildStart, Definition, Failure, Json, Text, WorkflowName, WorkflowRef};
+use orc_domain::{
+    ChildStart, Definition, DefinitionId, Failure, Json, Rules, ScheduleSpec, Text, Timestamp, WorkflowName,
+    WorkflowRef,
+};
 use orc_raft::{error::ReadError, replica::Replica};
 use orc_workflow::expression::group_of;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use orc_workflow::definition::{Compiled, Definitions};
 
@@ -58,6 +61,23 @@ impl Catalog {
         let compiled = self.definitions.stored(definition.source.as_str(), &reader.config());
         let compiled = compiled.map_err(|errors| CatalogError::Unreadable(name.clone(), version, errors))?;
         Ok(Stored { version, definition, compiled })
+    }
+
+    /// The title for a run of a schedule, and the definition that gives it. Older rules store no such titles.
+    pub async fn scheduled_title(
+        &self,
+        spec: &ScheduleSpec,
+        instant: Timestamp,
+        manual: bool,
+    ) -> Option<(DefinitionId, Text)> {
+        if self.replica.reader().rules() < Rules::V3 {
+            return None;
+        }
+        let stored = self.stored(&spec.workflow, None).await.ok()?;
+        let trigger =
+            json!({"type": "cron", "schedule": spec.id.as_str(), "scheduledAt": instant.0, "manual": manual});
+        let title = stored.compiled.title_of_run(&spec.inputs, Some(&Json::from(trigger.to_string())))?;
+        Some((stored.definition.id, title))
     }
 
     /// Validates the inputs of a `workflow` step and prepares its child run.

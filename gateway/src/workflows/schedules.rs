@@ -106,7 +106,15 @@ pub async fn trigger(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     gateway.has_secrets_of(&call, &schedule).await?;
     let run = RunId(Uuid::now_v7());
-    let accepted = gateway.command(&call, Command::TriggerSchedule { schedule, run }).await?;
+    let title = match gateway.cluster.schedule(&schedule) {
+        Some(row) => gateway.catalog.scheduled_title(&row.spec, gateway.cluster.now(), true).await,
+        None => None,
+    };
+    let command = match title {
+        Some((_, title)) => Command::TriggerTitledSchedule { schedule, run, title },
+        None => Command::TriggerSchedule { schedule, run },
+    };
+    let accepted = gateway.command(&call, command).await?;
     let Answer::Run { id, status } = accepted.answer else { return Err(unexpected(&accepted.answer)) };
     let started = RunStarted::of(id.to_string(), render::run_status(status));
     Ok(created(Reply::json(&started), &started).rev(accepted.rev).replayed(accepted.replayed))
