@@ -8,16 +8,17 @@ use crate::{
     decide::{Decided, run::live, step},
     event::Event,
     model::{
-        following::{EventCursor, SkippedStarts},
+        following::{EventCursor, EventInbox, EventWait, SkippedStarts},
         ids::{Json, RunId, StepIx},
-        run::Failure,
+        run::{Failure, Run},
         step::{Step, StepOutcome, StepStatus, Work},
         workflow::WorkflowEvent,
     },
     state::State,
 };
 
-/// Delivers an event to a step, but only if the step was already waiting when the event happened.
+/// Delivers an event to a step, but only if the step was already waiting when the event happened. A step with
+/// `since: run` accepts any event that is still in the inbox of its run.
 pub(super) fn deliver_event(
     state: &State,
     id: RunId,
@@ -26,19 +27,45 @@ pub(super) fn deliver_event(
     given: &Result<Json, Failure>,
 ) -> Decided {
     let run = live(state, id)?;
+    let inbox = inbox_of(state, run);
+    let steps = state.definitions.get(&run.definition).map(|definition| definition.block(run.block));
+    let since_run =
+        steps.and_then(|steps| steps.get(usize::from(step))).is_some_and(|step| step.options.since_run);
+    let accepts = |wait: &EventWait| match inbox {
+        Some((_, inbox)) if since_run => inbox.offers(seq),
+        Some(_) | None => wait.since < seq,
+    };
     let waits = |step: &&Step| {
         step.status == StepStatus::Waiting
-            && matches!(step.work.as_deref(), Some(Work::Event(wait)) if wait.since < seq)
+            && matches!(step.work.as_deref(), Some(Work::Event(wait)) if accepts(wait))
     };
     if seq > state.meta.seq || run.steps.get(usize::from(step)).filter(waits).is_none() {
         return Err(Rejection::EventNotAwaited { run: id, step });
     }
-    Ok(match given {
-        Ok(event) => step::complete(state, run, step, event.clone()),
-        Err(failure) => {
-            vec![Event::StepEnded { run: id, step, outcome: StepOutcome::Failed(failure.clone()) }]
+    let failed = |failure| vec![Event::StepEnded { run: id, step, outcome: StepOutcome::Failed(failure) }];
+    Ok(match (given, inbox) {
+        (Err(failure), _) => failed(failure.clone()),
+        (Ok(event), Some((owner, inbox))) if inbox.taken.len() < EventInbox::TAKEN_MAX => {
+            let mut events = vec![Event::EventTaken { run: id, step, owner, seq }];
+            events.extend(step::complete(state, run, step, event.clone()));
+            events
         }
+        (Ok(_), Some(_)) if since_run => {
+            let limit = EventInbox::TAKEN_MAX;
+            let message =
+                format!("the run has taken {limit} events, which is the limit: continue in a new run");
+            failed(Failure::new("LIMIT_EXCEEDED", message))
+        }
+        (Ok(event), _) => step::complete(state, run, step, event.clone()),
     })
+}
+
+/// Finds the inbox that a run uses, and the run that owns it.
+fn inbox_of<'s>(state: &'s State, mut run: &'s Run) -> Option<(RunId, &'s EventInbox)> {
+    while run.block != 0 {
+        run = state.runs.get(&run.parent.as_ref()?.run)?;
+    }
+    Some((run.id, run.extension.inbox.as_deref()?))
 }
 
 /// Validates the new position of the leader's event cursor, and records the triggers that could not start a

@@ -8,9 +8,10 @@ use crate::{
         rejection::{Limited, Rejection},
         request::{ApplyWorkflow, Expect},
     },
-    decide::{Decided, holds, schedule},
+    decide::{Decided, debounce, holds, schedule},
     event::Event,
     model::{
+        debounce::DebouncedRun,
         ids::{Json, Labels},
         names::{ScheduleId, WorkflowName},
         run::Group,
@@ -25,6 +26,7 @@ pub(super) fn apply(state: &State, apply: &ApplyWorkflow) -> Decided {
     let known = state.workflows.get(&apply.name);
     expected(state, &apply.name, apply.expect)?;
     let definition = &apply.definition;
+    super::run::check_rules(state, definition)?;
     if known.is_some_and(|known| known.definition == definition.id) {
         return Ok(Vec::new());
     }
@@ -48,6 +50,8 @@ pub(super) fn apply(state: &State, apply: &ApplyWorkflow) -> Decided {
         version,
         definition: definition.id,
     }));
+    let own = state.schedules.iter().filter(|(_, schedule)| schedule.spec.workflow == apply.name);
+    events.extend(schedule::outdate_titles(state, own.map(|(_, schedule)| schedule), definition));
     events.extend(schedules_of_file(state, apply)?);
     events.extend(others(state, &apply.others));
     Ok(events)
@@ -109,6 +113,8 @@ pub(super) fn delete(state: &State, name: &WorkflowName, expect: Expect) -> Deci
     let of_it = state.schedules.iter().filter(|(_, schedule)| schedule.spec.workflow == *name);
     let mut events: Vec<Event> =
         of_it.map(|(id, _)| Event::Schedule(ScheduleEvent::Deleted { schedule: id.clone() })).collect();
+    let held = state.debounced.range(DebouncedRun::ids_of(name));
+    events.extend(held.map(|(_, held)| debounce::ended(held, None)));
     events.push(Event::Workflow(WorkflowEvent::Deleted { name: name.clone() }));
     Ok(events)
 }

@@ -4,6 +4,7 @@
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
+use crate::command::rejection::Rejection;
 use crate::model::{
     ids::{RunId, StepIx, Text},
     names::WorkflowName,
@@ -24,8 +25,29 @@ pub struct EventCursor {
 pub struct EventWait {
     /// Type of the event, or a pattern.
     pub kind: Text,
-    /// The sequence number at which the step began to wait. Only later events can end the wait.
+    /// The sequence number at which the step began to wait. Only later events can end the wait, unless the
+    /// step has `since: run`.
     pub since: u64,
+}
+
+/// Tracks the events that steps with `since: run` can still take. The events themselves stay in the event
+/// log. A workflow's run shares its inbox with its blocks, rounds, items and handlers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventInbox {
+    /// The sequence number at which the run was created.
+    pub since: u64,
+    /// The sequence numbers of the events that steps have received, in ascending order.
+    pub taken: Vec<u64>,
+}
+
+impl EventInbox {
+    /// The maximum number of events that one run takes.
+    pub const TAKEN_MAX: usize = 10_000;
+
+    /// Whether a step can still take the event.
+    pub fn offers(&self, seq: u64) -> bool {
+        self.since < seq && self.taken.binary_search(&seq).is_err()
+    }
 }
 
 /// A step that waits for an event.
@@ -83,6 +105,16 @@ pub enum SkippedStartCause {
 }
 
 impl SkippedStartCause {
+    /// The cause to report for a run that was rejected.
+    pub fn of(rejection: &Rejection) -> SkippedStartCause {
+        match rejection {
+            Rejection::WorkflowPaused { .. } => SkippedStartCause::WorkflowPaused,
+            Rejection::LimitExceeded { .. } => SkippedStartCause::RunLimit,
+            Rejection::GroupBusy { .. } => SkippedStartCause::GroupBusy,
+            _ => SkippedStartCause::Refused,
+        }
+    }
+
     /// The name that users see.
     pub fn name(self) -> &'static str {
         match self {

@@ -1,11 +1,13 @@
 //! Named workflows, their versions, and the origin of a run.
 
+use alloc::boxed::Box;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     model::{
+        debounce::{DebounceId, DebouncedRun},
         following::SkippedStarts,
-        ids::{DefinitionId, Json, Labels, Text, Timestamp},
+        ids::{DefinitionId, Json, Labels, RunId, Text, Timestamp},
         names::{ScheduleId, WorkflowName},
     },
     rules::Rules,
@@ -34,6 +36,9 @@ impl Workflow {
     /// Maximum number of versions of one workflow.
     pub const VERSIONS_MAX: u32 = 1_000;
 }
+
+/// The label that stores the title of a run.
+pub const TITLE_LABEL: &str = "orc.title";
 
 /// The labels for the runs of a stored workflow. The labels must be in the state, because the state machine
 /// creates scheduled runs without involving the gateway.
@@ -138,5 +143,14 @@ pub enum WorkflowEvent {
     Labelled {
         name: WorkflowName,
         labels: Labels,
+    },
+    /// A trigger holds a run back, or has replaced such a run with a newer one.
+    Debounced(Box<DebouncedRun>),
+    /// A run that was held back has started or was dropped.
+    DebounceEnded {
+        id: DebounceId,
+        trigger: Text,
+        key: Text,
+        run: Option<RunId>,
     },
 }

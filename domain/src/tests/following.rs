@@ -112,3 +112,41 @@ fn the_event_cursor_only_moves_forward() {
     });
     assert_eq!((told.count(), cluster.state.meta.seq), (1, next + 1));
 }
+
+/// Starts run 1 with a plain wait, followed by a wait with `since: run`.
+fn start_two_waits(cluster: &mut Cluster) {
+    let mut steps = vec![step("plain", &[], awaits()), step("since", &[0], awaits())];
+    steps[1].options.since_run = true;
+    let mut waits = definition(1, steps);
+    Arc::make_mut(&mut waits).options.uses_pipeline_forms = true;
+    cluster.ok(create_run(1, &waits));
+}
+
+#[test]
+fn a_run_takes_each_event_since_its_creation_once() {
+    let mut cluster = Cluster::new();
+    let before = cluster.happens();
+    start_two_waits(&mut cluster);
+    let (first, second) = (cluster.happens(), cluster.happens());
+    cluster.ok(give(1, 0, second, Ok("1".into())));
+    for seq in [before, second] {
+        let refused = cluster.refused(give(1, 1, seq, Ok("1".into())));
+        assert_eq!(refused, Rejection::EventNotAwaited { run: run_id(1), step: 1 });
+    }
+    cluster.ok(give(1, 1, first, Ok("1".into())));
+    assert_eq!(cluster.steps(1), ["completed", "completed"]);
+}
+
+#[test]
+fn a_full_inbox_fails_only_waits_for_earlier_events() {
+    let mut cluster = Cluster::new();
+    start_two_waits(&mut cluster);
+    cluster.state.runs.update(&run_id(1), |run| {
+        run.extension.inbox.as_mut().expect("the run has an inbox").taken = vec![0; EventInbox::TAKEN_MAX];
+    });
+    for step in [0, 1] {
+        let seq = cluster.happens();
+        cluster.ok(give(1, step, seq, Ok("1".into())));
+    }
+    assert_eq!(cluster.steps(1), ["completed", "failed"]);
+}

@@ -7,8 +7,8 @@ use std::{
 };
 
 use orc_domain::{
-    AwaitedEvent, Definition, DefinitionId, Event, Recorded, Role, Run, RunId, StepIx, Text, WorkflowEvent,
-    WorkflowName,
+    AwaitedEvent, Definition, DefinitionId, Event, Recorded, Role, Run, RunId, SchedulingEvent, StepIx, Text,
+    WorkflowEvent, WorkflowName,
 };
 use orc_workflow::pattern::{BadPattern, Pattern};
 use tracing::warn;
@@ -153,11 +153,8 @@ impl TriggerIndex {
             }
         }
         let starts = !has_unknown_chain(&event.event);
-        let kind = kind(&event.event);
-        let is_match = |(text, listeners): &(&Text, &Listeners)| match is_slot_event(&event.event) {
-            true => ***text == *kind,
-            false => listeners.pattern.matches(kind),
-        };
+        let is_match =
+            |(text, listeners): &(&Text, &Listeners)| has_type(&event.event, text, &listeners.pattern);
         for (_, listeners) in self.patterns.iter().filter(is_match) {
             let triggers = listeners.triggers.iter().filter(|_| starts);
             for (name, position) in triggers {
@@ -251,6 +248,15 @@ impl Listeners {
     }
 }
 
+/// Whether the type of an event matches `pattern`, which is the parsed form of `text`.
+pub(super) fn has_type(event: &Event, text: &str, pattern: &Pattern) -> bool {
+    // Custom events may also begin with `artifact`. Their listeners must not receive the built-in events.
+    if matches!(event, Event::Artifact(_)) {
+        return false;
+    }
+    if is_slot_event(event) { text == kind(event) } else { pattern.matches(kind(event)) }
+}
+
 /// Whether an event only reports that a run took or released a concurrency slot. A trigger must name such an
 /// event exactly, because patterns like `workflow.*` do not match it.
 fn is_slot_event(event: &Event) -> bool {
@@ -265,7 +271,9 @@ fn has_unknown_chain(event: &Event) -> bool {
         Event::DefinitionAdded(_)
             | Event::RunsDeleted { .. }
             | Event::TasksDeleted(_)
+            | Event::Scheduling(SchedulingEvent::WindowMoved { .. } | SchedulingEvent::WorkspaceRemoved(_))
             | Event::Workflow(WorkflowEvent::StartsSkipped(_))
+            | Event::Workflow(WorkflowEvent::Debounced(_) | WorkflowEvent::DebounceEnded { .. })
     )
 }
 

@@ -3,6 +3,8 @@
 //! once. See docs/internals/decisions/014.
 
 mod chain;
+pub mod debounce;
+mod inbox;
 mod index;
 mod order;
 mod progress;
@@ -31,6 +33,7 @@ use crate::{
     Gateway,
     events::names::EventNames,
     triggers::{
+        inbox::Inboxes,
         index::{Candidate, Reaction, TriggerIndex},
         progress::Progress,
     },
@@ -72,8 +75,12 @@ pub async fn follow(gateway: Arc<Gateway>) {
     while leadership.wait_for(|leadership| leadership.is_leader).await.is_ok() {
         // Subscribe before reading the state, so that no event is missed.
         let live_events = gateway.cluster.events();
-        let followed = match Follower::begin(&gateway).await {
-            Ok(mut follower) => follower.run(live_events).await,
+        let inboxes = Inboxes::default();
+        let followed = match Follower::begin(&gateway, &inboxes).await {
+            Ok(mut follower) => tokio::select! {
+                stopped = follower.run(live_events) => stopped,
+                stopped = inboxes.serve(&gateway) => stopped,
+            },
             Err(stop) => Err(stop),
         };
         match followed {
@@ -91,6 +98,7 @@ pub async fn follow(gateway: Arc<Gateway>) {
 /// Raft follower.
 struct Follower<'g> {
     gateway: &'g Gateway,
+    inboxes: &'g Inboxes,
     index: TriggerIndex,
     progress: Progress,
 }
@@ -99,7 +107,7 @@ impl<'g> Follower<'g> {
     /// Resumes reading at the cursor in the replicated state, which marks the last handled event. The cursor
     /// advances only while a trigger or a waiting step exists, so it can be far behind. If there are no
     /// triggers, events are skipped up to the first one that a waiting step could receive.
-    async fn begin(gateway: &'g Gateway) -> Result<Self, Stop> {
+    async fn begin(gateway: &'g Gateway, inboxes: &'g Inboxes) -> Result<Self, Stop> {
         let following = gateway.cluster.following().await?;
         let (followed, last) = (following.followed, following.last);
         let index = TriggerIndex::at(gateway, followed.rev, &following.awaited).await?;
@@ -113,7 +121,8 @@ impl<'g> Follower<'g> {
         } else {
             Progress::at_entry_end(followed, last)
         };
-        Ok(Follower { gateway, index, progress })
+        following.awaited.iter().for_each(|awaited| inboxes.add(gateway, (awaited.run, awaited.step)));
+        Ok(Follower { gateway, inboxes, index, progress })
     }
 
     async fn run(&mut self, mut live_events: tokio::sync::broadcast::Receiver<Events>) -> Result<(), Stop> {
@@ -194,6 +203,9 @@ impl<'g> Follower<'g> {
         };
         let lost = seq.saturating_sub(self.progress.at().seq);
         self.index = TriggerIndex::at(self.gateway, rev, &following.awaited).await?;
+        for awaited in &following.awaited {
+            self.inboxes.add(self.gateway, (awaited.run, awaited.step));
+        }
         if !self.index.is_empty() {
             warn!(
                 lost,
@@ -208,12 +220,17 @@ impl<'g> Follower<'g> {
         let mut found = Vec::new();
         for event in events {
             let toggled = self.index.update(self.gateway, event).await?;
+            self.inboxes.update(self.gateway, &event.event);
             self.index.find(self.gateway, event, &mut found).await?;
             self.progress.advance(event);
             if toggled {
                 self.progress.record_soon();
             }
         }
+        found.retain(|found| match found.reaction {
+            Reaction::Wait { run, step } => !self.inboxes.wake((run, step), found.event.seq),
+            Reaction::Event { .. } | Reaction::End { .. } => true,
+        });
         if !found.is_empty() {
             self.propose_reactions(found).await?;
             self.progress.record_soon();

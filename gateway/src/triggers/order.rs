@@ -81,6 +81,10 @@ impl Gateway {
 fn with_body(command: Command, body: Option<Arc<Definition>>) -> Command {
     match command {
         Command::CreateRun(create) => Command::CreateRun(Box::new(CreateRun { body, ..*create })),
+        Command::DebounceRun(mut request) => {
+            request.create.body = body;
+            Command::DebounceRun(request)
+        }
         other => other,
     }
 }

@@ -2,8 +2,8 @@
 //! run only once.
 
 use orc_domain::{
-    Command, CreateRun, Event, Idempotency, IdempotencyKey, Json, Outcome, Recorded, Rejection, Run, RunId,
-    SkippedStartCause, SkippedStarts, StartedBy, Text,
+    Command, CreateRun, DebounceRun, Event, Idempotency, IdempotencyKey, Json, Outcome, Recorded, Rejection,
+    Run, RunId, SkippedStartCause, SkippedStarts, StartedBy, Text,
 };
 use orc_workflow::expression::filter;
 use serde_json::{Map, Value, json};
@@ -20,6 +20,7 @@ use crate::{
     triggers::{
         Stop,
         chain::CHAIN_MAX,
+        debounce,
         index::TriggeredWorkflow,
         order::{Next, Planned},
     },
@@ -115,6 +116,10 @@ impl Gateway {
             return Ok(start.skipped(SkippedStartCause::Refused, refusal.detail()));
         }
         let (run, skipped) = (create.id, start.report());
+        let command = match start.command(create) {
+            Ok(command) => command,
+            Err(refusal) => return Ok(start.skipped(SkippedStartCause::Refused, refusal.detail())),
+        };
         let on_outcome = move |outcome: Outcome| match outcome.result {
             Ok(_) => {
                 let SkippedStarts { workflow, trigger, seq, .. } = &skipped;
@@ -124,13 +129,13 @@ impl Gateway {
             // The run exists already, or its workflow was deleted. Neither needs a report.
             Err(Rejection::RunExists { .. } | Rejection::WorkflowUnknown { .. }) => None,
             Err(rejection) => {
-                let (cause, detail) = (cause(&rejection), text(&rejection.to_string()));
+                let (cause, detail) = (SkippedStartCause::of(&rejection), text(&rejection.to_string()));
                 Some(SkippedStarts { cause, detail, ..skipped })
             }
         };
         Ok(Next::Propose(Box::new(Planned {
             key: Some(start.key()),
-            command: Command::CreateRun(Box::new(create)),
+            command,
             body: Some(start.target.definition.clone()),
             on_outcome: Box::new(on_outcome),
         })))
@@ -152,6 +157,16 @@ impl Start<'_> {
         };
         let create = wanted.create(&self.target.compiled, &self.target.definition)?;
         Ok(CreateRun { id: self.run(), ..create })
+    }
+
+    /// The command that starts the run, or holds it back if the trigger has `debounce`.
+    fn command(&self, create: CreateRun) -> Result<Command, Refusal> {
+        let trigger = self.target.compiled.triggers.events.iter().find(|trigger| trigger.id == self.id);
+        let Some(debounce) = trigger.and_then(|trigger| trigger.debounce.as_ref()) else {
+            return Ok(Command::CreateRun(Box::new(create)));
+        };
+        let request = debounce::request(debounce, self.id, &self.target.definition, create)?;
+        Ok(Command::DebounceRun(Box::new(DebounceRun { seq: Some(self.event.seq), ..request })))
     }
 
     fn hash(&self) -> [u8; 32] {
@@ -187,18 +202,6 @@ impl Start<'_> {
             cause: SkippedStartCause::Refused,
             detail: text(""),
         }
-    }
-}
-
-fn cause(rejection: &Rejection) -> SkippedStartCause {
-    if matches!(rejection, Rejection::WorkflowPaused { .. }) {
-        SkippedStartCause::WorkflowPaused
-    } else if matches!(rejection, Rejection::LimitExceeded { .. }) {
-        SkippedStartCause::RunLimit
-    } else if matches!(rejection, Rejection::GroupBusy { .. }) {
-        SkippedStartCause::GroupBusy
-    } else {
-        SkippedStartCause::Refused
     }
 }
 

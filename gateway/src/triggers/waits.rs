@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use orc_domain::{Command, Failure, Json, Outcome, Recorded, Rejection, RunId, StepIx, StepKind};
 use orc_workflow::expression::{RESULT_BYTES_MAX, ReadKey, RunAncestry, awaits};
+use serde_json::Value;
 use tracing::{debug, warn};
 
 use crate::{
@@ -26,15 +27,8 @@ impl Gateway {
         names: &EventNames,
     ) -> Next {
         let Some(family) = self.family(run) else { return Next::Nothing(None) };
-        let kind =
-            family.definition.block(family.runs[0].block).get(usize::from(step)).map(|step| &step.kind);
-        let Some(StepKind::Event { filter, .. }) = kind else { return Next::Nothing(None) };
-        let event = as_json(recorded, names);
-        let passes = filter.as_deref().map_or(Ok(true), |filter| awaits(&family, step, filter, &event));
-        let given = match passes {
-            Ok(false) => return Next::Nothing(None),
-            Ok(true) => within_limit(event.to_string()),
-            Err(error) => Err(error.failure()),
+        let Some(given) = answer(&family, step, &as_json(recorded, names)) else {
+            return Next::Nothing(None);
         };
         let seq = recorded.seq;
         let on_outcome = move |outcome: Outcome| {
@@ -53,10 +47,21 @@ impl Gateway {
     }
 
     /// Loads a live run, along with the ancestors that share its definition.
-    fn family(&self, run: RunId) -> Option<RunAncestry> {
+    pub(super) fn family(&self, run: RunId) -> Option<RunAncestry> {
         let cluster = self.cluster.clone();
         let key: ReadKey = Arc::new(move |key| cluster.key(&key.parse().ok()?)?.value.clone());
         RunAncestry::of(&run, |run| self.cluster.run(run), |id| self.cluster.definition(id), key)
+    }
+}
+
+/// The output or failure that an event gives a waiting step. `None` if the step's filter excludes the event.
+pub(super) fn answer(family: &RunAncestry, step: StepIx, event: &Value) -> Option<Result<Json, Failure>> {
+    let kind = &family.definition.block(family.runs[0].block).get(usize::from(step))?.kind;
+    let StepKind::Event { filter, .. } = kind else { return None };
+    match filter.as_deref().map_or(Ok(true), |filter| awaits(family, step, filter, event)) {
+        Ok(false) => None,
+        Ok(true) => Some(within_limit(event.to_string())),
+        Err(error) => Some(Err(error.failure())),
     }
 }
 

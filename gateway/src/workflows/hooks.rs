@@ -8,12 +8,13 @@ mod signature;
 use std::{sync::Arc, time::UNIX_EPOCH};
 
 use orc_api::{self, HookAnswered, RunsQuery, codes, paths};
-use orc_domain::{Answer, Idempotency, Json, Run, RunId, StartedBy, WorkflowName};
+use orc_domain::{Answer, Command, Idempotency, Json, Run, RunId, StartedBy, WorkflowName};
 use orc_workflow::{
     definition::triggers::WebhookTrigger,
     expression::{self, ExpressionError},
 };
 use serde_json::{Value, json};
+use warp::http::StatusCode;
 
 use crate::{
     Gateway,
@@ -26,6 +27,7 @@ use crate::{
         search::Parameters,
     },
     runs::start::RunRequest,
+    triggers::debounce,
 };
 use delivery::Delivery;
 use payload::Payload;
@@ -84,13 +86,30 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
         labels: idempotency.iter().map(|of| (DELIVERY_LABEL.into(), label(of).into())).collect(),
         ..RunRequest::default()
     };
-    let create = wanted.create(&stored.compiled, &stored.definition)?;
+    let mut create = wanted.create(&stored.compiled, &stored.definition)?;
+    if let Some(debounce) = &hook.debounce {
+        if gateway.cluster.definition(&create.definition).is_none() {
+            create.body = Some(stored.definition.clone());
+        }
+        let request = debounce::request(debounce, &hook.id, &stored.definition, create)?;
+        let outcome = gateway.propose(idempotency, Command::DebounceRun(Box::new(request))).await?;
+        return started(&gateway.accepted(&call, outcome).await?);
+    }
     started(&gateway.create_run(&call, idempotency, create, &stored.definition).await?)
 }
 
 fn started(accepted: &Accepted) -> Answered {
-    let Answer::Run { id, .. } = accepted.answer else { return Err(unexpected(&accepted.answer)) };
-    Ok(run_reply(id).rev(accepted.rev).replayed(accepted.replayed))
+    let reply = match accepted.answer {
+        Answer::Run { id, .. } => run_reply(id),
+        Answer::Done => debounced(),
+        _ => return Err(unexpected(&accepted.answer)),
+    };
+    Ok(reply.rev(accepted.rev).replayed(accepted.replayed))
+}
+
+fn debounced() -> Reply {
+    let reason = "one run starts with the last delivery, after the deliveries pause";
+    Reply::json(&json!({"started": false, "debounced": true, "reason": reason})).status(StatusCode::ACCEPTED)
 }
 
 fn run_reply(id: RunId) -> Reply {

@@ -11,6 +11,7 @@ use serde_json::{Map, Value as JsonValue};
 
 use super::{
     error::code,
+    handlers::template_before_run,
     inputs::InputSchema,
     read::Reader,
     suggest::did_you_mean,
@@ -19,6 +20,8 @@ use super::{
 
 /// The maximum number of triggers of one kind.
 const TRIGGERS_MAX: usize = 20;
+/// The longest time for which `debounce` holds a run back.
+const DEBOUNCE_MAX: Duration = Duration::from_secs(24 * 3600);
 /// The default limit on how late a scheduled run may start.
 pub const CATCH_UP: Duration = Duration::from_secs(600);
 
@@ -67,6 +70,7 @@ pub struct WebhookTrigger {
     pub secret: String,
     /// An expression that decides whether a request starts a run.
     pub filter: Option<Text>,
+    pub debounce: Option<Debounce>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -79,6 +83,18 @@ pub struct EventTrigger {
     pub pattern: Pattern,
     /// An expression that decides whether an event starts a run.
     pub filter: Option<Text>,
+    pub debounce: Option<Debounce>,
+}
+
+/// Merges events that follow each other closely into one run.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Debounce {
+    /// The run starts after this time without a further event.
+    pub quiet: Duration,
+    /// The run starts at the latest this long after the first event.
+    pub wait_max: Duration,
+    /// A template (`${{ }}`). Only events with equal keys are merged.
+    pub key: Option<Text>,
 }
 
 /// A trigger that fires when a run of another workflow ends.
@@ -220,7 +236,7 @@ pub fn overlap_of(word: &str) -> Result<Overlap, String> {
 }
 
 fn webhook(reader: &mut Reader<'_>, node: &Node, inputs: &InputSchema) -> Option<WebhookTrigger> {
-    if !reader.fields(node, "a webhook trigger", &["id", "secret", "filter"], &[]) {
+    if !reader.fields(node, "a webhook trigger", &["id", "secret", "filter", "debounce"], &[]) {
         return None;
     }
     for (key, use_of_it) in
@@ -237,17 +253,19 @@ fn webhook(reader: &mut Reader<'_>, node: &Node, inputs: &InputSchema) -> Option
         reader.report.at(node, code::CONFLICT, message);
     }
     let filter = node.get("filter").and_then(|node| filter(reader, node));
+    let debounce = debounce(reader, node);
     let id = trigger_id(reader, node.get("id")?)?;
     let named = node.get("secret")?;
     let secret = reader.text(named, "`secret`")?;
-    Some(WebhookTrigger { id, secret: secret_name(reader, named, secret)?, filter })
+    Some(WebhookTrigger { id, secret: secret_name(reader, named, secret)?, filter, debounce })
 }
 
 fn event(reader: &mut Reader<'_>, node: &Node, place: usize) -> Option<EventTrigger> {
-    if !reader.fields(node, "an event trigger", &["id", "type", "filter"], &[]) {
+    if !reader.fields(node, "an event trigger", &["id", "type", "filter", "debounce"], &[]) {
         return None;
     }
     let filter = node.get("filter").and_then(|node| filter(reader, node));
+    let debounce = debounce(reader, node);
     let id = id_or(reader, node, || format!("event-{}", place + 1))?;
     let Some(kind) = node.get("type") else {
         let message = "an event trigger needs `type`, such as eval.finished, state.changed or workflow.*";
@@ -255,7 +273,47 @@ fn event(reader: &mut Reader<'_>, node: &Node, place: usize) -> Option<EventTrig
         return None;
     };
     let (kind, pattern) = event_pattern(reader, kind, "`type`")?;
-    Some(EventTrigger { id, kind, pattern, filter })
+    Some(EventTrigger { id, kind, pattern, filter, debounce })
+}
+
+/// Reads `debounce`, which is a duration or a map.
+fn debounce(reader: &mut Reader<'_>, trigger: &Node) -> Option<Debounce> {
+    let node = trigger.get("debounce")?;
+    reader.uses_pipeline_forms = true;
+    if node.entries().is_none() {
+        let quiet = debounce_time(reader, node, "`debounce`")?;
+        return Some(Debounce { quiet, wait_max: DEBOUNCE_MAX, key: None });
+    }
+    reader.fields(node, "`debounce`", &["for", "key", "maxWait"], &[]);
+    let key = node.get("key").and_then(|key| debounce_key(reader, key));
+    let quiet = reader.required(node, "for", "`debounce`")?;
+    let quiet = debounce_time(reader, quiet, "`for`")?;
+    let Some(given) = node.get("maxWait") else {
+        return Some(Debounce { quiet, wait_max: DEBOUNCE_MAX, key });
+    };
+    let wait_max = debounce_time(reader, given, "`maxWait`")?;
+    if wait_max < quiet {
+        reader.report.at(given, code::CONFLICT, "`maxWait` must be at least as long as `for`");
+    }
+    Some(Debounce { quiet, wait_max, key })
+}
+
+fn debounce_time(reader: &mut Reader<'_>, node: &Node, what: &str) -> Option<Duration> {
+    let time = reader.duration_at(node, what)?;
+    if time.is_zero() || time > DEBOUNCE_MAX {
+        reader.report.at(node, code::BAD_DURATION, format!("{what} must be between 1ms and 24h"));
+        return None;
+    }
+    Some(time)
+}
+
+fn debounce_key(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
+    let key = template_before_run(reader, node, "key")?;
+    if !super::template::has_any(&key) {
+        reader.report.at(node, code::BAD_VALUE, "`key` has no expression, so it is the same for all events");
+        reader.report.hint("write a template, such as \"${{ trigger.body.ref }}\", or remove `key`");
+    }
+    Some(key)
 }
 
 /// Reads a trigger's filter. The filter is evaluated before the run exists, so it can use only the `trigger`
