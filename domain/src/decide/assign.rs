@@ -2,12 +2,16 @@
 //! within the log entry that made the run, task or slot available.
 
 use crate::{
+    decide::{task, workspace},
     event::Event,
     model::{
-        ids::{ComponentId, TaskId, Token},
+        component::Component,
+        ids::{TaskId, Token},
         run::RunStatus,
+        step::StepOutcome,
     },
-    state::{State, indexes::Place},
+    rules::Rules,
+    state::{State, indexes::scheduling::ReadyQueue},
 };
 
 /// Suspends the next idle run, which frees its run slot.
@@ -25,30 +29,66 @@ pub(crate) fn admit(state: &State) -> Option<Event> {
 /// Assigns the first queued task that an available worker can run. The worker with the most free slots gets
 /// the task.
 pub(crate) fn assign(state: &State) -> Option<Event> {
+    if let Some(id) = state.indexes.scheduler.refused.first() {
+        return Some(task::ended(*id, StepOutcome::Failed(state.tasks.get(id)?.refusal()?.clone())));
+    }
     if state.indexes.tasks_running() >= state.config().tasks_running_max {
         return None;
     }
-    let mut best: Option<(Place, TaskId, &ComponentId)> = None;
-    for (place, task, labels, components) in
-        state.indexes.matches(&state.meta.paused_actions, state.config().head_start)
-    {
-        if best.is_some_and(|(best_place, best_task, _)| (best_place, best_task) <= (place, task)) {
-            continue;
-        }
-        let fits = |id: &&ComponentId| {
-            state.components.get(id).is_some_and(|component| component.has_labels(labels))
-        };
-        if let Some(component) = { components }.find(fits) {
-            best = Some((place, task, component));
-        }
-    }
-    let (_, id, component) = best?;
+    let (id, worker) = next_task(state)?;
     let task = state.tasks.get(&id).expect("a queued task is live");
+    if let Some(bound) = workspace::bind(task, worker) {
+        return Some(bound);
+    }
     let deadline = state.meta.now + task.timeout;
     Some(Event::TaskAssigned {
         task: id,
-        component: component.clone(),
+        component: worker.id.clone(),
         token: Token(state.meta.token.0 + 1),
         deadline: task.total_deadline().map_or(deadline, |total| total.min(deadline)),
     })
+}
+
+/// The task at the front selects an action and a priority. Among their tasks, fairness keys take turns.
+fn next_task(state: &State) -> Option<(TaskId, &Component)> {
+    let ((_, oldest), front, worker) = first_by(state, |queue| queue.oldest(state.config().head_start))?;
+    let Some(rotation) = state.indexes.scheduler.rotation(front.action, front.priority) else {
+        return Some((oldest, worker));
+    };
+    let ((_, (_, next)), _, worker) = first_by(state, |queue| {
+        let unkeyed = queue.head.unkeyed.map(|position| (rotation.unkeyed, position));
+        let competes = queue.action == front.action && queue.priority == front.priority;
+        unkeyed.into_iter().chain(queue.head.keyed).min().filter(|_| competes)
+    })?;
+    Some((next, worker))
+}
+
+/// Finds the queue with the lowest rank among those that have an available worker.
+fn first_by<R: Ord>(
+    state: &State,
+    rank: impl Fn(&ReadyQueue<'_>) -> Option<R>,
+) -> Option<(R, ReadyQueue<'_>, &Component)> {
+    let mut best: Option<(R, ReadyQueue<'_>, &Component)> = None;
+    for queue in state.indexes.ready_queues() {
+        if let Some(rank) = rank(&queue)
+            && best.as_ref().is_none_or(|(best, ..)| rank < *best)
+            && let Some(worker) = worker_for(state, &queue)
+        {
+            best = Some((rank, queue, worker));
+        }
+    }
+    best
+}
+
+fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Component> {
+    let ReadyQueue { action, labels, .. } = *queue;
+    let free = state.indexes.free.get(action)?;
+    if state.meta.paused_actions.contains(action) || state.indexes.scheduler.is_limited(action) {
+        return None;
+    }
+    let fits = |worker: &&Component| match state.rules() >= Rules::V3 {
+        true => worker.fits(action, labels),
+        false => worker.has_labels(labels),
+    };
+    free.iter().filter_map(|(_, id)| state.components.get(id)).find(fits)
 }

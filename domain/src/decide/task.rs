@@ -8,7 +8,7 @@ use crate::{
         rejection::{Limited, Rejection},
         request::{Dependency, NewTask},
     },
-    decide::{Decided, health, step},
+    decide::{Decided, health, scheduling, step, workspace},
     event::Event,
     model::{
         cache::CacheEvent,
@@ -19,6 +19,7 @@ use crate::{
         run::Failure,
         step::{StepCache, StepOutcome},
         task::{Task, TaskStatus},
+        workspace::WORKSPACE_LOST,
     },
     rules::Rules,
     state::State,
@@ -51,6 +52,10 @@ pub(super) fn create(state: &State, tasks: &[NewTask]) -> Decided {
             return Err(Rejection::TaskExists { task: new.id });
         }
         let mut task = blank(state, new);
+        if let Some(settings) = &new.scheduling {
+            scheduling::check(state, settings)?;
+            task.schedule(settings);
+        }
         let mut failed = None;
         for dependency in &new.dependencies {
             match dependency_status(state, dependency, earlier)? {
@@ -183,9 +188,11 @@ pub(super) struct Failed<'a> {
 
 pub(super) fn fail(state: &State, id: TaskId, token: Token, failed: &Failed<'_>) -> Decided {
     let task = current(state, id, token)?;
-    let retries = failed.retryable && may_retry(state, task, &failed.failure.code);
+    let is_loss = task.workspace().is_some() && &*failed.failure.code == WORKSPACE_LOST;
+    let retries = failed.retryable && !is_loss && may_retry(state, task, &failed.failure.code);
     let pause = failed.retry_after.unwrap_or_else(|| pause(task));
-    let mut events = attempt_failed(state, task, failed.failure, retries.then_some(pause));
+    let mut events = Vec::from_iter(workspace::lose(state, task).filter(|_| is_loss));
+    events.extend(attempt_failed(state, task, failed.failure, retries.then_some(pause)));
     let end = events.iter().position(|event| matches!(event, Event::StepEnded { .. }));
     if let (Some(end), Some(output), Some((run, step))) = (end, failed.output, id.step())
         && state.rules() >= Rules::V1
@@ -223,7 +230,7 @@ fn attempt_failed(state: &State, task: &Task, failure: &Failure, pause: Option<D
 }
 
 /// Ends a task that failed permanently and was not cancelled. A standalone task goes to the dead-letter list.
-fn gave_up(state: &State, task: &Task, outcome: StepOutcome) -> Vec<Event> {
+pub(super) fn gave_up(state: &State, task: &Task, outcome: StepOutcome) -> Vec<Event> {
     let mut events = vec![ended(task.id, outcome.clone())];
     if let StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) = &outcome {
         events.extend(health::task_failed(task, failure));
@@ -321,7 +328,7 @@ pub(super) fn after(state: &State, id: TaskId, completed: bool) -> Vec<Event> {
 }
 
 /// Returns the event that ends a task. If the task belongs to a step, that event is `StepEnded`.
-fn ended(id: TaskId, outcome: StepOutcome) -> Event {
+pub(super) fn ended(id: TaskId, outcome: StepOutcome) -> Event {
     match id.step() {
         Some((run, step)) => Event::StepEnded { run, step, outcome },
         None => Event::TaskEnded { task: id, outcome },
@@ -331,21 +338,26 @@ fn ended(id: TaskId, outcome: StepOutcome) -> Event {
 /// Computes the delay before the next attempt. With jitter, the result lies between zero and the full delay.
 /// It is derived from a hash of the task id and the attempt number.
 fn pause(task: &Task) -> Duration {
-    let Retry { delay, backoff_percent, delay_max, jitter, .. } = &task.retry;
+    let id = match task.id {
+        TaskId::Single(id) => id.as_u128(),
+        TaskId::Step(run, step) => run.0.as_u128() ^ u128::from(step),
+    };
+    retry_pause(&task.retry, task.failures, id, task.attempts)
+}
+
+/// `failures` excludes the failure that causes this pause. `id` and `attempts` seed the jitter.
+pub(super) fn retry_pause(retry: &Retry, failures: u32, id: u128, attempts: u32) -> Duration {
+    let Retry { delay, backoff_percent, delay_max, jitter, .. } = retry;
     let mut pause = *delay;
-    for _ in 0..task.failures.min(64) {
+    for _ in 0..failures.min(64) {
         pause = (pause.saturating_mul(*backoff_percent) / 100).min(*delay_max);
     }
     let pause = pause.min(*delay_max);
     if !jitter {
         return pause;
     }
-    let id = match task.id {
-        TaskId::Single(id) => id.as_u128(),
-        TaskId::Step(run, step) => run.0.as_u128() ^ u128::from(step),
-    };
     let millis = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
-    Duration::from_millis(deterministic_random(id, task.attempts) % millis.saturating_add(1))
+    Duration::from_millis(deterministic_random(id, attempts) % millis.saturating_add(1))
 }
 
 /// A pseudo-random number that is the same on every node.

@@ -1,11 +1,35 @@
 //! Components and their sessions. A component is a program that is connected to the cluster. A separate index
 //! tracks the tasks that each component is executing.
 
-use alloc::vec::Vec;
+use alloc::{format, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::model::ids::{ActionName, ComponentId, Labels, NodeId, SessionId, TaskId, Text, Timestamp, Token};
+use crate::model::{
+    ids::{ActionName, ComponentId, Labels, NodeId, SessionId, TaskId, Text, Timestamp, Token},
+    task::Task,
+};
+
+/// Identifies the folder in which a worker keeps workspaces. The value survives a restart of the worker.
+pub(crate) const DISK_LABEL: &str = "orc.disk";
+/// The disk that a task demands while its workspace is unbound.
+pub(crate) const ANY_DISK: &str = "*";
+pub(crate) const CONTAINER_LABEL: &str = "orc.container";
+/// `false` on a worker that runs scripts only in containers.
+pub(crate) const HOST_LABEL: &str = "orc.host";
+/// Marks an `orc worker` that lists all its abilities as labels.
+const SETUP_LABEL: &str = "orc.setup";
+const PROVIDER_PREFIX: &str = "orc.provider.";
+
+/// The name of the label by which a worker offers a provider of agents.
+pub fn provider_label(provider: &str) -> Text {
+    format!("{PROVIDER_PREFIX}{provider}").into()
+}
+
+/// Whether a task with this action and these labels is a script without a container.
+pub(crate) fn needs_host(action: &str, demanded: &Labels) -> bool {
+    action == "run" && !demanded.contains_key(CONTAINER_LABEL)
+}
 
 /// A program connected to the cluster. A component with `slots > 0` is a worker and executes tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,5 +139,28 @@ impl Component {
 
     pub fn has_labels(&self, demanded: &Labels) -> bool {
         demanded.iter().all(|(name, value)| self.labels.get(name) == Some(value))
+    }
+
+    /// Like [`Component::has_labels`], with the meanings that [`Rules::V3`](crate::Rules::V3) gives to the
+    /// built-in labels. A worker of an older release lists no providers, so it may have any of them.
+    pub fn satisfies(&self, demanded: &Labels) -> bool {
+        let is_provider = |name: &Text| name.starts_with(PROVIDER_PREFIX);
+        demanded.iter().all(|(name, value)| match self.labels.get(name) {
+            Some(own) => own == value || (&**name, &**value) == (DISK_LABEL, ANY_DISK),
+            None if is_provider(name) => {
+                !self.labels.contains_key(SETUP_LABEL) && !self.labels.keys().any(is_provider)
+            }
+            None => (&**name, &**value) == (HOST_LABEL, "true"),
+        })
+    }
+
+    /// Whether the component's labels allow it to run the task.
+    pub fn accepts(&self, task: &Task) -> bool {
+        self.fits(&task.action, &task.labels)
+    }
+
+    pub(crate) fn fits(&self, action: &str, demanded: &Labels) -> bool {
+        let lacks_host = || self.labels.get(HOST_LABEL).is_some_and(|value| &**value == "false");
+        self.satisfies(demanded) && !(needs_host(action, demanded) && lacks_host())
     }
 }

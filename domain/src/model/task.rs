@@ -1,16 +1,19 @@
 //! A task: a unit of work for a worker, with its attempts.
 
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
     definition::{Retry, StepDef, StepKind},
+    extension::extended,
     ids::{ActionName, ComponentId, Json, Labels, Priority, StepIx, TaskId, Text, Timestamp, Token},
     run::{Failure, Run, RunStatus},
+    scheduling::Placement,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Task {
     pub id: TaskId,
     /// Name as the user wrote it.
@@ -62,9 +65,21 @@ pub struct Task {
     /// Longest time between two heartbeats of an attempt.
     pub heartbeat_timeout: Option<Duration>,
     /// The dead-lettered task that this task replaced.
+    #[serde(skip)]
     pub requeued_from: Option<TaskId>,
     /// The most recent attempts that have ended, oldest first. Holds at most [`Task::HISTORY_MAX`] entries.
+    #[serde(skip)]
     pub history: Vec<Attempt>,
+    #[serde(skip)]
+    pub extension: TaskExtension,
+}
+
+extended!(Task, requeued_from, extension, history);
+
+/// The fields of a task that require [`Rules::V3`](crate::Rules::V3).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskExtension {
+    pub placement: Option<Box<Placement>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -195,6 +210,7 @@ impl Task {
             heartbeat_timeout: None,
             requeued_from: None,
             history: Vec::new(),
+            extension: TaskExtension::default(),
         }
     }
 
@@ -208,7 +224,7 @@ impl Task {
         now: Timestamp,
     ) -> Option<Task> {
         let StepKind::Task { action, config: fixed, .. } = &step.kind else { return None };
-        Some(Task {
+        let mut task = Task {
             name: step.name.clone(),
             payload: config.unwrap_or(fixed).clone(),
             priority: step.priority.unwrap_or(run.priority),
@@ -219,7 +235,15 @@ impl Task {
             total_timeout: step.total_timeout,
             heartbeat_timeout: step.heartbeat_timeout,
             ..Task::queued(TaskId::Step(run.id, place), action.clone(), step.retry.clone(), now)
-        })
+        };
+        let options = &step.options;
+        if options.has_setup || options.workspace.is_some() {
+            task.placement_mut().has_setup = options.has_setup;
+        }
+        if let Some(scheduling) = options.scheduling.as_ref().filter(|scheduling| scheduling.is_fixed()) {
+            task.schedule(scheduling);
+        }
+        Some(task)
     }
 
     /// Returns what the task is waiting for, or `None` if it has ended.

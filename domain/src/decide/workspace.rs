@@ -1,0 +1,58 @@
+//! Decisions about workspaces: binding them to a disk, losing them, and replacing them.
+
+use alloc::{boxed::Box, format, vec, vec::Vec};
+
+use crate::{
+    decide::task,
+    event::Event,
+    model::{
+        component::{Component, DISK_LABEL},
+        ids::{StepIx, Text},
+        run::Run,
+        scheduling::SchedulingEvent,
+        step::StepOutcome,
+        task::Task,
+        workspace::WorkspaceKey,
+    },
+    state::State,
+};
+
+/// Binds the task's workspace to the worker that is about to receive its first task.
+pub(super) fn bind(task: &Task, worker: &Component) -> Option<Event> {
+    let unbound = task.workspace().filter(|workspace| workspace.worker.is_none())?;
+    Some(Event::Scheduling(SchedulingEvent::WorkspaceBound {
+        workspace: Box::new(unbound.key.clone()),
+        disk: worker.labels.get(DISK_LABEL)?.clone(),
+        worker: worker.id.clone(),
+    }))
+}
+
+/// Fails one of the tasks that wait for a disk whose worker did not return. The deadline stays due until no
+/// such task is left, which spreads the work over several log entries.
+pub(super) fn give_up_disk(state: &State, disk: &Text) -> Vec<Event> {
+    let first = state.indexes.scheduler.disks.queued.get(disk).and_then(|tasks| tasks.first());
+    let task = first.and_then(|id| state.tasks.get(id)).expect("an absence ends with its last queued task");
+    let workspace = task.workspace().expect("only a task with a workspace waits for a disk");
+    let worker = workspace.worker.as_ref().expect("a workspace with a disk has a worker");
+    let failure = workspace.key.loss(&format!("its worker {worker} went away and did not return"));
+    lose(state, task).into_iter().chain(task::gave_up(state, task, StepOutcome::Failed(failure))).collect()
+}
+
+/// Records the loss of the task's workspace, unless it is known.
+pub(super) fn lose(state: &State, task: &Task) -> Option<Event> {
+    let workspace = state.workspaces.get(&task.workspace()?.key).filter(|workspace| !workspace.is_lost)?;
+    Some(Event::Scheduling(SchedulingEvent::WorkspaceLost(workspace.key.clone())))
+}
+
+pub(super) fn remove(key: WorkspaceKey) -> Vec<Event> {
+    vec![Event::Scheduling(SchedulingEvent::WorkspaceRemoved(key))]
+}
+
+/// Removes the lost workspaces that only the block at `place` has used. Its next attempt gets new ones.
+pub(super) fn renew(state: &State, run: &Run, place: StepIx) -> Vec<Event> {
+    let held =
+        state.workspaces_of(state.workspace_holder(run).id).into_iter().map(|(workspace, _)| workspace);
+    let lost =
+        held.filter(|workspace| workspace.is_lost && workspace.used_within.contains(&(run.block, place)));
+    lost.flat_map(|workspace| remove(workspace.key)).collect()
+}

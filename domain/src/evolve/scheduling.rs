@@ -1,0 +1,170 @@
+//! Keeps the scheduler's rows in step with the events: rate windows, turns of fairness keys, and absent disks.
+
+use alloc::{format, vec::Vec};
+
+use crate::{
+    event::Event,
+    evolve::workspace,
+    model::{
+        ids::{TaskId, Text},
+        run::Failure,
+        scheduling::{Fairness, RateLimit, RateWindow, SchedulerRow, SchedulingEvent, TurnKey},
+        step::StepOutcome,
+        task::Task,
+        workspace::Workspace,
+    },
+    state::State,
+};
+
+/// Handles the events that remove a task from its queue or from the state, while the task is still there.
+pub(super) fn before(state: &mut State, event: &Event) {
+    match event {
+        Event::TaskAssigned { task, .. } => {
+            let is_plain = |task: &Task| task.extension.placement.is_none() && state.scheduler.is_empty();
+            if let Some(task) = state.tasks.share(task).filter(|task| !is_plain(task)) {
+                count_start(state, &task);
+                take_turn(state, &task);
+                workspace::assigned(state, &task);
+            }
+        }
+        Event::StepEnded { run, step, outcome: StepOutcome::Completed(_) }
+        | Event::StepReturned { run, step, .. }
+            if !state.workspaces.is_empty() =>
+        {
+            workspace::completed(state, &TaskId::Step(*run, *step));
+        }
+        _ => {}
+    }
+}
+
+/// Follows every event, because many kinds of events add tasks to queues or remove them.
+pub(super) fn after(state: &mut State, event: &Event) {
+    match event {
+        Event::StepStarted { run, step, .. } => {
+            let id = TaskId::Step(*run, *step);
+            if state.tasks.get(&id).is_some_and(|task| task.extension.placement.is_some()) {
+                workspace::step_started(state, *run, *step);
+                join_windows(state, &id);
+            }
+        }
+        Event::TaskCreated(task) => task.rate_limits().iter().for_each(|limit| tighten(state, limit)),
+        Event::RunCreated(create) => workspace::take_over(state, create),
+        Event::RunEnded { run, status, .. } if !state.workspaces.is_empty() => {
+            workspace::release(state, *run, *status);
+        }
+        _ => {}
+    }
+    while let Some(key) = state.indexes.scheduler.lanes.unsettled.first().cloned() {
+        settle_turn(state, key);
+    }
+    while let Some(disk) = state.indexes.scheduler.disks.unsettled.first().cloned() {
+        let begins = !state.indexes.scheduler.disks.absences.contains_key(&disk);
+        let until = state.meta.now + state.config().disconnect_grace.saturating_mul(Workspace::GRACE_FACTOR);
+        set_row(state, SchedulerRow::Absence(disk, until), begins);
+    }
+}
+
+pub(super) fn changed(state: &mut State, event: &SchedulingEvent) {
+    match event {
+        SchedulingEvent::TaskScheduled { task, scheduling } => {
+            state.change_task(task, |task| task.schedule(scheduling));
+            join_windows(state, task);
+        }
+        SchedulingEvent::ActionLimited { action, limit } => {
+            if let Some(rate) = limit.as_ref().or(state.action_limits().get(action)).cloned() {
+                tighten(state, &rate);
+                set_row(state, SchedulerRow::ActionLimit(action.clone(), rate), limit.is_some());
+            }
+        }
+        SchedulingEvent::WindowMoved { key, per } => {
+            if let Some(mut window) = state.rate_window(key, *per).cloned() {
+                window.expire(state.meta.now);
+                let has_starts = !window.slices.is_empty();
+                set_row(state, SchedulerRow::Window(window), has_starts);
+            }
+        }
+        SchedulingEvent::WorkspaceBound { workspace, disk, worker } => {
+            workspace::bound(state, workspace, disk, worker);
+        }
+        SchedulingEvent::WorkspaceLost(key) => state.change_workspace(key, |row| row.is_lost = true),
+        SchedulingEvent::WorkspaceRemoved(key) => state.drop_workspace(key),
+    }
+}
+
+fn count_start(state: &mut State, task: &Task) {
+    let of_action = state.action_limits().get(&task.action).cloned();
+    for rate in task.rate_limits().iter().chain(&of_action) {
+        let known = state.rate_window(&rate.key, rate.per).cloned();
+        let mut window = known.unwrap_or_else(|| RateWindow { rate: rate.clone(), slices: Vec::new() });
+        window.rate.limit = window.rate.limit.min(rate.limit);
+        window.record(state.meta.now);
+        set_row(state, SchedulerRow::Window(window), true);
+    }
+}
+
+/// Prepares the windows for the new task of a step, or refuses the task if there are too many.
+fn join_windows(state: &mut State, id: &TaskId) {
+    let limits = state.tasks.get(id).map_or_else(Vec::new, |task| task.rate_limits().to_vec());
+    if state.lacks_windows_for(&limits) {
+        let count = RateWindow::COUNT_MAX;
+        let message = format!("{count} keys of rate limits are in use: use fewer keys, or a shorter `per`");
+        return refuse(state, id, Failure::new("LIMIT_EXCEEDED", message));
+    }
+    limits.iter().for_each(|limit| tighten(state, limit));
+}
+
+pub(super) fn refuse(state: &mut State, id: &TaskId, failure: Failure) {
+    state.change_task(id, |task| task.placement_mut().refusal = Some(failure));
+}
+
+/// Makes a window's timer serve a lower limit than the window has seen so far.
+fn tighten(state: &mut State, rate: &RateLimit) {
+    if let Some(window) = state.rate_window(&rate.key, rate.per).filter(|known| known.rate.limit > rate.limit)
+    {
+        let window = RateWindow { rate: rate.clone(), slices: window.slices.clone() };
+        set_row(state, SchedulerRow::Window(window), true);
+    }
+}
+
+/// Moves the task's key back by its stride. A key that could not use its turns does not save them up.
+fn take_turn(state: &mut State, task: &Task) {
+    let scheduler = &state.indexes.scheduler;
+    let Some(mut rotation) = scheduler.rotation(&task.action, task.priority) else { return };
+    let key = task.turn_key();
+    let turn = key.as_ref().and_then(|key| scheduler.lanes.turns.get(key)).unwrap_or(&rotation.unkeyed);
+    rotation.served = rotation.served.max(*turn);
+    let next = rotation.served + stride(task);
+    match key {
+        Some(key) => set_row(state, SchedulerRow::Turn(key, next), true),
+        None => rotation.unkeyed = next,
+    }
+    set_row(state, SchedulerRow::Rotation(task.action.clone(), task.priority, rotation), true);
+}
+
+/// Gives a key a turn when its first task is queued, and forgets the key when its last task leaves. A new key
+/// joins one stride after the served turn, so a stream of new keys cannot starve an old one.
+fn settle_turn(state: &mut State, key: TurnKey) {
+    let (action, priority) = (key.0.clone(), key.1);
+    let rotation = state.indexes.scheduler.rotation(&action, priority).unwrap_or_default();
+    let task = state.indexes.scheduler.lanes.task_of(&key).and_then(|id| state.tasks.get(&id));
+    let turn = task.map(|task| rotation.served + stride(task));
+    set_row(state, SchedulerRow::Turn(key, turn.unwrap_or(0)), turn.is_some());
+    let mut turns = state.indexes.scheduler.lanes.turns.range((action.clone(), priority, Text::default())..);
+    let has_keys = turns.next().is_some_and(|(key, _)| key.0 == action && key.1 == priority);
+    set_row(state, SchedulerRow::Rotation(action, priority, rotation), has_keys);
+}
+
+fn stride(task: &Task) -> u64 {
+    Fairness::stride(task.fairness().map_or(1, |fairness| fairness.weight))
+}
+
+/// Stores a row if `is_in` is true. Otherwise, deletes the row with the same key.
+fn set_row(state: &mut State, row: SchedulerRow, is_in: bool) {
+    let key = row.key();
+    state.indexes.replace_scheduler_row(&key, state.scheduler.get(&key), is_in.then_some(&row));
+    if is_in {
+        state.scheduler.insert(key, row);
+    } else {
+        state.scheduler.remove(&key);
+    }
+}

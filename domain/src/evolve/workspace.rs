@@ -1,0 +1,242 @@
+//! Applies events to workspaces: the first use creates one, the end of its run sets its expiry, and a retry of
+//! the run takes it over.
+
+use alloc::{collections::BTreeSet, format, vec::Vec};
+
+use crate::{
+    command::request::CreateRun,
+    evolve::scheduling::refuse,
+    model::{
+        child::{Repeat, Role},
+        component::{ANY_DISK, CONTAINER_LABEL, DISK_LABEL, HOST_LABEL, needs_host},
+        definition::{Definition, StepDef, StepKind},
+        ids::{BlockIx, ComponentId, Labels, RunId, StepIx, TaskId, Text},
+        run::{Failure, Run, RunStatus},
+        step::{Step, StepCache, StepStatus},
+        task::Task,
+        workspace::{TaskWorkspace, Workspace, WorkspaceKey, WorkspaceStatus},
+    },
+    state::State,
+};
+
+/// Connects the new task of a step to the step's workspace.
+pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
+    let Some(run) = state.runs.get(&id) else { return };
+    let definition = state.definitions.get(&run.definition).expect("a live run's definition is in memory");
+    let Some(used) = &definition.block(run.block)[usize::from(place)].options.workspace else { return };
+    let owner = state.runs_within_workflow(run).find(|run| run.block == used.owner).unwrap_or(run);
+    let key =
+        WorkspaceKey { run: state.workspace_holder(owner).id, owner: used.owner, name: used.name.clone() };
+    let blocks = enclosing_blocks(state, run, key.run);
+    let mut workspace = state.workspaces.get(&key).cloned().unwrap_or_else(|| Workspace {
+        used_within: blocks.clone(),
+        ..Workspace::new(key.clone(), state.meta.seq)
+    });
+    let task = TaskId::Step(id, place);
+    if workspace.is_lost {
+        return refuse(state, &task, key.loss("the files of its earlier steps are gone"));
+    }
+    workspace.used_within.retain(|block| blocks.contains(block));
+    workspace.keep = workspace.keep.max(used.keep);
+    let labels =
+        if workspace.disk.is_none() { labels_of_all_steps(state, definition, &key) } else { Labels::new() };
+    if !state.workspaces.contains(&key) && !make_room(state) {
+        let message = format!("{} workspaces are in use: start fewer runs at once", Workspace::COUNT_MAX);
+        return refuse(state, &task, Failure::new("LIMIT_EXCEEDED", message));
+    }
+    state.change_task(&task, |task| {
+        for (name, value) in labels {
+            task.labels.entry(name).or_insert(value);
+        }
+        attach(task, &workspace);
+    });
+    state.put_workspace(workspace);
+}
+
+/// The block steps between a run and the holder of its workspace. Blocks inside an item are left out, because
+/// the other items share the workspace.
+fn enclosing_blocks(state: &State, run: &Run, holder: RunId) -> Vec<(BlockIx, StepIx)> {
+    let mut blocks = Vec::new();
+    let inner = state.runs_within_workflow(run).take_while(|run| run.id != holder);
+    for parent in inner.filter_map(|run| run.parent.as_ref()) {
+        if let Role::Round { step, .. } = parent.role {
+            blocks.extend(state.runs.get(&parent.run).map(|around| (around.block, step)));
+        } else if matches!(parent.role, Role::Item { .. }) {
+            blocks.clear();
+        }
+    }
+    blocks
+}
+
+/// The first step chooses the worker for all steps. It therefore demands their fixed labels too, provided that
+/// a connected worker has them.
+fn labels_of_all_steps(state: &State, definition: &Definition, key: &WorkspaceKey) -> Labels {
+    let (mut labels, mut has_script) = (Labels::new(), false);
+    let steps = definition.steps.iter().chain(definition.blocks.iter().flatten());
+    for step in steps.filter(|step| key_of(step, key.run).as_ref() == Some(key)) {
+        labels.extend(step.labels.clone());
+        has_script |= matches!(&step.kind, StepKind::Task { action, .. } if needs_host(action, &step.labels));
+    }
+    if has_script && labels.contains_key(CONTAINER_LABEL) {
+        labels.insert(HOST_LABEL.into(), "true".into());
+    }
+    let workers = state.indexes.scheduler.disks.workers.values().flatten();
+    let mut workers = workers.filter_map(|id| state.components.get(id));
+    if workers.any(|worker| !worker.draining && worker.satisfies(&labels)) { labels } else { Labels::new() }
+}
+
+fn key_of(step: &StepDef, run: RunId) -> Option<WorkspaceKey> {
+    let used = step.options.workspace.as_ref()?;
+    Some(WorkspaceKey { run, owner: used.owner, name: used.name.clone() })
+}
+
+/// Returns false if the table is full of workspaces of live runs.
+fn make_room(state: &mut State) -> bool {
+    if state.workspaces.len() < Workspace::COUNT_MAX {
+        return true;
+    }
+    let Some((_, key)) = state.indexes.scheduler.expiries.first().cloned() else { return false };
+    state.drop_workspace(&key);
+    true
+}
+
+fn attach(task: &mut Task, workspace: &Workspace) {
+    let disk = task.labels.entry(DISK_LABEL.into()).or_insert_with(|| ANY_DISK.into());
+    if let Some(bound) = &workspace.disk {
+        *disk = bound.clone();
+    }
+    task.placement_mut().workspace = Some(TaskWorkspace {
+        key: workspace.key.clone(),
+        id: workspace.id.clone(),
+        worker: workspace.worker.clone(),
+        must_exist: workspace.has_files || workspace.is_lost,
+    });
+}
+
+/// Moves the workspace's tasks to the queues of its disk.
+pub(super) fn bound(state: &mut State, key: &WorkspaceKey, disk: &Text, worker: &ComponentId) {
+    state.change_workspace(key, |row| (row.disk, row.worker) = (Some(disk.clone()), Some(worker.clone())));
+    let workspace = state.workspaces.share(key).expect("a workspace outlives its tasks");
+    for task in state.indexes.scheduler.unbound.get(key).cloned().unwrap_or_default() {
+        state.change_task(&task, |task| attach(task, &workspace));
+    }
+}
+
+pub(super) fn assigned(state: &mut State, task: &Task) {
+    let outdated = task.workspace().filter(|used| !used.must_exist);
+    if let Some(workspace) = outdated.and_then(|used| state.workspaces.share(&used.key)) {
+        state.change_task(&task.id, |task| attach(task, &workspace));
+    }
+}
+
+pub(super) fn completed(state: &mut State, task: &TaskId) {
+    if let Some(key) = state.tasks.get(task).and_then(Task::workspace).map(|used| used.key.clone()) {
+        state.change_workspace(&key, |workspace| workspace.has_files = true);
+    }
+}
+
+/// Sets the expiry of the workspaces of a run that has ended.
+pub(super) fn release(state: &mut State, run: RunId, status: RunStatus) {
+    let default = match status == RunStatus::Completed {
+        true => Workspace::KEEP_AFTER_SUCCESS,
+        false => Workspace::KEEP_AFTER_FAILURE,
+    };
+    for (workspace, _) in state.workspaces_of(run) {
+        let expires_at = Some(state.meta.now + workspace.keep.unwrap_or(default));
+        state.put_workspace(Workspace { expires_at, ..workspace });
+    }
+}
+
+/// Moves the workspaces of an earlier run to the run that continues it. If the files of a reused step are
+/// gone, the workspace begins as lost, so that no later step finds an empty folder.
+pub(super) fn take_over(state: &mut State, create: &CreateRun) {
+    let Some(earlier) = create.earlier.filter(|earlier| earlier.how != Repeat::Detached) else { return };
+    let Some(run) = state.runs.get(&create.id).filter(|run| state.workspace_holder(run).id == run.id) else {
+        return;
+    };
+    let definition = state.definitions.get(&run.definition).expect("a live run's definition is in memory");
+    let steps = definition.block(run.block).iter().zip(&run.steps);
+    let reused: Vec<&StepDef> = steps.filter(|(_, step)| was_executed(step)).map(|(def, _)| def).collect();
+    let needed = reused.iter().filter_map(|step| key_of(step, run.id)).filter(|key| key.owner == run.block);
+    let mut needed: BTreeSet<WorkspaceKey> = needed.collect();
+    let continued =
+        create.kept.iter().filter_map(|kept| definition.block(run.block).get(usize::from(kept.step)));
+    let touched = used_inside(definition, continued.chain(reused).collect(), run.id);
+    let continues = earlier.how == Repeat::Retry && !starts_over(create);
+    for (workspace, status) in state.workspaces_of(earlier.run) {
+        let key = WorkspaceKey { run: create.id, ..workspace.key.clone() };
+        let is_wanted = match status {
+            WorkspaceStatus::Ready => continues || touched.contains(&key),
+            WorkspaceStatus::Away => workspace.has_files && touched.contains(&key),
+            WorkspaceStatus::Unbound | WorkspaceStatus::Lost => false,
+        };
+        if is_wanted && workspace.expires_at.is_some() {
+            needed.remove(&key);
+            state.drop_workspace(&workspace.key);
+            state.put_workspace(Workspace { key, expires_at: None, ..workspace });
+        }
+    }
+    for key in needed {
+        make_room(state);
+        state.put_workspace(Workspace { is_lost: true, ..Workspace::new(key, state.meta.seq) });
+    }
+}
+
+/// Recognizes `orc runs retry --all`, which carries only marks that bypass the cache. Any other retry of a
+/// workflow with workspaces carries at least one step, even if that step is pending.
+fn starts_over(create: &CreateRun) -> bool {
+    let is_mark =
+        |step: &Step| !step.status.is_terminal() && step.cache.is_some() && step.extension.manual.is_none();
+    create.parent.is_none() && create.carried.iter().all(|(_, step)| is_mark(step))
+}
+
+fn was_executed(step: &Step) -> bool {
+    step.status == StepStatus::Completed && !matches!(step.cache.as_deref(), Some(StepCache::Hit(_)))
+}
+
+/// The workspaces that these steps or their inner steps name.
+fn used_inside<'a>(
+    definition: &'a Definition,
+    mut open: Vec<&'a StepDef>,
+    run: RunId,
+) -> BTreeSet<WorkspaceKey> {
+    let (mut keys, mut seen) = (BTreeSet::new(), BTreeSet::new());
+    while let Some(step) = open.pop() {
+        keys.extend(key_of(step, run));
+        let body = match &step.kind {
+            StepKind::ForEach { block, .. } => *block,
+            StepKind::Block(block) => block.body,
+            _ => continue,
+        };
+        if seen.insert(body) {
+            open.extend(definition.block(body));
+        }
+    }
+    keys
+}
+
+impl State {
+    fn put_workspace(&mut self, workspace: Workspace) {
+        match self.workspaces.get(&workspace.key) {
+            Some(known) if *known == workspace => return,
+            Some(known) => self.indexes.set_workspace(known, false),
+            None => {}
+        }
+        self.indexes.set_workspace(&workspace, true);
+        self.workspaces.insert(workspace.key.clone(), workspace);
+    }
+
+    pub(super) fn change_workspace(&mut self, key: &WorkspaceKey, change: impl FnOnce(&mut Workspace)) {
+        if let Some(mut workspace) = self.workspaces.get(key).cloned() {
+            change(&mut workspace);
+            self.put_workspace(workspace);
+        }
+    }
+
+    pub(super) fn drop_workspace(&mut self, key: &WorkspaceKey) {
+        if let Some(workspace) = self.workspaces.get(key) {
+            self.indexes.set_workspace(workspace, false);
+            self.workspaces.remove(key);
+        }
+    }
+}

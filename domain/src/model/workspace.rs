@@ -1,0 +1,106 @@
+//! A workspace: a folder on one worker's disk that several steps share.
+
+use alloc::{format, vec::Vec};
+use core::time::Duration;
+use serde::{Deserialize, Serialize};
+
+use crate::model::{
+    ids::{BlockIx, ComponentId, RunId, StepIx, Text, Timestamp},
+    run::Failure,
+};
+
+/// The code of a step that cannot reach the files of its workspace.
+pub const WORKSPACE_LOST: &str = "WORKSPACE_LOST";
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct WorkspaceKey {
+    /// The run of the workflow or `foreach` item. It also holds the workspaces of its blocks and handlers,
+    /// because later rounds and compensations need them.
+    pub run: RunId,
+    pub owner: BlockIx,
+    pub name: Text,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Workspace {
+    pub key: WorkspaceKey,
+    /// The name of the folder. It is never reused, and a retry of the run keeps it.
+    pub id: Text,
+    /// Set by the first assignment.
+    pub disk: Option<Text>,
+    /// The worker that received the first assignment.
+    pub worker: Option<ComponentId>,
+    /// True once a step has completed here. From then on, a missing folder is a loss.
+    pub has_files: bool,
+    pub is_lost: bool,
+    pub keep: Option<Duration>,
+    /// Set when the run ends.
+    pub expires_at: Option<Timestamp>,
+    /// The block steps that enclose all uses so far. A retry of such a block can rebuild the files.
+    pub used_within: Vec<(BlockIx, StepIx)>,
+}
+
+impl Workspace {
+    /// At this number, a new workspace replaces the one that would expire next.
+    pub(crate) const COUNT_MAX: usize = 100_000;
+    pub(crate) const KEEP_AFTER_SUCCESS: Duration = Duration::from_hours(1);
+    pub(crate) const KEEP_AFTER_FAILURE: Duration = Duration::from_hours(24);
+    /// A step waits for an absent worker this many times as long as an attempt does. That covers a restart.
+    pub(crate) const GRACE_FACTOR: u32 = 12;
+
+    /// `seq` is the number of the last event.
+    pub(crate) fn new(key: WorkspaceKey, seq: u64) -> Workspace {
+        Workspace {
+            id: format!("{}-{seq}", key.run).into(),
+            key,
+            disk: None,
+            worker: None,
+            has_files: false,
+            is_lost: false,
+            keep: None,
+            expires_at: None,
+            used_within: Vec::new(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WorkspaceStatus {
+    /// No step has been assigned yet.
+    Unbound,
+    Ready,
+    /// The worker is not connected, but may return.
+    Away,
+    Lost,
+}
+
+impl WorkspaceStatus {
+    /// The name that users see.
+    pub fn name(self) -> &'static str {
+        match self {
+            WorkspaceStatus::Unbound => "unbound",
+            WorkspaceStatus::Ready => "ready",
+            WorkspaceStatus::Away => "away",
+            WorkspaceStatus::Lost => "lost",
+        }
+    }
+}
+
+/// A task's copy of the facts about its workspace. Each assignment updates it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskWorkspace {
+    pub key: WorkspaceKey,
+    /// The name of the folder.
+    pub id: Text,
+    /// `None` while the workspace is unbound.
+    pub worker: Option<ComponentId>,
+    /// If true, the worker must fail with [`WORKSPACE_LOST`] instead of creating the folder.
+    pub must_exist: bool,
+}
+
+impl WorkspaceKey {
+    pub(crate) fn loss(&self, cause: &str) -> Failure {
+        let advice = "`orc runs retry` begins again with the first step that used it";
+        Failure::new(WORKSPACE_LOST, format!("the workspace `{}` is lost: {cause}; {advice}", self.name))
+    }
+}

@@ -1,0 +1,163 @@
+//! Indexes that decide which task starts next and where: lanes, action limits, disks and workspaces.
+//! Each `set_*` function adds the entries of a row if `is_in` is true, and removes them otherwise.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::time::Duration;
+
+use crate::{
+    model::{
+        component::{Component, DISK_LABEL},
+        ids::{ActionName, ComponentId, Labels, Priority, TaskId, Text, Timestamp},
+        scheduling::{RateLimit, Rotation, SchedulerRow},
+        task::{Task, WakeUp},
+        workspace::{Workspace, WorkspaceKey},
+    },
+    state::indexes::{
+        Due, Indexes, Place,
+        lanes::{Head, Lanes, set_entry, set_member, set_value},
+        place,
+    },
+};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Scheduler {
+    pub lanes: Lanes,
+    pub rotations: BTreeMap<(ActionName, Priority), Rotation>,
+    pub action_limits: BTreeMap<ActionName, RateLimit>,
+    /// The tasks that cannot be placed.
+    pub refused: BTreeSet<TaskId>,
+    /// The tasks of each workspace that has no disk yet.
+    pub unbound: BTreeMap<WorkspaceKey, BTreeSet<TaskId>>,
+    /// The bound workspaces that are not lost, by disk and id.
+    pub folders: BTreeMap<(Text, Text), WorkspaceKey>,
+    pub expiries: BTreeSet<(Timestamp, WorkspaceKey)>,
+    pub disks: Disks,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Disks {
+    /// The workers that have a session.
+    pub workers: BTreeMap<Text, BTreeSet<ComponentId>>,
+    pub queued: BTreeMap<Text, BTreeSet<TaskId>>,
+    pub absences: BTreeMap<Text, Timestamp>,
+    /// The disks whose absence has just begun or ended. The set is empty between events.
+    pub unsettled: BTreeSet<Text>,
+}
+
+/// A queue with tasks that their own rate limits allow to start.
+pub(crate) struct ReadyQueue<'a> {
+    pub action: &'a ActionName,
+    pub labels: &'a Labels,
+    pub priority: Priority,
+    pub head: Head,
+}
+
+impl ReadyQueue<'_> {
+    /// The oldest task, with its place among the tasks of all priorities.
+    pub(crate) fn oldest(&self, head_start: Duration) -> Option<(Place, TaskId)> {
+        self.head.oldest.map(|(ready_at, task)| (place(ready_at, self.priority, head_start), task))
+    }
+}
+
+impl Indexes {
+    pub(crate) fn ready_queues(&self) -> impl Iterator<Item = ReadyQueue<'_>> {
+        let plain = self.queues.iter().filter(|((.., is_paced), _)| !is_paced).map(|(queue, tasks)| {
+            let oldest = tasks.first().copied();
+            (queue, Head { oldest, unkeyed: oldest, keyed: None })
+        });
+        let all = plain.chain(self.scheduler.lanes.heads());
+        all.map(|((action, labels, priority, _), head)| ReadyQueue {
+            action,
+            labels,
+            priority: *priority,
+            head,
+        })
+    }
+
+    /// Replaces the entries of a row in one step, so that lanes do not open and close in between.
+    pub(crate) fn replace_scheduler_row(
+        &mut self,
+        key: &Text,
+        old: Option<&SchedulerRow>,
+        new: Option<&SchedulerRow>,
+    ) {
+        let due = |row: &SchedulerRow| row.due_at().map(|at| (at, Due::Scheduler(key.clone())));
+        set_member(&mut self.due, old.and_then(due), false);
+        set_member(&mut self.due, new.and_then(due), true);
+        if let Some(row) = new.or(old) {
+            self.scheduler.set_row(row, new.is_some());
+        }
+    }
+
+    pub(crate) fn set_workspace(&mut self, workspace: &Workspace, is_in: bool) {
+        let Workspace { key, id, expires_at, .. } = workspace;
+        let due = expires_at.map(|at| (at, Due::Workspace(key.clone().into())));
+        set_member(&mut self.due, due, is_in);
+        set_member(&mut self.scheduler.expiries, expires_at.map(|at| (at, key.clone())), is_in);
+        if let Some(disk) = workspace.disk.clone().filter(|_| !workspace.is_lost) {
+            set_value(&mut self.scheduler.folders, (disk, id.clone()), is_in.then(|| key.clone()));
+        }
+    }
+}
+
+impl Scheduler {
+    pub(super) fn set_task(&mut self, task: &Task, is_in: bool) {
+        let Some(placement) = &task.extension.placement else { return };
+        set_member(&mut self.refused, task.refusal().map(|_| task.id), is_in);
+        if let Some(workspace) = placement.workspace.as_ref().filter(|used| used.worker.is_none()) {
+            set_entry(&mut self.unbound, &workspace.key, &task.id, is_in);
+        }
+        if task.wake_up() != Some(WakeUp::Queue) {
+            return;
+        }
+        if task.is_paced() {
+            self.lanes.set_task(task, is_in);
+        }
+        if let Some(disk) = task.disk() {
+            set_entry(&mut self.disks.queued, disk, &task.id, is_in);
+            self.disks.check(disk);
+        }
+    }
+
+    pub(super) fn set_component(&mut self, component: &Component, is_in: bool) {
+        if let Some(disk) = component.session.as_ref().and(component.labels.get(DISK_LABEL)) {
+            set_entry(&mut self.disks.workers, disk, &component.id, is_in);
+            self.disks.check(disk);
+        }
+    }
+
+    fn set_row(&mut self, row: &SchedulerRow, is_in: bool) {
+        match row {
+            SchedulerRow::Window(window) => {
+                self.lanes.set_starts(&window.rate, is_in.then(|| window.starts()))
+            }
+            SchedulerRow::Turn(key, turn) => self.lanes.set_turn(key, is_in.then_some(*turn)),
+            SchedulerRow::ActionLimit(action, limit) => {
+                set_value(&mut self.action_limits, action.clone(), is_in.then(|| limit.clone()));
+            }
+            SchedulerRow::Rotation(action, priority, rotation) => {
+                set_value(&mut self.rotations, (action.clone(), *priority), is_in.then_some(*rotation));
+            }
+            SchedulerRow::Absence(disk, until) => {
+                set_value(&mut self.disks.absences, disk.clone(), is_in.then_some(*until));
+                self.disks.check(disk);
+            }
+        }
+    }
+
+    pub(crate) fn rotation(&self, action: &ActionName, priority: Priority) -> Option<Rotation> {
+        self.rotations.get(&(action.clone(), priority)).copied()
+    }
+
+    /// Whether the action has reached the limit that an operator set.
+    pub(crate) fn is_limited(&self, action: &ActionName) -> bool {
+        self.action_limits.get(action).is_some_and(|limit| self.lanes.is_reached(limit))
+    }
+}
+
+impl Disks {
+    fn check(&mut self, disk: &Text) {
+        let is_missed = self.queued.contains_key(disk) && !self.workers.contains_key(disk);
+        set_member(&mut self.unsettled, Some(disk.clone()), is_missed != self.absences.contains_key(disk));
+    }
+}
