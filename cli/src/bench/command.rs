@@ -65,6 +65,12 @@ pub struct BenchArgs {
     /// w5: time at which the leader is killed [default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = values::duration)]
     kill_at: Option<Duration>,
+    /// fairness: number of tasks that the first key queues [default: 10000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    burst: Option<u32>,
+    /// fairness: sends the same tasks without fairness keys, for comparison
+    #[arg(long)]
+    without_keys: bool,
 }
 
 /// The workloads by their command-line names.
@@ -81,6 +87,8 @@ enum WorkloadName {
     W4,
     /// Writing state keys while the leader of the temporary cluster is killed
     W5,
+    /// Waiting time of 10 tasks per second while another fairness key has queued a burst
+    Fairness,
 }
 
 pub(crate) async fn run(global: &Global, out: &Out, args: BenchArgs) -> Result<(), Failure> {
@@ -119,8 +127,10 @@ fn options(args: BenchArgs, addresses: Vec<String>, progress: bool) -> Result<Op
     if args.work == WorkloadName::W5 && nodes < 3 {
         return Err(format!("w5 kills the leader, and {nodes} nodes do not survive that: use --nodes 3"));
     }
-    let rate =
-        if work == Workload::State(StateOp::Watch) { args.rate.or(Some(WATCH_RATE)) } else { args.rate };
+    let rate = args
+        .rate
+        .or((work == Workload::State(StateOp::Watch)).then_some(WATCH_RATE))
+        .or((args.work == WorkloadName::Fairness).then_some(super::fairness::RATE));
     Ok(Options {
         work,
         addresses,
@@ -139,8 +149,10 @@ fn options(args: BenchArgs, addresses: Vec<String>, progress: bool) -> Result<Op
 
 /// Builds the selected workload from its flags. Flags that belong to other workloads are rejected.
 fn work(args: &BenchArgs) -> Result<Workload, String> {
-    use WorkloadName::{W1, W2, W3, W5};
-    let flags: [(&str, bool, &[WorkloadName]); 6] = [
+    use WorkloadName::{Fairness, W1, W2, W3, W5};
+    let flags: [(&str, bool, &[WorkloadName]); 8] = [
+        ("--burst", args.burst.is_some(), &[Fairness]),
+        ("--without-keys", args.without_keys, &[Fairness]),
         ("--workers", args.workers.is_some(), &[W1, W2]),
         ("--slots", args.slots.is_some(), &[W1, W2]),
         ("--steps", args.steps.is_some(), &[W1]),
@@ -160,6 +172,9 @@ fn work(args: &BenchArgs) -> Result<Workload, String> {
         WorkloadName::W2 => Workload::Tasks { count: args.tasks },
         WorkloadName::W3 => Workload::State(args.op.unwrap_or(StateOp::Put)),
         WorkloadName::W4 => Workload::Messages,
+        WorkloadName::Fairness => {
+            Workload::Fairness { burst: args.burst.unwrap_or(10_000) as usize, has_keys: !args.without_keys }
+        }
         WorkloadName::W5 if args.rate.is_some() => {
             return Err("w5 is a closed loop: it has no --rate".to_owned());
         }

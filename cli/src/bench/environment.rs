@@ -118,7 +118,10 @@ impl Environment {
         match (options.work, options.rate) {
             (Workload::Runs { .. }, _) | (Workload::Tasks { .. }, None) => {}
             (Workload::Tasks { .. }, Some(_))
-            | (Workload::State(_) | Workload::Messages | Workload::Crash { .. }, _) => {
+            | (
+                Workload::State(_) | Workload::Messages | Workload::Crash { .. } | Workload::Fairness { .. },
+                _,
+            ) => {
                 return Ok(());
             }
         }

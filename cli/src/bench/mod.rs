@@ -1,10 +1,11 @@
-//! `orc bench`: measures one of five workloads, in a closed loop or at a fixed rate. The workloads use the
+//! `orc bench`: measures one of six workloads, in a closed loop or at a fixed rate. The workloads use the
 //! client library. If no cluster is given, the benchmark starts a temporary one.
 
 mod cluster;
 pub(crate) mod command;
 mod crash;
 mod environment;
+mod fairness;
 mod load;
 mod messages;
 mod progress;
@@ -76,6 +77,11 @@ pub enum Workload {
         /// When the leader is killed, counted from the end of the warm-up.
         kill_at: Duration,
     },
+    /// The waiting time of a few tasks behind a burst of other tasks.
+    Fairness {
+        burst: usize,
+        has_keys: bool,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -97,6 +103,7 @@ impl Workload {
             Workload::State(_) => "w3",
             Workload::Messages => "w4",
             Workload::Crash { .. } => "w5",
+            Workload::Fairness { .. } => "fairness",
         }
     }
 
@@ -106,9 +113,11 @@ impl Workload {
             Workload::State(StateOp::Put) => Some("put"),
             Workload::State(StateOp::Get) => Some("get"),
             Workload::State(StateOp::Watch) => Some("watch"),
-            Workload::Runs { .. } | Workload::Tasks { .. } | Workload::Messages | Workload::Crash { .. } => {
-                None
-            }
+            Workload::Runs { .. }
+            | Workload::Tasks { .. }
+            | Workload::Messages
+            | Workload::Crash { .. }
+            | Workload::Fairness { .. } => None,
         }
     }
 }
@@ -205,6 +214,9 @@ async fn one_round(environment: &mut Environment, options: &Options) -> Result<R
         (Workload::State(StateOp::Get), _) => state::measure_get(environment, options).await,
         (Workload::State(StateOp::Watch), rate) => {
             state::measure_watch(environment, options, rate.unwrap_or(WATCH_RATE)).await
+        }
+        (Workload::Fairness { burst, has_keys }, _) => {
+            fairness::measure(environment, options, burst, has_keys).await
         }
         (Workload::Messages, _) => messages::measure(environment, options).await,
         (Workload::Crash { kill_at }, _) => crash::measure(environment, options, kill_at).await,

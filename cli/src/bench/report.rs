@@ -74,7 +74,7 @@ impl ClusterStats {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
-    /// `w1` to `w5`.
+    /// `w1` to `w5`, or `fairness`.
     pub work: &'static str,
     /// The number of concurrent callers. It does not apply if there is a `targetRate`.
     pub in_flight: usize,
