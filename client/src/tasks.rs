@@ -13,11 +13,11 @@ use crate::http::{BoxedCall, Call};
 use crate::logs::{self, LogFollower};
 use crate::wait::wait_until;
 use crate::wire::{
-    self, ActionBacklog, ActionChanged, AttemptHeartbeat, AttemptPulse, ChangeTask, CompleteAttempt,
-    DeadQuery, Explanation, FailAttempt, FailAttemptLeaving, LogEntry, LogPage, LogToken, LogsQuery, Millis,
-    Page, Priority, Reason, Retry, ScheduleTask, ScheduleTasks, SelectDead, TaskChanged, TaskRequeued,
-    TaskScheduled, TaskStatus, TaskView, TasksDropped, TasksQuery, TasksRequeued, TasksScheduled, When,
-    paths,
+    self, ActionBacklog, ActionChanged, ActionLimit, AttemptHeartbeat, AttemptPulse, ChangeTask,
+    CompleteAttempt, DeadQuery, Explanation, FailAttempt, FailAttemptLeaving, Fairness, LogEntry, LogPage,
+    LogToken, LogsQuery, Millis, PacedTask, Page, Priority, RateLimit, Reason, Retry, ScheduleTask,
+    SelectDead, TaskChanged, TaskRequeued, TaskScheduled, TaskStatus, TaskView, TasksDropped, TasksQuery,
+    TasksRequeued, TasksScheduled, When, paths,
 };
 use crate::{Client, Error};
 
@@ -46,7 +46,14 @@ impl Tasks {
     /// ```
     pub fn schedule(&self, name: impl Into<String>) -> Schedule {
         let task = ScheduleTask { name: name.into(), ..ScheduleTask::default() };
-        Schedule { client: self.client.clone(), task, payload_error: None, key: None }
+        Schedule {
+            client: self.client.clone(),
+            task,
+            rate_limit: None,
+            fairness: None,
+            payload_error: None,
+            key: None,
+        }
     }
 
     /// Schedules several tasks atomically. To make a task depend on another task in the list, use the other
@@ -55,8 +62,15 @@ impl Tasks {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn schedule_batch(&self, tasks: Vec<ScheduleTask>) -> Result<Vec<TaskHandle>, Error> {
-        let answer: TasksScheduled =
-            self.client.call(Call::post(paths::TASKS, &ScheduleTasks::Batch(tasks))?).await?;
+        self.schedule_paced_batch(tasks.into_iter().map(PacedTask::from).collect()).await
+    }
+
+    /// Like [`Tasks::schedule_batch`], for tasks with rate limits or fairness keys.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn schedule_paced_batch(&self, tasks: Vec<PacedTask>) -> Result<Vec<TaskHandle>, Error> {
+        let answer: TasksScheduled = self.client.call(Call::post(paths::TASKS, &tasks)?).await?;
         Ok(answer.tasks.into_iter().map(|task| self.handle(task.task_id)).collect())
     }
 
@@ -191,6 +205,27 @@ impl Tasks {
         self.client.call(Call::post(path, &Reason::default())?).await
     }
 
+    /// Sets the rate limit for all tasks of an action. `None` removes the limit.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn limit_action(&self, action: &str, limit: Option<RateLimit>) -> Result<ActionLimit, Error> {
+        let path = paths::fill(paths::ACTION_LIMIT, action);
+        let call = match limit {
+            Some(limit) => Call::mutation(Method::PUT, path).json(&limit)?,
+            None => Call::mutation(Method::DELETE, path),
+        };
+        self.client.call(call).await
+    }
+
+    /// Lists the actions that have a rate limit.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn action_limits(&self) -> Result<Page<ActionLimit>, Error> {
+        self.client.call(Call::get(paths::ACTION_LIMITS)).await
+    }
+
     /// Lists the dead-lettered tasks, newest first. A standalone task is dead-lettered when all its attempts
     /// have failed.
     ///
@@ -233,6 +268,8 @@ impl Tasks {
 pub struct Schedule {
     client: Client,
     task: ScheduleTask,
+    rate_limit: Option<RateLimit>,
+    fairness: Option<Fairness>,
     payload_error: Option<serde_json::Error>,
     key: Option<String>,
 }
@@ -308,6 +345,18 @@ impl Schedule {
         self
     }
 
+    /// Makes the task wait while a rate limit is reached.
+    pub fn rate_limit(mut self, limit: RateLimit) -> Self {
+        self.rate_limit = Some(limit);
+        self
+    }
+
+    /// Sets the key under which the task takes turns with the other tasks of its action.
+    pub fn fairness(mut self, fairness: Fairness) -> Self {
+        self.fairness = Some(fairness);
+        self
+    }
+
     /// Sets an idempotency key. Repeating a request with the same key and content does not create a second
     /// task.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
@@ -323,7 +372,9 @@ impl Schedule {
         if let Some(error) = self.payload_error {
             return Err(Error::not_serializable("the payload", &error));
         }
-        let call = Call::post(paths::TASKS, &ScheduleTasks::One(Box::new(self.task)))?.key(self.key);
+        let mut task = PacedTask::from(self.task);
+        (task.rate_limit, task.fairness) = (self.rate_limit, self.fairness);
+        let call = Call::post(paths::TASKS, &task)?.key(self.key);
         let scheduled: TaskScheduled = self.client.call(call).await?;
         Ok(TaskHandle { client: self.client, id: scheduled.task_id })
     }

@@ -1,11 +1,12 @@
 //! `orc task`: schedules, lists, shows, explains and cancels tasks.
 
+pub(crate) mod action;
 mod queue;
 
 use clap::{Args, Subcommand};
 use orc_client::{
-    Client, TaskStatus,
-    wire::{Priority, Retry, TaskChanged, TaskScheduled, TaskView, TasksQuery, When},
+    Client, Schedule, TaskStatus,
+    wire::{Fairness, Priority, RateLimit, Retry, TaskChanged, TaskScheduled, TaskView, TasksQuery, When},
 };
 
 use crate::{
@@ -132,6 +133,18 @@ pub struct ScheduleArgs {
     /// Maximum time between heartbeats of an attempt
     #[arg(long, value_name = "DURATION", value_parser = values::duration)]
     heartbeat_timeout: Option<std::time::Duration>,
+    /// Maximum number of attempts that start in any period, such as 100/1m
+    #[arg(long, value_name = "N/DURATION", value_parser = action::rate)]
+    rate_limit: Option<RateLimit>,
+    /// Tasks with the same key share the rate limit [default: tasks/ACTION]
+    #[arg(long, value_name = "KEY", requires = "rate_limit")]
+    rate_key: Option<String>,
+    /// Key under which the task takes turns with other tasks, such as a team
+    #[arg(long, value_name = "KEY")]
+    fairness_key: Option<String>,
+    /// Share of the fairness key, from 1 to 1000 [default: 1]
+    #[arg(long, value_name = "N", requires = "fairness_key")]
+    fairness_weight: Option<u32>,
     /// Repeating the command with the same key does not schedule a second task
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
@@ -245,7 +258,7 @@ fn print_status(out: &Out, changed: TaskChanged) -> Result<(), Failure> {
     })
 }
 
-async fn schedule(global: &Global, out: &Out, client: &Client, args: ScheduleArgs) -> Result<(), Failure> {
+fn request(client: &Client, args: ScheduleArgs) -> Schedule {
     let mut task = client.tasks().schedule(args.name);
     if let Some(action) = args.action {
         task = task.action(action);
@@ -283,8 +296,20 @@ async fn schedule(global: &Global, out: &Out, client: &Client, args: ScheduleArg
     for (name, value) in args.label {
         task = task.label(name, value);
     }
+    if let Some(mut limit) = args.rate_limit {
+        limit.key = args.rate_key;
+        task = task.rate_limit(limit);
+    }
+    if let Some(key) = args.fairness_key {
+        task = task.fairness(Fairness::new(key).weight(args.fairness_weight.unwrap_or(1)));
+    }
+    task
+}
+
+async fn schedule(global: &Global, out: &Out, client: &Client, args: ScheduleArgs) -> Result<(), Failure> {
+    let (waits, task) = (args.wait, request(client, args));
     let handle = with_timeout(global, async { Ok(task.send().await?) }).await?;
-    if !args.wait {
+    if !waits {
         let status = handle.get().await.map_or(TaskStatus::Queued, |view| view.status);
         let scheduled = TaskScheduled { task_id: handle.id().to_owned(), status };
         return out.item(&scheduled, handle.id(), || format!("Task {} is {}", handle.id(), scheduled.status));

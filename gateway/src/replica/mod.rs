@@ -4,6 +4,7 @@ mod catalog;
 mod census;
 mod cluster;
 mod rules;
+mod scheduling;
 
 pub use crate::replica::catalog::Catalog;
 pub use crate::replica::catalog::CatalogError;

@@ -66,6 +66,10 @@ pub async fn resume(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 fn action(call: &Call) -> Result<ActionName, Refusal> {
     let _: Reason = call.json_or_default()?;
+    action_name(call)
+}
+
+pub(super) fn action_name(call: &Call) -> Result<ActionName, Refusal> {
     let action = call.param("action")?;
     if action.is_empty() || action.len() > 256 {
         return Err(Refusal::bad_request("an action has 1 to 256 bytes"));

@@ -25,7 +25,7 @@ impl Planned {
     }
 }
 
-fn pointer(place: Option<usize>, field: &str) -> String {
+pub(super) fn pointer(place: Option<usize>, field: &str) -> String {
     match place {
         Some(place) => format!("/{place}/{field}"),
         None => format!("/{field}"),

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use orc_api::{
-    Retry as WireRetry, ScheduleTask, ScheduleTasks, TaskScheduled, TasksScheduled, When, codes, paths,
+    PacedTasks, Retry as WireRetry, ScheduleTask, TaskScheduled, TasksScheduled, When, codes, paths,
 };
 use orc_domain::{
     Answer, ClusterConfig, Command, Dependency, Json, NewTask, Outcome, Priority, Rejection, Retry, TaskId,
@@ -20,7 +20,10 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
-    tasks::batch::{Planned, plan},
+    tasks::{
+        batch::{Planned, plan},
+        limits::scheduling_of,
+    },
 };
 
 /// The maximum size of a payload, a result, or the inputs of a run, in bytes.
@@ -28,20 +31,27 @@ pub const PAYLOAD_MAX: usize = 256 * 1024;
 /// The maximum number of tasks in one batch.
 const BATCH_MAX: usize = 1_000;
 /// The default action.
-const ECHO: &str = "echo";
+pub(super) const ECHO: &str = "echo";
 
 /// Creates all tasks or none.
 pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let (requested, batch) = match call.json()? {
-        ScheduleTasks::One(task) => (vec![*task], false),
-        ScheduleTasks::Batch(tasks) => (tasks, true),
-    };
+    let PacedTasks { tasks: requested, is_batch: batch, .. } = call.json()?;
     if requested.is_empty() || requested.len() > BATCH_MAX {
         return Err(Refusal::invalid("", format!("a batch has 1 to {BATCH_MAX} tasks")));
     }
+    let settings =
+        requested.iter().enumerate().map(|(place, task)| scheduling_of(task, batch.then_some(place)));
+    let mut settings = settings.collect::<Result<Vec<_>, Refusal>>()?;
+    if settings.iter().any(Option::is_some) {
+        gateway.require_scheduling_rules().await?;
+    }
+    let requested: Vec<ScheduleTask> = requested.into_iter().map(|paced| paced.task).collect();
     let planned = plan(&requested, batch)?;
     let (config, now) = (gateway.cluster.config(), gateway.cluster.now());
-    let new = planned.iter().map(|planned| new_task(planned, &requested[planned.place], &config, now, batch));
+    let new = planned.iter().map(|planned| {
+        let task = new_task(planned, &requested[planned.place], &config, now, batch)?;
+        Ok(NewTask { scheduling: settings[planned.place].take(), ..task })
+    });
     let tasks = new.collect::<Result<Vec<NewTask>, Refusal>>()?;
     let accepted = gateway.create_tasks(&call, tasks, &planned, batch).await?;
     let Answer::Tasks(answered) = &accepted.answer else { return Err(unexpected(&accepted.answer)) };
@@ -124,6 +134,7 @@ fn new_task(
         total_timeout: time("totalTimeout", requested.total_timeout)?,
         heartbeat_timeout: time("heartbeatTimeout", requested.heartbeat_timeout)?,
         requeued_from: None,
+        scheduling: None,
     })
 }
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use orc_api::{DeadQuery, Reason, SelectDead, TaskRequeued, TaskView, TasksDropped, TasksRequeued, paths};
 use orc_domain::{
-    ActionName, Answer, Command, DeadSelection, Dependency, NewTask, Rejection, Task, TaskId, TaskStatus,
+    ActionName, Answer, Command, DeadSelection, Dependency, NewTask, Rejection, Scheduling, Task, TaskId,
+    TaskStatus,
 };
 use uuid::Uuid;
 
@@ -128,6 +129,13 @@ fn again(dead: &Task) -> NewTask {
         total_timeout: dead.total_timeout,
         heartbeat_timeout: dead.heartbeat_timeout,
         requeued_from: Some(dead.id),
+        scheduling: dead.is_paced().then(|| {
+            Box::new(Scheduling {
+                rate_limits: dead.rate_limits().to_vec(),
+                fairness: dead.fairness().cloned(),
+                ..Scheduling::default()
+            })
+        }),
     }
 }
 

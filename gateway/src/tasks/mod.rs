@@ -4,7 +4,10 @@ pub mod backlog;
 pub mod batch;
 pub mod create;
 pub mod dead_letters;
+pub mod events;
+pub mod limits;
 pub mod view;
+pub mod workspaces;
 
 use std::sync::Arc;
 

@@ -1,0 +1,52 @@
+//! The public names and data of the events about workspaces and rate limits.
+
+use orc_api::Millis;
+use orc_domain::{SchedulingEvent, WorkspaceKey};
+use serde_json::{Value, json};
+
+use crate::render::{data::Data, labels};
+
+pub fn kind(event: &SchedulingEvent) -> &'static str {
+    match event {
+        SchedulingEvent::TaskScheduled { .. } => "task.placementEvaluated",
+        SchedulingEvent::ActionLimited { .. } => "action.limitChanged",
+        SchedulingEvent::WindowMoved { .. } => "task.rateLimitFreed",
+        SchedulingEvent::WorkspaceBound { .. } => "workflow.workspaceBound",
+        SchedulingEvent::WorkspaceLost(_) => "workflow.workspaceLost",
+        SchedulingEvent::WorkspaceRemoved(_) => "workflow.workspaceRemoved",
+    }
+}
+
+/// Returns the subject and the data of an event.
+pub fn describe(event: &SchedulingEvent) -> (String, Data) {
+    let data = Data::default();
+    match event {
+        SchedulingEvent::TaskScheduled { task, scheduling } => {
+            let limits = scheduling.rate_limits.iter();
+            let limits = limits
+                .map(|rate| json!({"key": &*rate.key, "limit": rate.limit, "per": Millis::from(rate.per)}));
+            let fairness =
+                scheduling.fairness.as_ref().map(|fair| json!({"key": &*fair.key, "weight": fair.weight}));
+            let data = data.text("taskId", task).maybe("runId", task.step().map(|(run, _)| run.to_string()));
+            let data = data.with("labels", json!(labels(&scheduling.labels))).maybe("fairness", fairness);
+            (task.to_string(), data.with("rateLimits", limits.collect::<Value>()))
+        }
+        SchedulingEvent::ActionLimited { action, limit } => {
+            let (limit, per) = limit.as_ref().map(|rate| (rate.limit, Millis::from(rate.per).0)).unzip();
+            (action.to_string(), data.text("action", action).with("limit", limit).with("per", per))
+        }
+        SchedulingEvent::WindowMoved { key, per } => {
+            (key.to_string(), data.text("key", key).with("per", Millis::from(*per).0))
+        }
+        SchedulingEvent::WorkspaceBound { workspace, disk, worker } => {
+            of_workspace(workspace, data.text("disk", disk).text("componentId", worker))
+        }
+        SchedulingEvent::WorkspaceLost(key) | SchedulingEvent::WorkspaceRemoved(key) => {
+            of_workspace(key, data)
+        }
+    }
+}
+
+fn of_workspace(key: &WorkspaceKey, data: Data) -> (String, Data) {
+    (key.run.to_string(), data.text("runId", key.run).text("workspace", &key.name))
+}
