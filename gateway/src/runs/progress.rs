@@ -1,15 +1,21 @@
 //! Collects the results that a retry reuses from an earlier run.
 
+use std::sync::Arc;
+
 use orc_api::codes;
 use orc_domain::{
-    CHUNK_ITEMS, ChildStart, Conclusion, ContinuedChild, ForEachItem, Item, Json, ReusedItems, Run, RunId,
-    Step, StepDef, StepIx, StepKind, Work, shorten_printed,
+    CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, Definition, ForEachItem, Item, Json,
+    ReusedItems, Run, RunExtension, RunId, Step, StepIx, StepKind, Work, shorten_printed,
 };
 
 use crate::{
     http::problem::Refusal,
     replica::Cluster,
-    runs::reuse::{Start, carried, keeps_items, reusable_items, size_of, uncached_steps},
+    runs::{
+        files::{Gone, LostArtifacts},
+        paths::last_round,
+        reuse::{Start, carried, keeps_items, reusable_items, size_of, uncached_steps},
+    },
 };
 
 /// The maximum total size of the reused results, which must fit into one log entry.
@@ -22,8 +28,8 @@ const EARLIER_MAX: usize = 100;
 pub struct Progress {
     /// The steps that do not run again.
     pub carried: Vec<(StepIx, Step)>,
-    /// The completed items of the steps that run again. An entry without items marks a `workflow` step that
-    /// continues its earlier child run.
+    /// The completed items of the steps that run again. An entry without items marks a block or a
+    /// `workflow` step that continues its earlier child run.
     pub kept: Vec<ReusedItems>,
 }
 
@@ -35,24 +41,47 @@ impl Progress {
     pub async fn of(
         cluster: &Cluster,
         run: &Run,
-        steps: &[StepDef],
-        start: &Start,
+        definition: &Definition,
+        mut start: Start,
     ) -> Result<Progress, Refusal> {
-        let mut progress = Progress { carried: carried(run, start), kept: Vec::new() };
+        let steps = definition.block(run.block);
+        let (gone, lost) =
+            (Gone::of(cluster, run, definition).await?, LostArtifacts::of(cluster, run).await?);
+        let spoiled =
+            (0..).zip(&run.steps).filter(|(_, step)| step.output.iter().any(|output| lost.are_in(output)));
+        start.repeat(spoiled.map(|(step_index, _)| step_index).collect(), steps);
+        // A repeated step may need another workspace that is gone.
+        while start.repeat(gone.steps_to_repeat(definition, &carried(run, steps, &start)), steps) {}
+        let start = &start;
+        let mut progress = Progress { carried: carried(run, steps, start), kept: Vec::new() };
         for (step_index, step) in (0..).zip(steps) {
-            let is_open = progress.carried.iter().all(|(done, _)| *done != step_index);
+            let is_open =
+                progress.carried.iter().all(|(at, step)| *at != step_index || !step.status.is_terminal());
             if !is_open || !keeps_items(start, step_index) {
                 continue;
             }
-            if matches!(step.kind, StepKind::Workflow { detach: false, .. }) {
+            let has_begun =
+                last_round(run, step_index).is_some() || run.kept.iter().any(|kept| kept.step == step_index);
+            let continues = has_begun && step.as_block().is_some_and(|block| block.repeat.is_none());
+            if continues || matches!(step.kind, StepKind::Workflow { detach: false, .. }) {
                 progress.kept.push(ReusedItems { step: step_index, items: Vec::new() });
             } else if matches!(step.kind, StepKind::ForEach { .. }) {
-                let items = completed_items(cluster, run, step_index, start).await?;
+                let mut items = completed_items(cluster, run, step_index, start).await?;
+                items.retain(|(.., output)| !lost.are_in(output));
                 progress.kept.extend((!items.is_empty()).then_some(ReusedItems { step: step_index, items }));
                 progress.fit()?;
             }
         }
         progress.fit()?;
+        Ok(progress)
+    }
+
+    /// Collects the results of a child run whose step is retried.
+    async fn of_child(cluster: &Cluster, run: &Run, definition: &Definition) -> Result<Progress, Refusal> {
+        let steps = definition.block(run.block);
+        let mut progress = Progress::of(cluster, run, definition, Start::retry(run, steps)).await?;
+        let open = uncached_steps(run, steps, &progress.carried);
+        progress.carried.extend(open);
         Ok(progress)
     }
 
@@ -64,7 +93,7 @@ impl Progress {
 
     /// If the reused results are too large for a log entry, shortens the captured program output in them.
     /// Fails if they are still too large.
-    fn fit(&mut self) -> Result<(), Refusal> {
+    pub(super) fn fit(&mut self) -> Result<(), Refusal> {
         let bytes = self.bytes();
         if bytes <= REUSED_BYTES_MAX {
             return Ok(());
@@ -136,23 +165,45 @@ pub async fn continued_call(
     step_index: StepIx,
     start: &ChildStart,
 ) -> Result<Option<ContinuedChild>, Refusal> {
-    let Some(run) = cluster.find_run(run).await? else { return Ok(None) };
-    let Some(earlier) = earlier_call(cluster, &run, step_index).await? else { return Ok(None) };
-    let Some(earlier) = cluster.find_run(earlier).await?.filter(|run| run.status.is_terminal()) else {
+    let Some(earlier) = earlier_child(cluster, run, step_index).await? else { return Ok(None) };
+    let is_same = earlier.definition == start.definition && earlier.inputs == start.inputs;
+    // The new child begins with the initial variables, so the steps that changed them must run again.
+    let is_same = is_same && earlier.flow_for_retry().is_none();
+    let Some(definition) = start.body.as_ref().filter(|_| is_same) else { return Ok(None) };
+    let Progress { carried, kept } = Progress::of_child(cluster, &earlier, definition).await?;
+    Ok(Some(ContinuedChild { start: start.clone(), earlier: earlier.id, carried, kept }))
+}
+
+/// Finds the earlier child run that a retried block can continue. A template must have the same `inputs`.
+/// Returns `None` if the block has to start over.
+///
+/// # Errors
+/// Fails if the child's results cannot be read or do not fit into a log entry.
+pub async fn continued_block(
+    cluster: &Cluster,
+    run: RunId,
+    step_index: StepIx,
+    inputs: Option<&Json>,
+) -> Result<Option<ContinuedBlock>, Refusal> {
+    let earlier = earlier_child(cluster, run, step_index).await?;
+    let Some(earlier) = earlier.filter(|earlier| inputs.is_none_or(|inputs| earlier.inputs == *inputs))
+    else {
         return Ok(None);
     };
-    let is_same = earlier.definition == start.definition && earlier.inputs == start.inputs;
-    let Some(definition) = start.body.as_ref().filter(|_| is_same) else { return Ok(None) };
-    let steps = &definition.steps;
-    let mut progress = Progress::of(cluster, &earlier, steps, &Start::retry(&earlier, steps)).await?;
-    let open = uncached_steps(&earlier, steps, &progress.carried);
-    progress.carried.extend(open);
-    Ok(Some(ContinuedChild {
-        start: start.clone(),
-        earlier: earlier.id,
-        carried: progress.carried,
-        kept: progress.kept,
-    }))
+    let Some(definition) = cluster.find_definition(earlier.definition).await? else { return Ok(None) };
+    let Progress { carried, kept } = Progress::of_child(cluster, &earlier, &definition).await?;
+    Ok(Some(ContinuedBlock { earlier: earlier.id, carried, kept, extension: RunExtension::default() }))
+}
+
+/// Reads the ended child run that this step started in an earlier run.
+async fn earlier_child(
+    cluster: &Cluster,
+    run: RunId,
+    step_index: StepIx,
+) -> Result<Option<Arc<Run>>, Refusal> {
+    let Some(run) = cluster.find_run(run).await? else { return Ok(None) };
+    let Some(earlier) = earlier_call(cluster, &run, step_index).await? else { return Ok(None) };
+    Ok(cluster.find_run(earlier).await?.filter(|run| run.status.is_terminal()))
 }
 
 /// Searches the earlier runs, newest first, for a child run that this step started.
@@ -161,6 +212,9 @@ async fn earlier_call(cluster: &Cluster, run: &Run, step_index: StepIx) -> Resul
     for _ in 0..EARLIER_MAX {
         let Some(id) = earlier.filter(|_| kept) else { return Ok(None) };
         let Some(run) = cluster.find_run(id.run).await? else { return Ok(None) };
+        if let Some(child) = last_round(&run, step_index) {
+            return Ok(Some(child));
+        }
         if let Some(Work::Child(child)) =
             run.steps.get(usize::from(step_index)).and_then(|step| step.work.as_deref())
         {

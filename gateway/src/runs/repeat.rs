@@ -6,7 +6,7 @@ use std::sync::Arc;
 use orc_api::{Raw, RerunRun, RetryRun, codes};
 use orc_domain::{
     CreateRun, Definition, Earlier, Group, Json, Labels, Origin, Repeat, Rules, Run, RunId, RunStatus,
-    StartedBy,
+    StartedBy, Step,
 };
 use serde_json::Value;
 use uuid::Uuid;
@@ -19,6 +19,7 @@ use crate::{
         reply::{Answered, Reply},
     },
     runs::{
+        files::has_workspaces,
         progress::Progress,
         reuse::{Start, uncached_steps, with_input},
         start::{created, group, resolve},
@@ -45,7 +46,7 @@ pub async fn rerun(gateway: Arc<Gateway>, call: Call) -> Answered {
 }
 
 /// Prepares a new run with the inputs and labels of `run`, but none of its results.
-fn again(run: &Run, how: Repeat) -> CreateRun {
+pub fn again(run: &Run, how: Repeat) -> CreateRun {
     CreateRun {
         inputs: run.inputs.clone(),
         labels: run.labels.clone(),
@@ -99,12 +100,18 @@ impl Gateway {
         let mut create = again(&run, Repeat::Retry);
         if failed_only {
             let start = Start::retry(&run, &definition.steps);
-            let progress = Progress::of(&self.cluster, &run, &definition.steps, &start).await?;
+            let progress = Progress::of(&self.cluster, &run, &definition, start).await?;
             (create.carried, create.kept) = (progress.carried, progress.kept);
+            create.extension.flow = run.flow_for_retry();
+            create.extension.inbox = run.extension.inbox.clone();
         }
         if self.cluster.rules() >= Rules::V1 {
             let open = uncached_steps(&run, &definition.steps, &create.carried);
             create.carried.extend(open);
+        }
+        if failed_only && create.carried.is_empty() && has_workspaces(&definition) {
+            // A retry that carries no step counts as starting over, and would get empty workspaces.
+            create.carried.push((0, Step::pending()));
         }
         Ok((create, definition))
     }
@@ -129,8 +136,9 @@ impl Gateway {
         }
         if let Some(start) = start {
             self.refuse_missing_item(&run, &start).await?;
-            let progress = Progress::of(&self.cluster, &run, &definition.steps, &start).await?;
+            let progress = Progress::of(&self.cluster, &run, &definition, start).await?;
             (create.carried, create.kept) = (progress.carried, progress.kept);
+            create.extension.flow = run.flow_for_retry();
         }
         Ok((create, executed))
     }

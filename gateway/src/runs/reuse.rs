@@ -4,13 +4,14 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::Raw;
 use orc_domain::{
-    Definition, DefinitionId, ForEachItem, Item, Job, Json, Repeat, Run, Skip, Step, StepCache, StepDef,
-    StepIx, StepKind, StepOutcome, StepStatus,
+    Definition, DefinitionId, ForEachItem, Item, Job, Json, Manual, Repeat, Run, Skip, Step, StepCache,
+    StepDef, StepIx, StepKind, StepOutcome, StepStatus, join_of,
 };
 use orc_workflow::expression::check_templates;
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::http::problem::Refusal;
+use crate::{http::problem::Refusal, runs::pipeline_view::SETUP_FIELD};
 use orc_workflow::definition::suggest::did_you_mean;
 
 /// Where a new run begins.
@@ -22,11 +23,17 @@ pub struct Start {
     pub step: Option<StepIx>,
     /// If set, only this item of `step` runs again.
     pub item: Option<u32>,
+    /// The manual steps that start without a person.
+    pub played: Vec<StepIx>,
 }
 
 impl Start {
     /// Parses `fromStep`, which names a step, such as `evaluate`, or one of its items, such as `evaluate[7]`.
     pub fn at(text: &str, steps: &[StepDef]) -> Result<Start, Refusal> {
+        if let Some((outer, _)) = text.split_once('.') {
+            let detail = format!("a rerun cannot begin inside a block or an item: begin with `{outer}`");
+            return Err(Refusal::invalid("/fromStep", detail));
+        }
         let (id, item) = match text.strip_suffix(']').and_then(|text| text.split_once('[')) {
             Some((id, index)) => {
                 let wrong =
@@ -44,7 +51,8 @@ impl Start {
             let detail = format!("step `{id}` has no items: it is not a `foreach`");
             return Err(Refusal::invalid("/fromStep", detail));
         }
-        Ok(Start { anew: with_followers(step_index, steps), step: Some(step_index), item })
+        let played = step.options.manual.then_some(step_index).into_iter().collect();
+        Ok(Start { anew: with_followers(step_index, steps), step: Some(step_index), item, played })
     }
 
     /// Selects the steps that a retry must repeat even if they completed. These are the steps that a
@@ -56,13 +64,30 @@ impl Start {
                 matches!(done.status, StepStatus::Failed | StepStatus::TimedOut | StepStatus::Cancelled);
             if was_compensated(run, step_index) {
                 open.push(step_index);
-            } else if failed && !step.continue_on_error {
+            } else if failed && !step.continue_on_error && completed_join(run, steps, step_index).is_none() {
                 open.extend(&step.followers);
             }
         }
         let anew = reached(open, steps, |step, open| open.extend(&step.followers));
-        Start { anew, ..Start::default() }
+        let played = (0..).zip(&run.steps).filter(|(_, step)| step.extension.manual == Some(Manual::Played));
+        Start { anew, played: played.map(|(step_index, _)| step_index).collect(), ..Start::default() }
     }
+
+    /// Also repeats these steps, with all their items and followers. Returns false if that changes nothing.
+    pub fn repeat(&mut self, more: Vec<StepIx>, steps: &[StepDef]) -> bool {
+        let (before, more) =
+            (self.anew.len(), reached(more, steps, |step, open| open.extend(&step.followers)));
+        if self.step.is_some_and(|step| more.contains(&step)) {
+            self.item = None;
+        }
+        self.anew.extend(more);
+        self.anew.len() > before
+    }
+}
+
+/// The group of this step, if it has a `join` that completed.
+fn completed_join(run: &Run, steps: &[StepDef], member: StepIx) -> Option<StepIx> {
+    join_of(steps, member).filter(|group| run.steps[usize::from(*group)].status == StepStatus::Completed)
 }
 
 fn was_compensated(run: &Run, step_index: StepIx) -> bool {
@@ -81,7 +106,7 @@ fn with_followers(step_index: StepIx, steps: &[StepDef]) -> BTreeSet<StepIx> {
 }
 
 /// Returns the steps in `open` and all steps that are reachable from them through `next`.
-fn reached(
+pub fn reached(
     mut open: Vec<StepIx>,
     steps: &[StepDef],
     next: impl Fn(&StepDef, &mut Vec<StepIx>),
@@ -96,8 +121,8 @@ fn reached(
 }
 
 /// Returns the steps that a new run reuses. A step is reused if it completed or was deliberately skipped,
-/// unless `start` requires it to run again.
-pub fn carried(run: &Run, start: &Start) -> Vec<(StepIx, Step)> {
+/// unless `start` requires it to run again. A reused join keeps its unsuccessful members as they ended.
+pub fn carried(run: &Run, steps: &[StepDef], start: &Start) -> Vec<(StepIx, Step)> {
     let good = |step: &Step| match step.status {
         StepStatus::Completed => true,
         StepStatus::Skipped => step.skip == Some(Skip::Chosen),
@@ -109,9 +134,30 @@ pub fn carried(run: &Run, start: &Start) -> Vec<(StepIx, Step)> {
         | StepStatus::Cancelled
         | StepStatus::TimedOut => false,
     };
-    let steps = (0..).zip(&run.steps);
-    let kept = steps.filter(|(step_index, step)| good(step) && !start.anew.contains(step_index));
-    kept.map(|(step_index, step)| (step_index, step.clone())).collect()
+    let is_settled = |step_index, step: &Step| {
+        step.status.is_terminal()
+            && completed_join(run, steps, step_index).is_some_and(|group| !start.anew.contains(&group))
+    };
+    // The `stop` that ended the run is decided again. Reusing it would let the later steps pass.
+    let stop = run.stopped().map(|stopped| stopped.step);
+    let kept = (0..).zip(&run.steps).filter(|(step_index, step)| {
+        (good(step) || is_settled(*step_index, step))
+            && !start.anew.contains(step_index)
+            && stop != Some(*step_index)
+    });
+    let mut carried = kept.map(|(step_index, step)| (step_index, step.clone())).collect();
+    start.played.iter().for_each(|step_index| mark_played(&mut carried, *step_index));
+    carried
+}
+
+/// Lets a manual step start as soon as its dependencies are met, unless its result is reused.
+pub fn mark_played(carried: &mut Vec<(StepIx, Step)>, step_index: StepIx) {
+    if carried.iter().all(|(done, _)| *done != step_index) {
+        // The person asked for the work, so an output from the cache does not replace it.
+        let mut step = Step { cache: Some(Box::new(StepCache::Anew(None))), ..Step::pending() };
+        step.extension.manual = Some(Manual::Played);
+        carried.push((step_index, step));
+    }
 }
 
 /// Returns the steps that must bypass the output cache in a retry. These are the compensated steps, the steps
@@ -158,9 +204,8 @@ pub fn reusable_items(
 
 /// The approximate size of a reused step, in bytes.
 pub fn size_of(step: &Step) -> usize {
-    let output = step.output.as_ref().map_or(0, |output| output.as_str().len());
     let decided = step.decision.as_ref().map_or(0, |decision| decision.inputs.as_str().len());
-    64 + output + decided
+    64 + step.json_bytes() + decided
 }
 
 /// Copies a definition and replaces the config of one task. The copy gets a new id.
@@ -170,15 +215,27 @@ pub fn with_input(
     input: &Raw,
 ) -> Result<Arc<Definition>, Refusal> {
     let mut edited = definition.clone();
-    let step = &mut edited.steps[usize::from(step_index)];
+    let wrapper = definition.steps[usize::from(step_index)].as_block().filter(|block| block.is_wrapper);
+    let wrapped = wrapper.and_then(|block| edited.blocks[usize::from(block.body) - 1].last_mut());
+    let step = wrapped.unwrap_or(&mut edited.steps[usize::from(step_index)]);
     let StepKind::Task { config, templated, .. } = &mut step.kind else {
         let detail = format!("step `{}` is not a task: it has no config to replace", step.id);
         return Err(Refusal::invalid("/stepInput", detail).hint("change its `inputs` instead"));
     };
-    let value = serde_json::from_str(input.get()).map_err(|error| Refusal::bad_request(error.to_string()))?;
+    let parse = |text: &str| {
+        serde_json::from_str::<Value>(text).map_err(|error| Refusal::bad_request(error.to_string()))
+    };
+    let mut value = parse(input.get())?;
+    if step.options.has_setup {
+        let detail = "`stepInput` must be an object, because the step has files, a cache or an image";
+        let fields = value.as_object_mut().ok_or_else(|| Refusal::invalid("/stepInput", detail))?;
+        fields.extend(
+            parse(config.as_str())?.get(SETUP_FIELD).map(|setup| (SETUP_FIELD.to_owned(), setup.clone())),
+        );
+    }
     *templated = check_templates(&value)
         .map_err(|(pointer, error)| Refusal::invalid(format!("/stepInput{pointer}"), error.to_string()))?;
-    *config = Json::from(input.get());
+    *config = if step.options.has_setup { Json::from(value.to_string()) } else { Json::from(input.get()) };
     let mut hash = Sha256::new();
     hash.update(definition.id.0);
     hash.update(step_index.to_be_bytes());
@@ -257,7 +314,7 @@ mod tests {
         }
         (run.steps[3].status, run.steps[4].status) = (StepStatus::Failed, StepStatus::Completed);
         let places = |run: &Run, start: &Start| -> Vec<StepIx> {
-            carried(run, start).into_iter().map(|(step_index, _)| step_index).collect()
+            carried(run, &definition.steps, start).into_iter().map(|(step_index, _)| step_index).collect()
         };
         let retried = |run: &Run| places(run, &Start::retry(run, &definition.steps));
         assert_eq!(retried(&run), [0, 2, 4], "a gated step is repeated");
