@@ -4,7 +4,7 @@
 use orc_client::wire::paths;
 
 /// API routes and their equivalent commands. Each `{}` is replaced by the next path parameter.
-const COMMANDS: [(&str, &str, &str); 64] = [
+const COMMANDS: [(&str, &str, &str); 66] = [
     ("GET", paths::RUNS, "orc runs list"),
     ("POST", paths::RUNS, "orc run"),
     ("GET", paths::RUN, "orc runs get {}"),
@@ -16,6 +16,8 @@ const COMMANDS: [(&str, &str, &str); 64] = [
     ("POST", paths::RUN_TERMINATE, "orc runs terminate {}"),
     ("POST", paths::RUN_SIGNAL, "orc runs signal {} {}"),
     ("POST", paths::RUN_RETRY, "orc runs retry {}"),
+    ("POST", paths::RUN_PLAY, "orc runs play {} {}"),
+    ("POST", paths::RUN_VARS, "orc runs set {} NAME=VALUE"),
     ("POST", paths::RUN_RERUN, "orc runs rerun {}"),
     ("GET", "/api/v1/runs/{id}/steps", "orc runs get {}"),
     ("GET", paths::RUN_STEP, "orc runs get {}"),

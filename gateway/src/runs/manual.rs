@@ -1,0 +1,181 @@
+//! Handlers that change a run by hand: they start manual steps and set variables.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use orc_api::{Raw, RunStarted, codes};
+use orc_domain::{
+    Answer, Command, CreateRun, Definition, Job, Manual, Rejection, Repeat, Run, RunId, Skip, Step, StepDef,
+    StepIx, StepStatus, Text,
+};
+use orc_workflow::definition::suggest::did_you_mean;
+
+use crate::{
+    Gateway,
+    http::{
+        access::unexpected,
+        call::Call,
+        problem::Refusal,
+        reply::{Answered, Reply},
+    },
+    render,
+    runs::{files, progress::Progress, repeat::again, reuse, start::created, within},
+};
+
+/// `POST /runs/{id}/steps/{step}/play`
+pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let (id, path) = (call.run_id()?, call.param("step")?);
+    gateway.await_consistency(&call).await?;
+    let (mut run, definition, step) = gateway.find_step(gateway.run(id).await?, &path).await?;
+    // Only a cluster that knows manual steps has accepted a workflow with one.
+    if !definition.block(run.block)[usize::from(step)].options.manual {
+        let hint = format!("to repeat a step of an ended run: POST /api/v1/runs/{id}/rerun");
+        return Err(conflict(format!("step `{path}` does not have `manual: true`")).hint(hint));
+    }
+    if !run.status.is_terminal() {
+        if !run.steps[usize::from(step)].is_offered() && !gateway.was_answered(&call).await? {
+            return Err(not_playable(&run, step, &path));
+        }
+        let outcome = gateway.propose(call.idempotency()?, Command::PlayStep { run: run.id, step }).await?;
+        if !matches!(outcome.result, Err(Rejection::RunNotLive { .. })) {
+            let accepted = gateway.accepted(&call, outcome).await?;
+            let Answer::Run { status, .. } = accepted.answer else {
+                return Err(unexpected(&accepted.answer));
+            };
+            let started = RunStarted::of(id.to_string(), render::run_status(status));
+            return Ok(Reply::json(&started).rev(accepted.rev).replayed(accepted.replayed));
+        }
+        gateway.cluster.wait_applied(outcome.rev).await?;
+        run = gateway.run(run.id).await?;
+    }
+    let wanted = gateway.plan_play(&run, &definition, step, &path).await;
+    let (accepted, started) =
+        gateway.start_or_replay(&call, wanted.map(|create| (create, definition))).await?;
+    let reply = match started.deduplicated {
+        // This call repeats one that started the step while the run was live.
+        true => Reply::json(&RunStarted::of(id.to_string(), started.status)),
+        false => created(Reply::json(&started), &started),
+    };
+    Ok(reply.rev(accepted.rev).replayed(accepted.replayed))
+}
+
+/// Whether a person can start this step, either in its live run or in a new one.
+pub fn is_playable(run: &Run, step: &Step) -> bool {
+    if !run.status.is_terminal() {
+        return step.is_offered();
+    }
+    step.extension.manual == Some(Manual::Offered) && run.parent.is_none() && !was_undone(run)
+}
+
+fn was_undone(run: &Run) -> bool {
+    run.handling
+        .iter()
+        .flat_map(|handling| &handling.started)
+        .any(|(job, _)| matches!(job, Job::Compensate(_)))
+}
+
+fn not_playable(run: &Run, step: StepIx, path: &str) -> Refusal {
+    let (id, step) = (run.id, &run.steps[usize::from(step)]);
+    let (why, hint) = match step.extension.manual {
+        Some(Manual::Played) => ("it was started before", format!("GET /api/v1/runs/{id} shows its result")),
+        None if run.started_at.is_none() => {
+            ("the run has not started", format!("GET /api/v1/runs/{id}/explain says why"))
+        }
+        None => ("its `needs` or its `if` are not met", format!("GET /api/v1/runs/{id}/explain says why")),
+        Some(Manual::Offered) if run.parent.is_some() => (
+            "its block or called workflow has ended",
+            "to start a step after the end, put it at the top level of the workflow".to_owned(),
+        ),
+        Some(Manual::Offered) if was_undone(run) => {
+            ("the run has undone its steps", format!("repeat them: POST /api/v1/runs/{id}/retry"))
+        }
+        Some(Manual::Offered) => {
+            ("the run is ending", format!("try again after its end: GET /api/v1/runs/{id}/wait"))
+        }
+    };
+    conflict(format!("step `{path}` cannot be started: {why}")).hint(hint)
+}
+
+fn conflict(detail: String) -> Refusal {
+    Refusal::new(codes::INVALID_TRANSITION, detail)
+}
+
+/// Keeps every result of an ended run, except for the manual step and the steps that waited for it.
+fn results_around(run: &Run, steps: &[StepDef], played: StepIx) -> Vec<(StepIx, Step)> {
+    let was_waiting = |place: &&StepIx| run.steps[usize::from(**place)].skip == Some(Skip::Manual);
+    let open = reuse::reached(vec![played], steps, |step, open| {
+        open.extend(step.followers.iter().filter(was_waiting))
+    });
+    let closed = |step: &Step| match step.status.is_terminal() {
+        true => step.clone(),
+        // A terminated run leaves pending steps behind.
+        false => Step { status: StepStatus::Skipped, skip: Some(Skip::Failure), ..step.clone() },
+    };
+    let others = (0..).zip(&run.steps).filter(|(place, _)| !open.contains(place));
+    let mut carried = others.map(|(place, step)| (place, closed(step))).collect();
+    reuse::mark_played(&mut carried, played);
+    carried
+}
+
+/// `POST /runs/{id}/vars`
+pub async fn set_vars(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let id = call.run_id()?;
+    let given: BTreeMap<String, Raw> = call.json()?;
+    gateway.await_consistency(&call).await?;
+    let command = gateway.plan_vars(id, &given).await?;
+    gateway.control_run(&call, command).await
+}
+
+impl Gateway {
+    /// Prepares the run that executes a manual step of an ended run.
+    async fn plan_play(
+        &self,
+        run: &Run,
+        definition: &Definition,
+        step: StepIx,
+        path: &str,
+    ) -> Result<CreateRun, Refusal> {
+        if !is_playable(run, &run.steps[usize::from(step)]) {
+            return Err(not_playable(run, step, path));
+        }
+        let mut progress =
+            Progress { carried: results_around(run, &definition.steps, step), kept: Vec::new() };
+        let gone = files::Gone::of(&self.cluster, run, definition).await?;
+        if !gone.steps_to_repeat(definition, &progress.carried).is_empty() {
+            let detail = format!(
+                "step `{path}` needs a workspace that has expired, is lost or belongs to a later run"
+            );
+            let hint =
+                format!("`orc runs rerun {} --from-step {path}` repeats the earlier steps first", run.id);
+            return Err(conflict(detail).hint(hint));
+        }
+        progress.fit()?;
+        let mut create = CreateRun { carried: progress.carried, dedupe: None, ..again(run, Repeat::Rerun) };
+        create.extension.flow = run.flow_for_retry();
+        create.extension.inbox = run.extension.inbox.clone();
+        Ok(create)
+    }
+
+    /// Accepts only declared variables. This also keeps the command away from clusters with older rules.
+    async fn plan_vars(&self, id: RunId, given: &BTreeMap<String, Raw>) -> Result<Command, Refusal> {
+        let run = self.run(id).await?;
+        let definition = self.cluster.find_definition(run.definition).await?;
+        let declared =
+            || definition.iter().flat_map(|definition| &definition.options.vars).map(|(name, _)| &**name);
+        if given.is_empty() {
+            return Err(Refusal::invalid("", "name at least one variable, such as {\"replicas\": 3}"));
+        }
+        let mut vars = Vec::new();
+        for (name, value) in given {
+            if declared().all(|known| known != name) {
+                let detail =
+                    format!("the workflow has no variable `{name}`{}", did_you_mean(name, declared()));
+                return Err(Refusal::invalid(format!("/{name}"), detail)
+                    .hint("declare it under `vars` in the workflow"));
+            }
+            orc_workflow::json::parse(value.get())
+                .map_err(|error| Refusal::invalid(format!("/{name}"), error.to_string()))?;
+            vars.push((Text::from(name.as_str()), within(value.get(), "a variable")?));
+        }
+        Ok(Command::SetVars { run: self.workflow_run(&run).await?, vars })
+    }
+}
