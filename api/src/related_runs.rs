@@ -24,7 +24,7 @@ pub struct RoleView {
     /// step being undone. Absent for other handlers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// The zero-based position of the item that the run processes. Present only if the step is a `foreach`.
+    /// The zero-based position of the `foreach` item. For a block, it counts all rounds and attempts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u32>,
     /// The kind of handler: `onFailure`, `onCancel`, `finally` or `compensate`. Absent if the run is not a

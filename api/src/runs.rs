@@ -293,7 +293,7 @@ pub struct StepView {
     /// The progress of a `foreach` step. Absent for other steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub items: Option<ItemCounts>,
-    /// The child run, if the step calls another workflow.
+    /// The child run, if the step calls another workflow. For a block, this is its latest round.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_run_id: Option<String>,
     /// The earlier run whose output the step reused. The step's `cache` setting enables such reuse.

@@ -14,8 +14,8 @@ use crate::logs::{self, LogFollower};
 use crate::wait::{LONG_POLL_MAX, millis, wait_until};
 use crate::wire::{
     self, ChildView, Explanation, ItemView, ItemsQuery, LogPage, LogsQuery, Page, PageQuery, Priority, Raw,
-    Reason, RerunRun, RetryRun, RunChanged, RunGraph, RunStarted, RunStatus, RunSummary, RunView, RunsQuery,
-    StartQuery, StartRun, StepView, paths,
+    Reason, RerunRun, RetryRun, RunChanged, RunGraph, RunReport, RunStarted, RunStatus, RunSummary, RunView,
+    RunsQuery, StartQuery, StartRun, StepView, paths,
 };
 use crate::{Client, Error};
 
@@ -90,6 +90,14 @@ impl Runs {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn get(&self, id: &str) -> Result<RunView, Error> {
+        self.client.call(Call::get(paths::fill(paths::RUN, id))).await
+    }
+
+    /// Reads a run like [`Self::get`], and adds its variables, its workspaces and the steps in its blocks.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn report(&self, id: &str) -> Result<RunReport, Error> {
         self.client.call(Call::get(paths::fill(paths::RUN, id))).await
     }
 
@@ -354,6 +362,26 @@ impl RunHandle {
     /// Returns an [`Error`] if the call fails.
     pub async fn rerun(&self, asked: &RerunRun) -> Result<RunStarted, Error> {
         self.client.call(Call::post(paths::fill(paths::RUN_RERUN, &self.id), asked)?).await
+    }
+
+    /// Starts a manual step, such as `deploy` or `release.deploy`. If this run has ended, a new run reuses
+    /// its results and executes the step. The answer names the run that executes the step.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn play(&self, step: &str) -> Result<RunStarted, Error> {
+        self.client.call(Call::mutation(Method::POST, self.step_path(paths::RUN_PLAY, step))).await
+    }
+
+    /// Sets variables that the workflow declares. `vars` must serialize to an object. Other variables keep
+    /// their values.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn set_vars<V: Serialize>(&self, vars: &V) -> Result<RunStatus, Error> {
+        let changed: RunChanged =
+            self.client.call(Call::post(paths::fill(paths::RUN_VARS, &self.id), vars)?).await?;
+        Ok(changed.status)
     }
 
     /// Reads a step of the run.

@@ -1,8 +1,8 @@
 //! Formats the details of a run as text: its status, its related runs, and its steps.
 
-use orc_client::wire::{ItemView, RunView, StepView};
+use orc_client::wire::{ItemView, RunReport, RunView, StepView};
 
-use super::start::result_text;
+use super::{pipeline, start::result_text};
 use crate::{
     Out,
     args::values,
@@ -43,7 +43,8 @@ pub(super) struct Items {
     pub(super) total: u32,
 }
 
-pub(super) fn run_text(out: &Out, view: &RunView, items: &Items) -> String {
+pub(super) fn run_text(out: &Out, report: &RunReport, items: &Items) -> String {
+    let view = &report.run;
     let first = if view.status.is_terminal() {
         result_text(view)
     } else {
@@ -54,8 +55,13 @@ pub(super) fn run_text(out: &Out, view: &RunView, items: &Items) -> String {
         format!("{}{}", style::status(view.status.as_str()), why.unwrap_or_default())
     };
     let started = values::time(view.started_at.or(Some(view.created_at)), out);
-    let table = out.table_text(&view.steps, &STEP_COLUMNS);
-    let relations = relations(view);
+    let mut table = out.table_text(&report.steps().cloned().collect::<Vec<_>>(), &STEP_COLUMNS);
+    let details = pipeline::step_lines(report);
+    if !details.is_empty() {
+        table = format!("{table}\n\n{}", details.join("\n"));
+    }
+    let mut relations = relations(view);
+    relations.extend(pipeline::run_lines(report).iter().map(|line| format!("\n  {line}")));
     let items = items_text(out, items);
     format!(
         "{}  {}  started {started}\n{first}{relations}\n\n{table}{items}",

@@ -9,7 +9,7 @@ use std::{
 use futures::{StreamExt, stream::BoxStream};
 use orc_client::{
     Client, Error,
-    wire::{Event, RunView},
+    wire::{Event, RunReport, RunView},
 };
 
 use crate::{Failure, output::note};
@@ -28,21 +28,21 @@ const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) async fn follow(
     client: &Client,
     id: &str,
-    mut draw: impl FnMut(&RunView, Duration),
+    mut draw: impl FnMut(&RunReport, Duration),
 ) -> Result<RunView, Failure> {
     // Subscribe to events before fetching the run, so that no change is missed between the two requests.
     let mut events = subscribe(client).await;
-    let mut view = client.runs().get(id).await?;
+    let mut view = client.runs().report(id).await?;
     let (mut read_at, mut answered_at, mut due) = (Instant::now(), Instant::now(), false);
     loop {
         draw(&view, read_at.elapsed());
-        if view.status.is_terminal() {
-            return Ok(view);
+        if view.run.status.is_terminal() {
+            return Ok(view.run);
         }
         let pause = if due { READ_INTERVAL_MIN.saturating_sub(read_at.elapsed()) } else { REDRAW_INTERVAL };
         tokio::select! {
             event = next(&mut events) => match event {
-                Some(Ok(event)) => due |= concerns(&event, id),
+                Some(Ok(event)) => due |= shown_runs(&view).any(|run| concerns(&event, run)),
                 Some(Err(Error::EventsReset { .. })) => due = true,
                 Some(Err(_)) | None => events = None,
             },
@@ -73,9 +73,9 @@ pub(super) async fn follow(
     }
 }
 
-fn read_run(client: &Client, id: &str) -> impl Future<Output = Result<RunView, Error>> {
+fn read_run(client: &Client, id: &str) -> impl Future<Output = Result<RunReport, Error>> {
     let (runs, id) = (client.runs(), id.to_owned());
-    async move { runs.get(&id).await }
+    async move { runs.report(&id).await }
 }
 
 type Stream = BoxStream<'static, Result<Event, Error>>;
@@ -98,6 +98,13 @@ async fn next(events: &mut Option<Stream>) -> Option<Result<Event, Error>> {
         Some(events) => events.next().await,
         None => std::future::pending().await,
     }
+}
+
+/// The run, and the child runs that execute its blocks.
+fn shown_runs(report: &RunReport) -> impl Iterator<Item = &str> {
+    let inner = report.pipeline.iter().flat_map(|pipeline| &pipeline.inner_steps);
+    let open = report.run.steps.iter().chain(inner).filter(|step| !step.status.is_terminal());
+    open.filter_map(|step| step.child_run_id.as_deref()).chain([report.run.id.as_str()])
 }
 
 fn concerns(event: &Event, run: &str) -> bool {

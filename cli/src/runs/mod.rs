@@ -2,6 +2,8 @@
 
 mod details;
 mod follow;
+mod manual;
+mod pipeline;
 mod progress;
 mod retry;
 pub(crate) mod start;
@@ -9,7 +11,10 @@ pub(crate) mod start;
 use clap::{Args, Subcommand};
 use orc_client::{
     Client, RunHandle, RunStatus,
-    wire::{BatchAction, ItemView, ItemsQuery, RunChanged, RunFilter, RunSummary, RunView, RunsQuery},
+    wire::{
+        BatchAction, ItemView, ItemsQuery, RunChanged, RunFilter, RunReport, RunSummary, RunView, RunsQuery,
+        codes,
+    },
 };
 
 use crate::{
@@ -119,6 +124,17 @@ pub enum RunsCommand {
         after_help = "Examples:\n  orc runs rerun @last -i epochs=5\n  orc runs rerun @last --from-step 'evaluate[7]'"
     )]
     Rerun(RerunArgs),
+    /// Starts a manual step. If the run has ended, a new run reuses its results and executes the step
+    #[command(after_help = "Example:\n  orc runs play @last deploy")]
+    Play(manual::PlayArgs),
+    /// Sets variables of a run that has not ended
+    #[command(after_help = "Example:\n  orc runs set @last replicas=3 channel=beta")]
+    Set(manual::SetArgs),
+    /// Lists and downloads the artifacts of a run
+    #[command(
+        after_help = "Examples:\n  orc runs artifacts @last\n  orc runs artifacts @last build.dist --download out"
+    )]
+    Artifacts(crate::artifacts::ArtifactsArgs),
 }
 
 /// The filters that select runs. A run must match every filter.
@@ -266,6 +282,9 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
             }
             None => bulk(global, out, &client, BatchAction::Retry, args.of).await,
         },
+        RunsCommand::Play(args) => with_timeout(global, manual::play(global, out, &client, args)).await,
+        RunsCommand::Set(args) => with_timeout(global, manual::set(global, out, &client, args)).await,
+        RunsCommand::Artifacts(args) => crate::artifacts::run(args, &client, out).await,
         RunsCommand::Rerun(args) => {
             let run = with_timeout(global, handle(global, &client, &args.id)).await?;
             with_timeout(global, retry::rerun(out, &client, &run, args)).await
@@ -289,24 +308,28 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
 }
 
 async fn get(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
-    let view = client.runs().get(id).await?;
-    let items = if out.is_human_readable() { items_of(client, &view).await? } else { Items::default() };
-    out.item(&view, &view.id, || run_text(out, &view, &items))
+    let report = client.runs().report(id).await?;
+    let items = if out.is_human_readable() { items_of(client, &report).await? } else { Items::default() };
+    out.item(&report, &report.run.id, || run_text(out, &report, &items))
 }
 
 /// Fetches the items of a run's `foreach` steps. If there are too many to show, it prefers items that are
 /// still running or did not succeed.
-async fn items_of(client: &Client, view: &RunView) -> Result<Items, Failure> {
+async fn items_of(client: &Client, report: &RunReport) -> Result<Items, Failure> {
     const SHOWN: usize = 20;
-    let (run, mut items) = (client.runs().handle(&view.id), Items::default());
-    for step in &view.steps {
+    let (run, mut items) = (client.runs().handle(&report.run.id), Items::default());
+    for step in report.steps() {
         let Some(counts) = &step.items else { continue };
         items.total += counts.total;
         let mut of_step: Vec<ItemView> = Vec::new();
         let first = (counts.total as usize > SHOWN).then(|| "running,failed,timed_out,cancelled".to_owned());
         for status in first.into_iter().map(Some).chain([None]) {
             let query = ItemsQuery { status, limit: u32::try_from(SHOWN).ok(), cursor: None };
-            let page = run.items(&step.id, &query).await?;
+            let page = match run.items(&step.id, &query).await {
+                // An enclosing loop has begun its next round in the meantime.
+                Err(error) if step.id.contains('.') && error.code() == codes::NOT_FOUND => continue,
+                page => page?,
+            };
             let is_new = |item: &ItemView| !of_step.iter().any(|known| known.index == item.index);
             let more: Vec<ItemView> = page.items.into_iter().filter(is_new).collect();
             of_step.extend(more);
@@ -366,7 +389,8 @@ async fn decide(
     args: RunDecisionArgs,
     approved: bool,
 ) -> Result<(), Failure> {
-    let view = handle(global, client, &args.run).await?.get().await?;
+    let report = client.runs().report(handle(global, client, &args.run).await?.id()).await?;
+    let view = RunView { steps: report.steps().cloned().collect(), ..report.run };
     approval::decide_for_run(out, client, &view, args, approved).await
 }
 

@@ -2,15 +2,17 @@
 //! change prints a new line.
 
 use std::{
-    collections::HashMap,
+    cmp::Reverse,
+    collections::{HashMap, HashSet},
     io::IsTerminal,
     time::{Duration, Instant},
 };
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
-use orc_client::wire::{RunView, StepStatus, StepView};
+use orc_client::wire::{RunReport, RunView, StepDetails, StepStatus, StepView};
 use serde_json::Value;
 
+use super::pipeline;
 use crate::{
     args::values::{self, short_json},
     output::{
@@ -28,8 +30,10 @@ const DETAIL_MAX: usize = 70;
 pub(super) struct Progress {
     begun: Instant,
     screen: Option<Screen>,
-    /// The last printed status and attempt of each step.
-    printed: HashMap<String, (StepStatus, u32)>,
+    /// The last printed status and attempt of each step, with the child run that tells its rounds apart.
+    printed: HashMap<String, (StepStatus, u32, Option<String>)>,
+    /// The manual steps whose command has been printed.
+    offered: HashSet<String>,
     printed_status: Option<String>,
     name_width: usize,
     quiet: bool,
@@ -54,6 +58,7 @@ impl Progress {
             begun: Instant::now(),
             screen,
             printed: HashMap::new(),
+            offered: HashSet::new(),
             printed_status: None,
             name_width: NAME_MIN,
             quiet,
@@ -62,16 +67,34 @@ impl Progress {
     }
 
     /// Draws the run. `age` is the time since its state was read.
-    pub(super) fn draw(&mut self, run: &RunView, age: Duration) {
+    pub(super) fn draw(&mut self, report: &RunReport, age: Duration) {
         if self.quiet {
             return;
         }
-        let longest = run.steps.iter().map(|step| title(step).chars().count()).max().unwrap_or(0);
+        let longest = report.steps().map(|step| title(step).chars().count()).max().unwrap_or(0);
         self.name_width = longest.clamp(NAME_MIN, 40);
-        for step in &run.steps {
-            self.draw_step(step, age);
+        let mut steps: Vec<&StepView> = report.steps().collect();
+        if report.pipeline.is_some() {
+            // A block is listed before its steps, but ends after them.
+            let depth = |step: &StepView| step.ended_at.map(|_| Reverse(step.id.matches('.').count()));
+            steps.sort_by_key(|step| (step.ended_at.map_or(u64::MAX, |at| at.0), depth(step)));
         }
-        self.draw_run(run);
+        if let Some(screen) = &mut self.screen {
+            screen.keep_only(&steps);
+        }
+        for step in steps {
+            let details = report.details(&step.id);
+            self.draw_step(step, details, age);
+            if details.is_some_and(|details| details.playable) && self.offered.insert(step.id.clone()) {
+                let line =
+                    format!("  {} is manual; {}", step.id, pipeline::play_hint(&report.run.id, &step.id));
+                match &mut self.screen {
+                    Some(screen) => screen.finish_step(&step.id, &line),
+                    None => note(&line),
+                }
+            }
+        }
+        self.draw_run(&report.run);
     }
 
     /// Removes the lines that are updated in place. The lines of finished steps remain.
@@ -82,11 +105,12 @@ impl Progress {
         }
     }
 
-    fn draw_step(&mut self, step: &StepView, age: Duration) {
-        let now = (step.status.clone(), step.attempts);
+    fn draw_step(&mut self, step: &StepView, details: Option<&StepDetails>, age: Duration) {
+        let round = details.and_then(|details| step.child_run_id.clone().or_else(|| details.run_id.clone()));
+        let now = (step.status.clone(), step.attempts, round);
         let changed = self.printed.get(&step.id) != Some(&now);
-        let line = self.line(step, age);
-        match (&mut self.screen, step.status.is_terminal(), is_active(&step.status)) {
+        let line = self.line(step, details, age);
+        match (&mut self.screen, step.status.is_terminal(), is_active(step)) {
             (Some(screen), true, _) if changed => screen.finish_step(&step.id, &line),
             (Some(screen), false, true) => screen.update_step(&step.id, line),
             (Some(_), ..) => {}
@@ -119,7 +143,7 @@ impl Progress {
         }
     }
 
-    fn line(&self, step: &StepView, age: Duration) -> String {
+    fn line(&self, step: &StepView, details: Option<&StepDetails>, age: Duration) -> String {
         let duration = match step.duration_ms.map(Duration::from_millis) {
             Some(duration) if step.status.is_terminal() => format_duration(duration),
             Some(duration) => format_duration(duration + age),
@@ -127,10 +151,16 @@ impl Progress {
         };
         let name: String = title(step).chars().take(self.name_width).collect();
         let width = self.name_width;
+        let mut parts = details.map(pipeline::results).unwrap_or_default();
+        parts.push(detail(step));
+        if step.status == StepStatus::Running {
+            parts.extend(details.map(|details| cut(&pipeline::settings(details).join(" · "))));
+        }
+        parts.retain(|part| !part.is_empty());
         let line = format!(
             "{} {name:width$}  {duration:>8}   {}",
             status_style(step.status.as_str()).glyph(),
-            detail(step)
+            parts.join(" · ")
         );
         let line = line.trim_end();
         if self.plain { anstream::adapter::strip_str(line).to_string() } else { line.to_owned() }
@@ -169,6 +199,17 @@ impl Screen {
         bar.tick();
     }
 
+    /// Removes the lines of steps that are no longer active, for example because their loop began a new round.
+    fn keep_only(&mut self, steps: &[&StepView]) {
+        self.steps.retain(|id, bar| {
+            let stays = steps.iter().any(|step| step.id == *id && step.status != StepStatus::Pending);
+            if !stays {
+                bar.finish_and_clear();
+            }
+            stays
+        });
+    }
+
     /// Prints a step's final line above the live progress display.
     fn finish_step(&mut self, id: &str, line: &str) {
         if let Some(bar) = self.steps.remove(id) {
@@ -180,12 +221,14 @@ impl Screen {
 }
 
 fn title(step: &StepView) -> &str {
-    if step.name.is_empty() { &step.id } else { &step.name }
+    if step.name.is_empty() || step.id.contains('.') { &step.id } else { &step.name }
 }
 
-fn is_active(status: &StepStatus) -> bool {
+fn is_active(step: &StepView) -> bool {
     use StepStatus::{Evaluating, Retrying, Running, Waiting};
-    matches!(status, Evaluating | Retrying | Running | Waiting)
+    let reason = step.waiting_for.as_ref().map(|waiting| waiting.reason.as_str());
+    matches!(step.status, Evaluating | Retrying | Running | Waiting)
+        || matches!(reason, Some("labels" | "workspace" | "rateLimit"))
 }
 
 /// The text after the name of a step: its result, its worker, or its error.
@@ -202,7 +245,7 @@ fn detail(step: &StepView) -> String {
     }
     let mut parts = Vec::new();
     parts.extend(step.component.as_ref().map(|component| format!("worker {component}")));
-    parts.extend((step.attempts > 1).then(|| format!("attempt {}", step.attempts)));
+    parts.extend((step.attempts > 1 && step.kind != "block").then(|| format!("attempt {}", step.attempts)));
     parts.extend(match &step.items {
         Some(items) => Some(values::items(items)),
         None => step.waiting_for.as_ref().and_then(|waiting| waiting.detail.clone()),

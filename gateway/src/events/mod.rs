@@ -1,6 +1,7 @@
 //! `/events`: reads events from any position, as pages or as a stream, and records events posted by clients.
 
 pub mod feed;
+mod flow_view;
 pub mod names;
 pub mod view;
 

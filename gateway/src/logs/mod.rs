@@ -3,10 +3,15 @@
 pub mod store;
 pub mod stream;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use orc_api::{LogLine, LogPage, LogsQuery};
-use orc_domain::{BlockIx, Definition, NodeId, Role, Run, RunId, StepDef, StepIx, StepStatus, TaskId, Text};
+use orc_domain::{
+    BlockIx, Definition, NodeId, Role, Rules, Run, RunId, StepDef, StepIx, StepStatus, TaskId, Text,
+};
 
 use crate::{
     Gateway,
@@ -16,14 +21,15 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
-    runs::waiters::Subject,
+    runs::{paths::implied_block, waiters::Subject},
     task_logs::{FoundLine, Gathered, LineFilter, LogCursor, Owner, gather},
 };
-use orc_workflow::definition::suggest::did_you_mean;
 
 /// The maximum number of lines in one page.
 const PAGE_MAX: u32 = 5_000;
 const PAGE: u32 = 500;
+/// The maximum number of child runs in a filter. The filter is sent to every node.
+const INNER_RUNS_MAX: usize = 2_000;
 /// The maximum length of a search text, in bytes.
 const SEARCH_MAX: usize = 1_024;
 
@@ -77,8 +83,9 @@ impl Gateway {
         self.await_consistency(call).await?;
         let run = self.run(id).await?;
         let definition = self.cluster.find_definition(run.definition).await?;
+        let refuse = |detail| Refusal::bad_request(format!("in the query: {detail}"));
         let (run, step) = match &query.step {
-            Some(part) => self.resolve_part(run, definition.as_deref(), part).await?,
+            Some(part) => self.resolve_path(run, definition.as_deref(), part, refuse).await?,
             None => (run, None),
         };
         let id = run.id;
@@ -88,8 +95,11 @@ impl Gateway {
             let both = |steps: Vec<StepIx>| steps.into_iter().filter(|step| failed.contains(step)).collect();
             wanted.steps = Some(wanted.steps.map_or_else(|| failed.clone(), both));
         }
-        let root = self.log_owner_run(&run).await?;
+        let root = self.workflow_run(&run).await?;
         wanted.child = (root != id).then_some(id);
+        if root != id && definition.as_ref().is_some_and(|definition| definition.rules_min() >= Rules::V3) {
+            wanted.inner = self.inner_runs(run, wanted.steps.as_deref()).await?;
+        }
         let definitions = definition.map(|definition| (root, definition)).into_iter().collect();
         let (owners, subject) = (vec![Owner::Run(root)], Subject::Run(id));
         let log = Log { owners, subject, definitions, parts: BTreeMap::new() };
@@ -119,7 +129,7 @@ impl Gateway {
                 }
                 wanted.steps = Some(vec![step]);
                 let definition = self.cluster.find_definition(found.definition).await?;
-                let root = self.log_owner_run(&found).await?;
+                let root = self.workflow_run(&found).await?;
                 (owner, wanted.child) = (Owner::Run(root), (root != run).then_some(run));
                 definitions.extend(definition.map(|definition| (root, definition)));
             }
@@ -129,32 +139,30 @@ impl Gateway {
         Ok(LogRequest { log, wanted, cursor })
     }
 
-    /// Resolves a path to a run and, optionally, a step. The path can name a step (`evaluate`), an item
-    /// (`evaluate[7]`), or a step of an item (`evaluate[7].score`).
-    async fn resolve_part(
+    /// Lists the child runs below the selected steps of `run`, at any depth.
+    async fn inner_runs(
         &self,
         run: Arc<Run>,
-        definition: Option<&Definition>,
-        word: &str,
-    ) -> Result<(Arc<Run>, Option<StepIx>), Refusal> {
-        let (mut run, mut rest) = (run, word);
-        loop {
-            let steps = definition.map_or(&[][..], |definition| definition.block(run.block));
-            let Some((id, index, inner)) = parse_item_path(rest) else {
-                return Ok((run, Some(step_named(rest, steps)?)));
-            };
-            let place = step_named(id, steps)?;
-            let item = self.item_run(&run, place, index).await?;
-            let item = item.ok_or_else(|| {
-                let detail = format!("in the query: `{id}` has no item {index}, or that has not begun");
-                Refusal::bad_request(detail).hint(format!("GET /api/v1/runs/{} shows its items", run.id))
-            })?;
-            run = self.run(item).await?;
-            match inner {
-                None => return Ok((run, None)),
-                Some(inner) => rest = inner,
+        mut steps: Option<&[StepIx]>,
+    ) -> Result<BTreeSet<RunId>, Refusal> {
+        let (mut found, mut open) = (BTreeSet::new(), vec![run]);
+        while let Some(run) = open.pop() {
+            let steps = steps.take();
+            for (child, role) in self.cluster.children_of(&run).await? {
+                if steps.is_none_or(|steps| store::step_of(role).is_some_and(|step| steps.contains(&step))) {
+                    found.insert(child);
+                    open.extend(self.cluster.find_run(child).await?.filter(|child| child.block > 0));
+                }
+                if found.len() > INNER_RUNS_MAX {
+                    let detail =
+                        format!("this part of the run has more than {INNER_RUNS_MAX} items and rounds");
+                    return Err(
+                        Refusal::bad_request(detail).hint("select one of them, or the outermost step")
+                    );
+                }
             }
         }
+        Ok(found)
     }
 
     /// Looks up the names of the child runs that wrote the collected lines.
@@ -184,6 +192,7 @@ impl Gateway {
                 Role::Item { step, index } => {
                     (outer(step).map(|step| format!("{}[{index}]", step.id)), outer(step))
                 }
+                Role::Round { step, index } => (outer(step).map(|step| round_name(step, index)), outer(step)),
                 Role::Step(step) => (outer(step).map(|step| step.id.to_string()), outer(step)),
                 Role::Handler(job) => (Some(job.name().to_owned()), None),
             };
@@ -191,21 +200,17 @@ impl Gateway {
             if at == child {
                 (step, block) = (of_step.map(|step| step.id.clone()), row.block);
             }
+            let (first, rest) = name.split_once('.').unwrap_or((&name, ""));
+            if of_step
+                .and_then(|step| implied_block(definition, step))
+                .is_some_and(|inner| *inner.id == *first)
+            {
+                name = rest.to_owned();
+            }
             name = if name.is_empty() { word } else { format!("{word}.{name}") };
             at = parent.run;
         }
         Ok((!name.is_empty()).then_some(Part { name, step, block }))
-    }
-
-    /// Finds the run that owns the log of `run`. Items and handlers write to the log of the enclosing
-    /// workflow run.
-    async fn log_owner_run(&self, run: &Arc<Run>) -> Result<RunId, Refusal> {
-        let mut at = run.clone();
-        while let Some(parent) = at.parent.as_ref().filter(|_| at.block > 0).map(|parent| parent.run) {
-            let Some(row) = self.cluster.find_run(parent).await? else { return Ok(parent) };
-            at = row;
-        }
-        Ok(at.id)
     }
 
     /// Whether the run or task has ended. Lines that are in transit may still arrive afterwards.
@@ -280,15 +285,10 @@ impl Log {
     }
 }
 
-/// Splits `evaluate[7].score` into its parts. Returns `None` if the text does not name an item.
-fn parse_item_path(word: &str) -> Option<(&str, u32, Option<&str>)> {
-    let (id, rest) = word.split_once('[')?;
-    let (index, inner) = rest.split_once(']')?;
-    let inner = match inner {
-        "" => None,
-        inner => Some(inner.strip_prefix('.')?),
-    };
-    Some((id, index.parse().ok()?, inner))
+/// The name of a block's child run. It has a number if the block can run more than once.
+fn round_name(step: &StepDef, index: u32) -> String {
+    let repeats = step.as_block().is_some_and(|block| block.repeat.is_some() || block.retry.is_some());
+    if repeats { format!("{}[{index}]", step.id) } else { step.id.to_string() }
 }
 
 /// Extracts the line filter and the cursor from a query. The caller adds the steps to the filter.
@@ -309,37 +309,13 @@ fn parse_query(query: &LogsQuery) -> Result<(LineFilter, LogCursor), Refusal> {
     }
     let lines = tail.or(limit).unwrap_or(PAGE);
     let text = query.q.clone().filter(|text| !text.is_empty());
-    let wanted = LineFilter { child: None, steps: None, text, limit: lines as usize, tail: tail.is_some() };
+    let wanted = LineFilter { text, limit: lines as usize, tail: tail.is_some(), ..LineFilter::default() };
     let cursor = query.from.as_deref().unwrap_or_default().parse();
     Ok((wanted, cursor.map_err(|()| bad("`from` is not the `next` of a page"))?))
-}
-
-fn step_named(name: &str, steps: &[StepDef]) -> Result<StepIx, Refusal> {
-    let place = steps.iter().position(|step| *step.id == *name);
-    place.and_then(|place| StepIx::try_from(place).ok()).ok_or_else(|| {
-        let known: Vec<&str> = steps.iter().map(|step| &*step.id).collect();
-        let meant = did_you_mean(name, known.iter().copied());
-        Refusal::bad_request(format!("in the query: the run has no step `{name}`{meant}"))
-            .hint(format!("its steps are {}", known.join(", ")))
-    })
 }
 
 fn failed_steps(run: &Run) -> Vec<StepIx> {
     let failed = |status: StepStatus| matches!(status, StepStatus::Failed | StepStatus::TimedOut);
     let cursor = run.steps.iter().enumerate().filter(|(_, step)| failed(step.status));
     cursor.filter_map(|(place, _)| StepIx::try_from(place).ok()).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_item_path_contains_the_item_index() {
-        assert_eq!(parse_item_path("evaluate[7]"), Some(("evaluate", 7, None)));
-        assert_eq!(parse_item_path("a[1].b[2]"), Some(("a", 1, Some("b[2]"))));
-        for step in ["evaluate", "a[x]", "a[1", "a[1]b"] {
-            assert_eq!(parse_item_path(step), None, "{step}");
-        }
-    }
 }

@@ -70,6 +70,17 @@ fn entries(call: &Call) -> Result<Vec<LogEntry>, Refusal> {
         .collect()
 }
 
+/// The parent's step under which the lines of a child run are recorded.
+pub(super) fn step_of(role: Role) -> Option<StepIx> {
+    match role {
+        Role::Item { step, .. }
+        | Role::Round { step, .. }
+        | Role::Step(step)
+        | Role::Handler(Job::Compensate(step)) => Some(step),
+        Role::Handler(Job::OnFailure | Job::OnCancel | Job::Finally) => None,
+    }
+}
+
 impl Gateway {
     /// The number of the attempt with this fencing token, if it is still running.
     fn attempt(&self, task: TaskId, token: u64) -> Option<u32> {
@@ -85,12 +96,7 @@ impl Gateway {
             && let Some(parent) = &row.parent
         {
             run = parent.run;
-            place = match parent.role {
-                Role::Item { step, .. } | Role::Step(step) | Role::Handler(Job::Compensate(step)) => {
-                    Some(step)
-                }
-                Role::Handler(Job::OnFailure | Job::OnCancel | Job::Finally) => None,
-            };
+            place = step_of(parent.role);
         }
         (Owner::Run(run), place)
     }

@@ -11,7 +11,9 @@ use futures::{
     FutureExt,
     future::{BoxFuture, Shared},
 };
-use orc_domain::{ActionName, ComponentId, Counts, Priority, RunId, State, Task, TaskId, TaskStatus, Text};
+use orc_domain::{
+    ActionName, ComponentId, Counts, Obstacles, Priority, RunId, State, Task, TaskId, TaskStatus, Text,
+};
 use orc_raft::error::ReadError;
 use parking_lot::Mutex;
 
@@ -66,6 +68,8 @@ pub struct Census {
     pub executing_runs: Vec<RunId>,
     /// The actions for which task assignment is paused.
     pub paused_actions: Arc<BTreeSet<ActionName>>,
+    /// The rate limits and workspaces that hold tasks back.
+    pub obstacles: Obstacles,
     /// The runs and tasks that were reported as deadlocked.
     pub stuck: Arc<BTreeSet<Text>>,
     /// The number of tasks dropped from the dead-letter list because it was full.
@@ -87,6 +91,7 @@ impl Census {
             tasks_running: running.values().flatten().take(HOLDERS_MAX).copied().collect(),
             executing_runs: state.executing_runs().take(HOLDERS_MAX).collect(),
             paused_actions: state.meta.paused_actions.clone(),
+            obstacles: state.obstacles(),
             stuck: state.meta.stuck.clone(),
             dead_overflowed: state.meta.dead_overflowed,
             slots_used,

@@ -38,16 +38,20 @@ pub async fn run(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    let (view, definition) =
-        (gateway.show_run(&run).await?, gateway.cluster.find_definition(run.definition).await?);
+    let (report, definition) =
+        (gateway.report(&run).await?, gateway.cluster.find_definition(run.definition).await?);
     let steps = definition.as_deref().map_or(&[][..], |definition| definition.block(run.block));
-    let mut explanation = explain::run(&view, steps);
-    for (step_index, step) in (0..).zip(&view.steps).filter(|(_, step)| step.items.is_some()) {
-        if let Some(part) = explanation.because.iter_mut().find(|part| part.id == step.id) {
+    let mut explanation = explain::run(&report, steps);
+    for step in report.steps().filter(|step| step.items.is_some()) {
+        // The lookup fails if an enclosing loop has begun its next round in the meantime.
+        if let Some(part) = explanation.because.iter_mut().find(|part| part.id == step.id)
+            && let Ok((run, _, step_index)) = gateway.find_step(run.clone(), &step.id).await
+        {
             let items = gateway.items_of(&run, step_index, 0, ITEMS_MAX, &ITEMS.map(str::to_owned)).await?;
             part.because = items.iter().map(|item| explain::item(&step.id, item)).collect();
         }
     }
+    explanation.because = explain::nested(explanation.because);
     Ok(Reply::json(&explanation))
 }
 

@@ -1,7 +1,8 @@
 //! Explains in plain sentences why a run or task is waiting, or how it ended.
 
 use orc_api::{
-    AttemptView, ErrorBody, Explanation, ItemView, RunView, StepStatus, StepView, TaskView, WaitingFor,
+    AttemptView, ErrorBody, Explanation, ItemView, RunReport, RunView, StepDetails, StepStatus, StepView,
+    TaskView, WaitingFor,
 };
 use orc_domain::{StepDef, StepKind};
 
@@ -41,23 +42,41 @@ pub fn task(view: &TaskView, because: Vec<Explanation>) -> Explanation {
 }
 
 /// Explains a run by listing its running, waiting and failed steps. `steps` holds the step definitions.
-pub fn run(view: &RunView, steps: &[StepDef]) -> Explanation {
+pub fn run(report: &RunReport, steps: &[StepDef]) -> Explanation {
+    let view = &report.run;
     let matters = |step: &&StepView| {
         let ended_badly = matches!(step.status, StepStatus::Failed | StepStatus::TimedOut);
         let waits = step.waiting_for.as_ref().is_some_and(|waiting| waiting.reason != "dependencies");
-        ended_badly || (waits && !view.status.is_terminal()) || step.status == StepStatus::Running
+        let is_notable = report.details(&step.id).is_some_and(|details| {
+            details.playable || !details.winners.is_empty() || details.stopped_by.is_some()
+        });
+        is_notable
+            || ended_badly
+            || (waits && !view.status.is_terminal())
+            || step.status == StepStatus::Running
     };
-    let because: Vec<Explanation> = view.steps.iter().filter(matters).take(STEPS_MAX).map(step).collect();
+    let explained = |shown: &StepView| with_details(step(shown), report.details(&shown.id), view);
+    let because: Vec<Explanation> = report.steps().filter(matters).take(STEPS_MAX).map(explained).collect();
     let mut unblock: Vec<String> = view.waiting_for.iter().map(|waiting| remedy(waiting, "")).collect();
     if !because.is_empty() {
         unblock = because.iter().flat_map(|step| step.unblock.clone()).collect();
         unblock.dedup();
     }
     let none = Attempts { started: 0, lost: 0, of: &[] };
-    let summary = match view.conclusion.as_deref() {
+    let mut summary = match view.conclusion.as_deref() {
         Some("gated") => format!("it completed: {}, what followed was skipped", gate(view, steps)),
         _ => summary(view.status.as_str(), view.waiting_for.as_ref(), view.error.as_ref(), &none, None),
     };
+    if let Some(pipeline) = &report.pipeline {
+        if let Some(step) = &pipeline.stopped_by {
+            summary = format!("stopped by `{step}`: {summary}");
+        }
+        let lost = pipeline.workspaces.iter().filter(|workspace| workspace.status == "lost");
+        unblock.extend(lost.filter(|_| view.error.is_some()).map(|workspace| {
+            let (name, run) = (&workspace.name, &view.id);
+            format!("workspace `{name}` is lost: `orc runs retry {run}` repeats the steps that used it")
+        }));
+    }
     Explanation {
         id: view.id.clone(),
         name: view.workflow.clone(),
@@ -69,6 +88,48 @@ pub fn run(view: &RunView, steps: &[StepDef]) -> Explanation {
         history: Vec::new(),
         because,
     }
+}
+
+/// Adds the facts about a step's template, round, join, stop and container to its explanation.
+fn with_details(mut step: Explanation, details: Option<&StepDetails>, run: &RunView) -> Explanation {
+    let Some(details) = details else { return step };
+    let mut facts = Vec::new();
+    facts.extend(details.template.iter().map(|name| format!("template `{name}`")));
+    facts.extend(details.round.iter().map(|round| format!("round {} of {}", round.number, round.max)));
+    facts.extend(
+        details.attempt.iter().map(|attempt| format!("attempt {} of {}", attempt.number, attempt.max)),
+    );
+    facts.extend((!details.winners.is_empty()).then(|| format!("won by {}", details.winners.join(" and "))));
+    facts.extend(details.stopped_by.iter().map(|step| format!("stopped by `{step}`")));
+    let workspace = details.workspace.iter().map(|name| format!("workspace `{name}`"));
+    facts.extend(workspace.filter(|words| !step.summary.contains(words)));
+    facts.extend(details.image.iter().map(|name| format!("image `{name}`")));
+    facts.extend(details.services.keys().map(|name| format!("service `{name}`")));
+    if details.playable {
+        step.summary = "it runs only if a person starts it".to_owned();
+        step.unblock = vec![format!("`orc runs play {} {}` starts it", run.id, step.id)];
+    } else if !facts.is_empty() {
+        step.summary = format!("{}: {}", facts.join(", "), step.summary);
+    }
+    step
+}
+
+/// Moves the explanation of each inner step below the explanation of its block, which precedes it.
+pub fn nested(steps: Vec<Explanation>) -> Vec<Explanation> {
+    fn place(level: &mut Vec<Explanation>, step: Explanation) {
+        match level.last_mut().filter(|block| step.id.starts_with(&format!("{}.", block.id))) {
+            Some(block) => {
+                let new: Vec<_> =
+                    step.unblock.iter().filter(|advice| !block.unblock.contains(advice)).cloned().collect();
+                block.unblock.extend(new);
+                place(&mut block.because, step);
+            }
+            None => level.push(step),
+        }
+    }
+    let mut top = Vec::new();
+    steps.into_iter().for_each(|step| place(&mut top, step));
+    top
 }
 
 /// Describes the condition that ended a run early.
@@ -189,6 +250,20 @@ fn remedy(waiting: &WaitingFor, action: &str) -> String {
         "component" => {
             format!("connect {}, or start another worker that offers {action}", waiting.on.join(", "))
         }
+        "labels" if waiting.detail.as_ref().is_some_and(|detail| detail.starts_with("its workspace")) => {
+            "restart that worker with what the step needs, or give the step `workspace: false`".to_owned()
+        }
+        "labels" if waiting.detail.as_ref().is_some_and(|detail| detail.starts_with("no worker")) => {
+            "start such a worker".to_owned()
+        }
+        "workspace" => match waiting.until {
+            Some(until) => format!("start {on} again before {until}, when the workspace counts as lost"),
+            None => format!("start {on} again, or the workspace will be lost"),
+        },
+        "rateLimit" => match waiting.until {
+            Some(until) => format!("the limit lets the next task start at {until}"),
+            None => "it goes on by itself".to_owned(),
+        },
         "labels" => format!("start a worker that offers {action} and has these labels"),
         "slot" => {
             format!("it starts when {} has a free slot; more slots or workers help", waiting.on.join(" or "))

@@ -9,7 +9,7 @@ use orc_domain::{
 
 use crate::{
     render::{error, raw},
-    runs::approval_view::ApprovalId,
+    runs::{approval_view::ApprovalId, paths::last_round},
 };
 
 /// Returns the id of a step. If the definition has been deleted, the id is `step_<index>`.
@@ -22,7 +22,7 @@ pub fn step_id(run: &Run, definition: Option<&Definition>, step_index: StepIx) -
 pub fn role(role: Role, parent: &Run, definition: Option<&Definition>) -> RoleView {
     let step = |step_index| Some(step_id(parent, definition, step_index));
     match role {
-        Role::Item { step: step_index, index } => {
+        Role::Item { step: step_index, index } | Role::Round { step: step_index, index } => {
             RoleView { step: step(step_index), index: Some(index), handler: None }
         }
         Role::Step(step_index) => RoleView { step: step(step_index), ..RoleView::default() },
@@ -80,6 +80,9 @@ pub fn add_work(view: &mut StepView, run: &Run, step_index: StepIx) {
             view.items = Some(ItemCounts { total, running, ended, failed, cancelled: 0 });
         }
         Some(Work::Child(child)) => view.child_run_id = Some(child.to_string()),
+        Some(Work::Block(_)) => {
+            view.child_run_id = last_round(run, step_index).map(|child| child.to_string())
+        }
         Some(Work::Signal(name)) if waits => view.signal = Some(name.to_string()),
         Some(Work::Event(wait)) if waits => view.event = Some(wait.kind.to_string()),
         Some(Work::Approval(request)) if waits => {

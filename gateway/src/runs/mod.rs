@@ -9,8 +9,14 @@ pub mod explain;
 pub mod explain_view;
 pub mod family;
 pub mod family_view;
+pub mod files;
+pub mod manual;
+pub mod paths;
+pub mod pipeline_view;
+pub mod placement_view;
 pub mod progress;
 pub mod repeat;
+pub mod report;
 pub mod reuse;
 pub mod start;
 pub mod steps;
@@ -21,8 +27,8 @@ pub mod waiting_view;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
-use orc_api::{Raw, Reason, RunChanged, RunSummary, RunView, RunsQuery, StepView, WaitQuery, codes};
-use orc_domain::{Answer, Command, Definition, Json, Run, RunId, RunStatus, StepStatus, TaskId, Text, Work};
+use orc_api::{Raw, Reason, RunChanged, RunReport, RunSummary, RunsQuery, StepView, WaitQuery, codes};
+use orc_domain::{Answer, Command, Json, Run, RunId, RunStatus, StepStatus, TaskId, Text, Work};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
@@ -36,11 +42,7 @@ use crate::{
         search::Parameters,
     },
     render,
-    runs::{
-        view::{RunDetails, summary},
-        waiters::Subject,
-        waiting_view::WaitContext,
-    },
+    runs::{view::summary, waiters::Subject, waiting_view::WaitContext},
     tasks::create::PAYLOAD_MAX,
 };
 
@@ -52,7 +54,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    Ok(Reply::json(&gateway.show_run(&run).await?))
+    Ok(Reply::json(&gateway.report(&run).await?))
 }
 
 /// `GET /runs/{id}/steps`
@@ -198,13 +200,18 @@ impl Gateway {
 
     /// Waits until the run has ended. If the deadline passes or this node stops first, returns the run in its
     /// current state.
-    pub async fn wait_for_run(&self, call: &Call, id: RunId, deadline: Instant) -> Result<RunView, Refusal> {
+    pub async fn wait_for_run(
+        &self,
+        call: &Call,
+        id: RunId,
+        deadline: Instant,
+    ) -> Result<RunReport, Refusal> {
         let mut draining = std::pin::pin!(self.draining());
         loop {
             let woken = self.waiters.listen(Subject::Run(id));
             let run = self.run(id).await?;
             if run.status.is_terminal() {
-                return self.show_run(&run).await;
+                return self.report(&run).await;
             }
             let waits = async {
                 tokio::select! {
@@ -215,7 +222,7 @@ impl Gateway {
             if timeout_at(deadline, waits).await != Ok(true) {
                 // The run may have ended without this node knowing yet, so catch up before the final read.
                 self.await_consistency(call).await?;
-                return self.show_run(&*self.run(id).await?).await;
+                return self.report(&*self.run(id).await?).await;
             }
         }
     }
@@ -247,6 +254,10 @@ impl Gateway {
                         .task(&TaskId::Step(run.id, step_index))
                         .is_some_and(|task| context.lacks_worker(&task)),
                     Some(Work::Child(child)) => self.child_awaits_worker(*child, context).await?,
+                    Some(Work::Block(block)) => match block.current {
+                        Some(child) => self.child_awaits_worker(child, context).await?,
+                        None => false,
+                    },
                     // All running items of a `foreach` step need the same workers, so it is enough to check
                     // one item.
                     Some(Work::ForEach(_)) => match self.running_item(run, step_index).await? {
@@ -269,47 +280,6 @@ impl Gateway {
             Some(child) => self.awaits_worker(&child, context).await,
             None => Ok(false),
         }
-    }
-
-    /// Builds the API view of a run, including its steps and the reason why it is waiting.
-    pub async fn show_run(&self, run: &Run) -> Result<RunView, Refusal> {
-        let definition = self.cluster.find_definition(run.definition).await?;
-        let wait_context = match run.status.is_terminal() {
-            true => None,
-            false => Some(WaitContext { holders: self.holders(run).await?, ..self.wait_context().await? }),
-        };
-        let parent = self.parent_of(run).await?;
-        let mut view = RunDetails {
-            run,
-            definition: definition.as_deref(),
-            task: &|id| self.cluster.task(&id),
-            wait_context: wait_context.as_ref(),
-            now: self.cluster.now(),
-            parent: parent.as_ref().map(|(run, definition)| (&**run, definition.as_deref())),
-        }
-        .view();
-        for (step_index, step) in (0..).zip(&mut view.steps) {
-            if let Some(items) = step.items.as_mut().filter(|items| items.failed > 0) {
-                items.cancelled = self.cancelled_items(run, step_index).await?.min(items.failed);
-                items.failed -= items.cancelled;
-            }
-        }
-        Ok(view)
-    }
-
-    /// Returns the active runs that occupy the concurrency group of this queued run.
-    async fn holders(&self, run: &Run) -> Result<Vec<RunId>, Refusal> {
-        match run.group.as_ref().filter(|_| run.status == RunStatus::Queued) {
-            Some(_) => Ok(self.cluster.holders(run.id).await?),
-            None => Ok(Vec::new()),
-        }
-    }
-
-    async fn parent_of(&self, run: &Run) -> Result<Option<(Arc<Run>, Option<Arc<Definition>>)>, Refusal> {
-        let Some(parent) = &run.parent else { return Ok(None) };
-        let Some(parent) = self.cluster.find_run(parent.run).await? else { return Ok(None) };
-        let definition = self.cluster.find_definition(parent.definition).await?;
-        Ok(Some((parent, definition)))
     }
 
     /// Reads the cluster state that is needed to explain why runs and tasks are waiting.

@@ -194,6 +194,7 @@ impl Gateway {
         let (compiled, definition) = match (&body.definition, &body.workflow) {
             (Some(definition), None) => {
                 let compiled = self.definition(&call.body, definition)?;
+                self.require_rules_of(&compiled.definition).await?;
                 let definition = compiled.definition.clone();
                 (compiled, definition)
             }

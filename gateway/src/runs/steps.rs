@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use orc_api::{ItemView, ItemsQuery, Page};
-use orc_domain::{CHUNK_ITEMS, Definition, Run, RunId, StepIx, StepKind};
+use orc_domain::{CHUNK_ITEMS, Run, RunId, StepIx, StepKind};
 
 use crate::{
     Gateway,
@@ -20,27 +20,27 @@ use crate::{
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (run, wanted) = (call.run_id()?, call.param("step")?);
     gateway.await_consistency(&call).await?;
-    let run = gateway.run(run).await?;
+    let mut run = gateway.run(run).await?;
+    if wanted.contains('.') {
+        (run, ..) = gateway.find_step(run, &wanted).await?;
+    }
     let steps = gateway.show_run(&run).await?.steps;
-    let found = steps.into_iter().find(|step| step.id == wanted);
+    let found = steps.into_iter().find(|step| wanted.rsplit('.').next() == Some(&step.id));
     Ok(Reply::json(&found.ok_or_else(|| no_step(&run, &wanted))?))
 }
 
 /// `GET /runs/{id}/steps/{step}/items`: sorted by index.
 pub async fn items(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let (run, wanted) = (call.run_id()?, call.param("step")?);
+    let (id, wanted) = (call.run_id()?, call.param("step")?);
     let query: ItemsQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let from = paging::cursor::<u32>(query.cursor.as_deref())?.map_or(0, |last| last.saturating_add(1));
     let statuses = words(query.status.as_deref());
     gateway.await_consistency(&call).await?;
-    let run = gateway.run(run).await?;
-    let definition = gateway.cluster.find_definition(run.definition).await?;
-    let step_index = definition.as_deref().and_then(|definition| find_step(&run, definition, &wanted));
-    let (step_index, is_foreach) = step_index.ok_or_else(|| no_step(&run, &wanted))?;
-    if !is_foreach {
+    let (run, definition, step_index) = gateway.find_step(gateway.run(id).await?, &wanted).await?;
+    if !matches!(definition.block(run.block)[usize::from(step_index)].kind, StepKind::ForEach { .. }) {
         let refusal = Refusal::not_found(format!("step `{wanted}` has no items: it is not a `foreach`"));
-        return Err(refusal.hint(format!("GET /api/v1/runs/{}/steps/{wanted}", run.id)));
+        return Err(refusal.hint(format!("GET /api/v1/runs/{id}/steps/{wanted}")));
     }
     let found = gateway.items_of(&run, step_index, from, limit + 1, &statuses).await?;
     let size =
@@ -50,12 +50,6 @@ pub async fn items(gateway: Arc<Gateway>, call: Call) -> Answered {
     let last = items.last().filter(|_| items.len() < count);
     let next_cursor = last.map(|item| item.index.to_string());
     Ok(Reply::json(&Page { items, next_cursor, total: None, total_is_exact: None }))
-}
-
-/// The index of a step, and whether it is a `foreach`.
-fn find_step(run: &Run, definition: &Definition, id: &str) -> Option<(StepIx, bool)> {
-    let found = (0..).zip(definition.block(run.block)).find(|(_, step)| *step.id == *id);
-    found.map(|(step_index, step)| (step_index, matches!(step.kind, StepKind::ForEach { .. })))
 }
 
 fn no_step(run: &Run, step: &str) -> Refusal {

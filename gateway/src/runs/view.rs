@@ -1,8 +1,8 @@
 //! Runs and their steps as the API shows them.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use orc_api::{self, RunSummary, RunView, StepView, WaitingFor};
+use orc_api::{self, RunReport, RunSummary, RunView, StepView, WaitingFor};
 use orc_domain::{
     Definition, Run, StepCache, StepDef, StepIx, StepKind, StepStatus, Task, TaskId, TaskStatus, Timestamp,
 };
@@ -11,6 +11,7 @@ use crate::{
     render::{duration_ms, error, labels, priority, raw, time},
     runs::{
         family_view as family,
+        pipeline_view::wrapped,
         waiting_view::{self, WaitContext},
     },
 };
@@ -29,6 +30,8 @@ pub struct RunDetails<'a> {
     pub now: Timestamp,
     /// The parent run and its definition, unless they have been deleted.
     pub parent: Option<(&'a Run, Option<&'a Definition>)>,
+    /// The latest round of each block.
+    pub blocks: &'a BTreeMap<StepIx, (Arc<Run>, RunReport)>,
 }
 
 impl RunDetails<'_> {
@@ -124,6 +127,9 @@ impl RunDetails<'_> {
             request: None,
         };
         family::add_work(&mut view, self.run, step_index);
+        if let Some((def, (_, child))) = def.zip(self.blocks.get(&step_index)) {
+            add_round(&mut view, def, child);
+        }
         Some(view)
     }
 
@@ -156,6 +162,26 @@ impl RunDetails<'_> {
     fn children_started(&self, def: Option<&StepDef>) -> Option<Timestamp> {
         let StepKind::Parallel { children } = &def?.kind else { return None };
         children.iter().filter_map(|child| self.run.steps.get(usize::from(*child))?.started_at).min()
+    }
+}
+
+/// Shows a block with the state of its child run. A wrapper looks like the step inside it.
+fn add_round(view: &mut StepView, def: &StepDef, child: &RunReport) {
+    let is_live = !view.status.is_terminal() && !child.run.status.is_terminal();
+    if is_live {
+        view.waiting_for.clone_from(&child.run.waiting_for);
+    }
+    if let Some(inner) = wrapped(def, child).cloned() {
+        (view.kind, view.attempts, view.history) = (inner.kind, inner.attempts, inner.history);
+        (view.component, view.cached_from) = (inner.component, inner.cached_from);
+        (view.signal, view.event) = (inner.signal, inner.event);
+        (view.approval_id, view.request) = (inner.approval_id, inner.request);
+        if is_live && !inner.status.is_terminal() && inner.status != orc_api::StepStatus::Pending {
+            (view.status, view.error) = (inner.status, inner.error);
+        }
+    }
+    if is_live && child.run.status == orc_api::RunStatus::Queued {
+        view.status = orc_api::StepStatus::Waiting;
     }
 }
 
@@ -238,7 +264,16 @@ pub mod tests {
     fn shown(run: &Run, definition: &Definition, parent: Option<(&Run, Option<&Definition>)>) -> RunView {
         let nothing = |_: TaskId| -> Option<Arc<Task>> { None };
         let (definition, now) = (Some(definition), Timestamp(5));
-        RunDetails { run, definition, task: &nothing, wait_context: None, now, parent }.view()
+        RunDetails {
+            run,
+            definition,
+            task: &nothing,
+            wait_context: None,
+            now,
+            parent,
+            blocks: &BTreeMap::new(),
+        }
+        .view()
     }
 
     #[test]

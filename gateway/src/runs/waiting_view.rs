@@ -4,11 +4,15 @@ use std::sync::Arc;
 
 use orc_api::WaitingFor;
 use orc_domain::{
-    ClusterConfig, Component, Definition, ForEachProgress, Group, Run, RunId, RunStatus, StepIx, StepKind,
-    StepStatus, Task, TaskStatus, Work,
+    BlockProgress, ClusterConfig, Component, Definition, ForEachProgress, Group, Run, RunId, RunStatus,
+    StepIx, StepKind, StepStatus, Task, TaskStatus, Work,
 };
 
-use crate::{render::time, replica::Census, runs::family_view::step_id};
+use crate::{
+    render::time,
+    replica::Census,
+    runs::{family_view::step_id, placement_view},
+};
 
 /// The cluster state that is needed to explain a wait.
 pub struct WaitContext {
@@ -22,7 +26,7 @@ pub struct WaitContext {
     pub holders: Vec<RunId>,
 }
 
-fn reason(reason: &str, detail: impl Into<String>) -> WaitingFor {
+pub fn reason(reason: &str, detail: impl Into<String>) -> WaitingFor {
     WaitingFor { reason: reason.to_owned(), detail: Some(detail.into()), on: Vec::new(), until: None }
 }
 
@@ -71,11 +75,20 @@ impl WaitContext {
         let able = |component: &&Arc<Component>| component.live_session().is_some() && !component.draining;
         let known: Vec<_> = self.components.iter().filter(offers).collect();
         let connected: Vec<_> = known.iter().copied().filter(able).filter(|one| one.slots > 0).collect();
-        let fitting: Vec<_> = connected.iter().filter(|one| one.has_labels(&task.labels)).collect();
+        let fitting: Vec<_> = connected.iter().filter(|one| one.accepts(task)).collect();
         let limit = self.config.tasks_running_max;
         if self.census.paused_actions.contains(action) {
             let detail = format!("the action `{action}` is paused until a user resumes it");
             return WaitingFor { on: vec![action.to_string()], ..reason("pause", detail) };
+        }
+        if let Some(obstacle) = self.census.obstacles.of(task) {
+            return placement_view::of_obstacle(&obstacle);
+        }
+        // A worker that has just lost its session does not count as away yet.
+        if let Some(waiting) =
+            placement_view::of_absent_worker(task, &self.components).filter(|_| fitting.is_empty())
+        {
+            return waiting;
         }
         if connected.is_empty() {
             let on = known.iter().map(|component| component.id.to_string()).collect();
@@ -85,9 +98,8 @@ impl WaitContext {
             };
         }
         if fitting.is_empty() {
-            let wanted: Vec<String> =
-                task.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            let detail = format!("no component that offers `{action}` has the labels {}", wanted.join(", "));
+            let workers: Vec<&Component> = connected.iter().map(|worker| worker.as_ref()).collect();
+            let detail = placement_view::missing(task, &workers);
             let on = connected.iter().map(|component| component.id.to_string()).collect();
             return WaitingFor { on, ..reason("labels", detail) };
         }
@@ -99,12 +111,21 @@ impl WaitContext {
             };
         }
         let on = fitting.iter().map(|component| component.id.to_string()).collect();
-        WaitingFor { on, ..reason("slot", format!("every component that offers `{action}` is busy")) }
+        let mut detail = match task.workspace().filter(|workspace| workspace.worker.is_some()) {
+            Some(workspace) => format!("the worker with its workspace `{}` is busy", workspace.key.name),
+            None => format!("every component that offers `{action}` is busy"),
+        };
+        detail.extend(
+            task.fairness()
+                .map(|fairness| format!("; its fairness key `{}` takes turns with others", fairness.key)),
+        );
+        WaitingFor { on, ..reason("slot", detail) }
     }
 
     /// Whether a task is waiting because no connected worker can take it.
     pub fn lacks_worker(&self, task: &Task) -> bool {
-        self.of_task(task).is_some_and(|waiting| ["component", "labels"].contains(&waiting.reason.as_str()))
+        self.of_task(task)
+            .is_some_and(|waiting| ["component", "labels", "workspace"].contains(&waiting.reason.as_str()))
     }
 
     /// Explains why a step is not running. `task` is the step's live task, if it has one.
@@ -118,6 +139,9 @@ impl WaitContext {
         let step = run.steps.get(usize::from(step_index))?;
         match step.status {
             StepStatus::Pending if run.status.is_terminal() => None,
+            StepStatus::Pending if step.is_offered() => {
+                Some(reason("manual", "a person may start it; the run does not wait for that"))
+            }
             StepStatus::Pending => self.of_pending(run, definition, step_index),
             StepStatus::Evaluating => Some(reason("evaluation", "the leader evaluates its expressions")),
             StepStatus::Waiting | StepStatus::Running if step.work.is_some() => {
@@ -154,7 +178,11 @@ impl WaitContext {
         }
         self.of_whole(run).or_else(|| match working {
             true => None,
-            false => steps.iter().flatten().find(|waiting| waiting.reason != "dependencies").cloned(),
+            false => steps
+                .iter()
+                .flatten()
+                .find(|waiting| !matches!(&*waiting.reason, "dependencies" | "manual"))
+                .cloned(),
         })
     }
 
@@ -199,6 +227,16 @@ fn of_work(run: &Run, definition: &Definition, step_index: StepIx) -> Option<Wai
             on: vec![name.to_string()],
             ..reason("signal", format!("it awaits the signal `{name}`"))
         },
+        Work::Block(progress) => return Some(of_block(progress)),
+        Work::Event(wait) if definition.block(run.block).get(usize::from(step_index))?.options.since_run => {
+            WaitingFor {
+                on: vec![wait.kind.to_string()],
+                ..reason(
+                    "event",
+                    format!("it awaits an event `{}` from any time since the run began", wait.kind),
+                )
+            }
+        }
         Work::Event(wait) => WaitingFor {
             on: vec![wait.kind.to_string()],
             ..reason("event", format!("it awaits an event `{}`", wait.kind))
@@ -212,6 +250,21 @@ fn of_work(run: &Run, definition: &Definition, step_index: StepIx) -> Option<Wai
         Work::ForEach(progress) => reason("children", foreach_progress(progress)),
     };
     Some(WaitingFor { until: step.wakes_at.map(time), ..found })
+}
+
+fn of_block(progress: &BlockProgress) -> WaitingFor {
+    let (Some(until), round) = (progress.next_at, &progress.round) else {
+        let on = progress.current.iter().map(ToString::to_string).collect();
+        return WaitingFor { on, ..reason("children", "its steps have not ended") };
+    };
+    let detail = match &round.failure {
+        Some(failure) => format!(
+            "attempt {} failed with {}; the next one starts after a pause",
+            round.failures, failure.code
+        ),
+        None => format!("round {} starts after a pause", round.index + 1),
+    };
+    WaitingFor { until: Some(time(until)), ..reason("timer", detail) }
 }
 
 fn of_approval(run: &Run, definition: &Definition, step_index: StepIx) -> WaitingFor {

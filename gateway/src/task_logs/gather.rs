@@ -168,7 +168,7 @@ mod tests {
     }
 
     fn check(answers: Vec<Answered>, limit: usize, tail: bool, times: &[u64], cursor: &str, more: bool) {
-        let wanted = LineFilter { child: None, steps: None, text: None, limit, tail };
+        let wanted = LineFilter { limit, tail, ..LineFilter::default() };
         let mut reached = LogCursor::default();
         let gathered = merge_nodes(answers, &wanted, &mut reached);
         let found: Vec<u64> = gathered.lines.iter().map(|(_, found)| found.record.at).collect();
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn nodes_that_do_not_respond_are_named() {
-        let wanted = LineFilter { child: None, steps: None, text: None, limit: 9, tail: false };
+        let wanted = LineFilter { limit: 9, tail: false, ..LineFilter::default() };
         let mut cursor = "2.50.".to_owned() + &OWNER.to_string();
         let mut reached: LogCursor = cursor.parse().expect("the cursor is valid");
         let answers = vec![answer(1, &[1], false), (NodeId(2), None), (NodeId(3), Some(Answer::Failed))];

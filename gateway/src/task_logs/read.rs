@@ -2,6 +2,7 @@
 //! read. A file that is deleted in the meantime counts as empty.
 
 use std::{
+    collections::BTreeSet,
     collections::VecDeque,
     fs::File,
     io::{self, BufRead, BufReader, Read, Seek, SeekFrom},
@@ -19,12 +20,15 @@ use crate::task_logs::{Owner, Record, index::LogFile};
 const BYTES_MAX: usize = 512 * 1024;
 
 /// A filter for log lines.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineFilter {
     /// Selects the lines of this child run. If this field is set, `steps` refers to the child's steps.
     pub child: Option<RunId>,
     /// Selects the lines of these steps.
     pub steps: Option<Vec<StepIx>>,
+    /// Also selects the lines of these runs, which are nested in the selected steps of `child`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub inner: BTreeSet<RunId>,
     /// Selects the lines that contain this text.
     pub text: Option<String>,
     /// The maximum number of lines.
@@ -35,6 +39,10 @@ pub struct LineFilter {
 
 impl LineFilter {
     fn accepts(&self, record: &Record) -> bool {
+        let has_text = || self.text.as_ref().is_none_or(|text| record.text.contains(&**text));
+        if record.task.and_then(TaskId::step).is_some_and(|(run, _)| self.inner.contains(&run)) {
+            return has_text();
+        }
         let of_child = |child: RunId| {
             let (run, step) = record.task.and_then(TaskId::step)?;
             (run == child).then_some(step)
@@ -48,7 +56,7 @@ impl LineFilter {
             (Some(_), None) => record.attempt == 0,
             (None, _) => true,
         };
-        step && self.text.as_ref().is_none_or(|text| record.text.contains(&**text))
+        step && has_text()
     }
 }
 

@@ -29,7 +29,7 @@ fn append(store: &LogStore, owner: Owner, texts: &[&str]) {
 }
 
 fn wanted(limit: usize) -> LineFilter {
-    LineFilter { child: None, steps: None, text: None, limit, tail: false }
+    LineFilter { limit, tail: false, ..LineFilter::default() }
 }
 
 async fn found(store: &Arc<LogStore>, after: u64, wanted: LineFilter) -> (Vec<FoundLine>, u64, bool) {

@@ -1,0 +1,181 @@
+//! The complete answer to `GET /runs/{id}`, which adds blocks, workspaces and variables to a [`RunView`].
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize, de::Error};
+
+use super::{Raw, RunView, StepView, WorkspaceView};
+
+/// A run with the details of its pipeline. In JSON, `pipeline` is one more field of the run.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct RunReport {
+    /// The run and its own steps.
+    #[serde(flatten)]
+    pub run: RunView,
+    /// Absent if the workflow uses none of the features that [`PipelineView`] describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pipeline: Option<PipelineView>,
+}
+
+impl RunReport {
+    /// Combines a run with the details of its pipeline.
+    #[must_use]
+    pub fn new(run: RunView, pipeline: Option<PipelineView>) -> Self {
+        Self { run, pipeline }
+    }
+
+    /// The steps of the run. Each block is followed by its inner steps.
+    pub fn steps(&self) -> impl Iterator<Item = &StepView> {
+        self.run.steps.iter().flat_map(|step| {
+            let inner = self.pipeline.iter().flat_map(|pipeline| &pipeline.inner_steps);
+            let own = inner.filter(|inner| inner.id.split('.').next() == Some(&step.id));
+            std::iter::once(step).chain(own)
+        })
+    }
+
+    /// The details of the step with this path, such as `build` or `tests.unit`.
+    #[must_use]
+    pub fn details(&self, path: &str) -> Option<&StepDetails> {
+        self.pipeline.as_ref()?.details.get(path)
+    }
+}
+
+// A derived implementation cannot read the raw JSON fields of a flattened struct.
+impl<'de> Deserialize<'de> for RunReport {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        struct Added {
+            pipeline: Option<PipelineView>,
+        }
+        let text = Raw::deserialize(deserializer)?;
+        let Added { pipeline } = serde_json::from_str(text.get()).map_err(Error::custom)?;
+        Ok(Self { run: serde_json::from_str(text.get()).map_err(Error::custom)?, pipeline })
+    }
+}
+
+/// The blocks, workspaces and variables of a run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PipelineView {
+    /// The steps inside blocks and templates, from the latest round of each. The id of such a step is its
+    /// path, such as `tests.unit`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub inner_steps: Vec<StepView>,
+    /// Whether some inner steps were left out to limit the answer's size. They can be read through the
+    /// `childRunId` of their block.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub truncated: bool,
+    /// The details of steps, keyed by path.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub details: BTreeMap<String, StepDetails>,
+    /// The current values of the run's variables.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub vars: BTreeMap<String, Raw>,
+    /// The workspaces of the run and its blocks, until they expire or a retry takes them over.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub workspaces: Vec<WorkspaceView>,
+    /// The id of the `stop` step that ended the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stopped_by: Option<String>,
+}
+
+/// The pipeline settings of a step, and their results.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct StepDetails {
+    /// The child run that contains the step. Absent for the run's own steps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run_id: Option<String>,
+    /// The template that the step uses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
+    /// The current or last round of a step with `repeat`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub round: Option<CountOf>,
+    /// The current or last attempt of a block with `retry`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attempt: Option<CountOf>,
+    /// The step's concurrency group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// The id of the `stop` step that ended this block.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stopped_by: Option<String>,
+    /// The result that a `stop` step gives: `completed`, `failed` or `cancelled`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stops_as: Option<String>,
+    /// How many members of the `parallel` group must complete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub join: Option<u32>,
+    /// The members that completed the join.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub winners: Vec<String>,
+    /// Whether the step runs only if a person starts it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub manual: bool,
+    /// Whether `POST /runs/{id}/steps/{step}/play` can start the step now.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub playable: bool,
+    /// Whether the wait also accepts events since the start of the run.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub since_run: bool,
+    /// The name of the step's workspace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workspace: Option<String>,
+    /// The artifacts of the step. Each has its size in bytes once it is stored.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub artifacts: BTreeMap<String, Option<u64>>,
+    /// The artifacts that the step receives.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<String>,
+    /// Whether the folders of `cache.paths` were found under the exact key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cache_hit: Option<bool>,
+    /// The container image. Expressions are shown evaluated only while the step has a task.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// The image of each service.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub services: BTreeMap<String, String>,
+    /// The rate limits that apply to the step.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rate_limits: Vec<StepRateLimit>,
+    /// The fairness key. Expressions are shown evaluated only while the step has a task.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fairness_key: Option<String>,
+}
+
+/// A position in a limited series, such as round 3 of 30.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct CountOf {
+    /// The position, counted from 1.
+    pub number: u32,
+    /// The highest possible position.
+    pub max: u32,
+}
+
+impl CountOf {
+    /// The position `number` of at most `max`.
+    #[must_use]
+    pub fn new(number: u32, max: u32) -> Self {
+        Self { number, max }
+    }
+}
+
+/// A rate limit of a step.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct StepRateLimit {
+    /// All tasks with this key share the limit.
+    pub key: String,
+    /// How many attempts may start in one period.
+    pub limit: u32,
+    /// The length of the period in milliseconds.
+    pub per_ms: u64,
+}

@@ -1,0 +1,126 @@
+//! Resolves the path of a step, such as `tests.unit` or `evaluate[7].score`, to the run that contains it.
+
+use std::sync::Arc;
+
+use orc_domain::{Definition, Run, RunId, StepDef, StepIx, StepKind};
+use orc_workflow::definition::suggest::did_you_mean;
+
+use crate::{Gateway, http::problem::Refusal};
+
+/// The child run of the latest round or attempt of a block.
+pub fn last_round(run: &Run, step_index: StepIx) -> Option<RunId> {
+    let progress = run.steps.get(usize::from(step_index))?.block_progress()?;
+    let handlers = || run.handling.iter().flat_map(|handling| &handling.started);
+    // The child that executes the block's compensations is not a round.
+    progress
+        .children(step_index)
+        .map(|(child, _)| child)
+        .rfind(|child| handlers().all(|(_, handler)| handler != child))
+}
+
+/// Returns the block that the compiler nested in a step, such as the template of a `foreach` with `uses`. It
+/// has the id of that step, so paths leave it out.
+pub fn implied_block<'a>(definition: &'a Definition, step: &StepDef) -> Option<&'a StepDef> {
+    let body = match &step.kind {
+        StepKind::ForEach { block, .. } => *block,
+        StepKind::Block(block) if block.is_wrapper => block.body,
+        _ => return None,
+    };
+    let [inner] = definition.block(body) else { return None };
+    (inner.id == step.id && inner.as_block().is_some()).then_some(inner)
+}
+
+impl Gateway {
+    /// Follows a path from `run`. The step is `None` if the path ends with an item or a round, such as
+    /// `evaluate[7]`. A block without a number stands for its latest round. `refuse` builds the error.
+    pub async fn resolve_path(
+        &self,
+        mut run: Arc<Run>,
+        definition: Option<&Definition>,
+        path: &str,
+        refuse: fn(String) -> Refusal,
+    ) -> Result<(Arc<Run>, Option<StepIx>), Refusal> {
+        let mut parts: Vec<&str> = path.rsplit('.').collect();
+        while let Some(part) = parts.pop() {
+            let (id, index) = split_index(part).map_or((part, None), |(id, index)| (id, Some(index)));
+            let steps = definition.map_or(&[][..], |definition| definition.block(run.block));
+            let place = step_named(id, steps, refuse)?;
+            let child = match (index, run.steps[usize::from(place)].block_progress()) {
+                (None, _) if parts.is_empty() => return Ok((run, Some(place))),
+                (None, _) => last_round(&run, place)
+                    .ok_or_else(|| refuse(format!("`{id}` is not a block, or has not begun"))),
+                (Some(index), Some(block)) if index < block.started => Ok(block.child(place, index)),
+                (Some(index), Some(_)) => {
+                    Err(refuse(format!("`{id}` has not begun round {index}, counted from 0")))
+                }
+                (Some(index), None) => self.item_run(&run, place, index).await?.ok_or_else(|| {
+                    refuse(format!("`{id}` has no item {index}, or that has not begun"))
+                        .hint(format!("GET /api/v1/runs/{} shows its items", run.id))
+                }),
+            };
+            run = self.run(child?).await?;
+            let is_implied = definition
+                .and_then(|definition| implied_block(definition, &steps[usize::from(place)]))
+                .is_some();
+            if is_implied
+                && parts.last().is_some_and(|next| split_index(next).is_none_or(|(next, _)| next != id))
+            {
+                parts.push(id);
+            }
+        }
+        Ok((run, None))
+    }
+
+    /// Finds the step with this path, and the run that contains it.
+    pub async fn find_step(
+        &self,
+        run: Arc<Run>,
+        path: &str,
+    ) -> Result<(Arc<Run>, Arc<Definition>, StepIx), Refusal> {
+        let id = run.id;
+        let gone = || Refusal::not_found(format!("the definition of run {id} is not kept any more"));
+        let definition = self.cluster.find_definition(run.definition).await?.ok_or_else(gone)?;
+        let (run, place) = self.resolve_path(run, Some(&definition), path, Refusal::not_found).await?;
+        let place =
+            place.ok_or_else(|| Refusal::not_found(format!("`{path}` is an item or a round, not a step")))?;
+        Ok((run, definition, place))
+    }
+
+    /// Finds the run of the whole workflow that a block, an item or a handler belongs to.
+    pub async fn workflow_run(&self, run: &Arc<Run>) -> Result<RunId, Refusal> {
+        let mut at = run.clone();
+        while let Some(parent) = at.parent.as_ref().filter(|_| at.block > 0).map(|parent| parent.run) {
+            let Some(row) = self.cluster.find_run(parent).await? else { return Ok(parent) };
+            at = row;
+        }
+        Ok(at.id)
+    }
+}
+
+/// Splits `evaluate[7]` into its parts.
+fn split_index(part: &str) -> Option<(&str, u32)> {
+    let (id, index) = part.strip_suffix(']')?.split_once('[')?;
+    Some((id, index.parse().ok()?))
+}
+
+fn step_named(name: &str, steps: &[StepDef], refuse: fn(String) -> Refusal) -> Result<StepIx, Refusal> {
+    (0..).zip(steps).find(|(_, step)| *step.id == *name).map(|(place, _)| place).ok_or_else(|| {
+        let known: Vec<&str> = steps.iter().map(|step| &*step.id).collect();
+        let meant = did_you_mean(name, known.iter().copied());
+        refuse(format!("the run has no step `{name}`{meant}"))
+            .hint(format!("its steps are {}", known.join(", ")))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_item_path_contains_the_item_index() {
+        assert_eq!(split_index("evaluate[7]"), Some(("evaluate", 7)));
+        for step in ["evaluate", "a[x]", "a[1", "a[1]b"] {
+            assert_eq!(split_index(step), None, "{step}");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Explains waits that come from the scheduling of a task: missing abilities of workers, workspaces and rates.
+
+use std::sync::Arc;
+
+use orc_api::WaitingFor;
+use orc_domain::{Component, Labels, Obstacle, Task};
+
+use crate::{render::time, runs::waiting_view::reason};
+
+/// Explains that a rate limit or a workspace holds a task back.
+pub fn of_obstacle(obstacle: &Obstacle) -> WaitingFor {
+    let (word, on) = match obstacle {
+        Obstacle::RateLimit { limit, .. } | Obstacle::ActionLimit { limit, .. } => {
+            ("rateLimit", limit.key.to_string())
+        }
+        Obstacle::WorkspaceAway { worker, .. } | Obstacle::WorkspaceDraining { worker, .. } => {
+            ("workspace", worker.to_string())
+        }
+    };
+    WaitingFor {
+        on: vec![on],
+        until: obstacle.until().map(time),
+        ..reason(word, format!("it awaits {obstacle}"))
+    }
+}
+
+/// Explains that no connected worker has the folder of the task's workspace.
+pub fn of_absent_worker(task: &Task, workers: &[Arc<Component>]) -> Option<WaitingFor> {
+    let workspace = task.workspace()?;
+    let (name, worker) = (&workspace.key.name, workspace.worker.as_ref()?);
+    let mut on_disk =
+        workers.iter().filter(|worker| worker.labels.get("orc.disk") == task.labels.get("orc.disk"));
+    on_disk.all(|worker| worker.live_session().is_none()).then(|| {
+        let detail =
+            format!("it awaits the worker {worker}, which has the workspace `{name}` and is not connected");
+        WaitingFor { on: vec![worker.to_string()], ..reason("workspace", detail) }
+    })
+}
+
+/// Says what the connected `workers` lack for this task. The labels that `orc` sets are put into words.
+pub fn missing(task: &Task, workers: &[&Component]) -> String {
+    let lacking = task.labels.iter().filter(|(name, value)| {
+        let label = Labels::from([((*name).clone(), (*value).clone())]);
+        !workers.iter().any(|worker| worker.satisfies(&label))
+    });
+    let bound =
+        task.workspace().and_then(|workspace| Some((&workspace.key.name, workspace.worker.as_ref()?)));
+    let abilities: Vec<String> = lacking.filter_map(|(name, _)| ability(name)).collect();
+    let action = &task.action;
+    let wanted = task.labels.iter().filter(|(name, _)| !matches!(&***name, "orc.disk" | "orc.setup"));
+    let wanted = wanted.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ");
+    match (bound, abilities.first()) {
+        (Some((name, worker)), _) => {
+            let labels = if wanted.is_empty() { wanted } else { format!(" with the labels {wanted}") };
+            format!("its workspace `{name}` is on {worker}, which does not offer `{action}`{labels}")
+        }
+        (None, Some(ability)) => format!("no worker that offers `{action}` {ability}"),
+        (None, None) if workers.iter().any(|worker| worker.satisfies(&task.labels)) => {
+            "no worker runs scripts without an `image` (`orc worker --allow run`)".to_owned()
+        }
+        (None, None) => format!("no component that offers `{action}` has the labels {wanted}"),
+    }
+}
+
+fn ability(label: &str) -> Option<String> {
+    Some(match (label, label.strip_prefix("orc.provider.")) {
+        (_, Some("claude")) => "has the provider `claude` (`orc worker --allow agent`)".to_owned(),
+        (_, Some(name)) => format!("has the provider `{name}` (`orc worker --agent {name}=COMMAND`)"),
+        ("orc.container", _) => "can start containers (`orc worker --allow run,container`)".to_owned(),
+        ("orc.setup" | "orc.disk", _) => {
+            "supports workspaces, files and variables (a current `orc worker` does)".to_owned()
+        }
+        _ => return None,
+    })
+}

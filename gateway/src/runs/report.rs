@@ -1,0 +1,157 @@
+//! Reads the rows that are needed to show a run, including the child runs of its blocks.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use futures::{FutureExt, future::BoxFuture};
+use orc_api::{PipelineView, RunReport, RunView};
+use orc_domain::{Definition, Rules, Run, RunId, RunStatus, Step, StepIx};
+
+use crate::{
+    Gateway,
+    http::problem::Refusal,
+    runs::{files, paths::last_round, pipeline_view, view::RunDetails, waiting_view::WaitContext},
+};
+
+/// Once an answer has this many inner steps, or this many bytes of their outputs, it leaves out further blocks.
+const INNER_STEPS_MAX: usize = 2_000;
+const INNER_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// The data that a run shares with its blocks while one report is built.
+struct Reading {
+    definition: Option<Arc<Definition>>,
+    is_pipeline: bool,
+    context: Option<WaitContext>,
+    inner_steps: usize,
+    inner_bytes: usize,
+    truncated: bool,
+}
+
+impl Gateway {
+    /// Builds the API view of a run, including its steps and the reason why it is waiting.
+    pub async fn show_run(&self, run: &Run) -> Result<RunView, Refusal> {
+        Ok(self.report(run).await?.run)
+    }
+
+    /// Like [`Gateway::show_run`], but adds the details of the run's pipeline.
+    pub async fn report(&self, run: &Run) -> Result<RunReport, Refusal> {
+        let definition = self.cluster.find_definition(run.definition).await?;
+        let mut reading = Reading {
+            is_pipeline: definition.as_ref().is_some_and(|definition| definition.rules_min() >= Rules::V3),
+            definition,
+            context: if run.status.is_terminal() { None } else { Some(self.wait_context().await?) },
+            inner_steps: 0,
+            inner_bytes: 0,
+            truncated: false,
+        };
+        let parent = self.parent_of(run).await?;
+        let parent = parent.as_ref().map(|(run, definition)| (&**run, definition.as_deref()));
+        let mut report = self.read_report(run, parent, &mut reading).await?;
+        if let Some((pipeline, definition)) = report.pipeline.as_mut().zip(reading.definition) {
+            pipeline.truncated = reading.truncated;
+            self.add_workspaces(pipeline, run, &definition).await?;
+        }
+        Ok(report)
+    }
+
+    fn read_report<'a>(
+        &'a self,
+        run: &'a Run,
+        parent: Option<(&'a Run, Option<&'a Definition>)>,
+        reading: &'a mut Reading,
+    ) -> BoxFuture<'a, Result<RunReport, Refusal>> {
+        async move {
+            let blocks = self.read_blocks(run, reading).await?;
+            if let Some(context) = &mut reading.context {
+                context.holders = self.holders(run).await?;
+            }
+            let mut report = {
+                let details = RunDetails {
+                    run,
+                    definition: reading.definition.as_deref(),
+                    task: &|id| self.cluster.task(&id),
+                    wait_context: reading.context.as_ref().filter(|_| !run.status.is_terminal()),
+                    now: self.cluster.now(),
+                    parent,
+                    blocks: &blocks,
+                };
+                let definition = details.definition.filter(|_| reading.is_pipeline);
+                RunReport::new(
+                    details.view(),
+                    definition.map(|definition| pipeline_view::of(&details, definition)),
+                )
+            };
+            for (step_index, step) in (0..).zip(&mut report.run.steps) {
+                if let Some(items) = step.items.as_mut().filter(|items| items.failed > 0) {
+                    items.cancelled = self.cancelled_items(run, step_index).await?.min(items.failed);
+                    items.failed -= items.cancelled;
+                }
+            }
+            Ok(report)
+        }
+        .boxed()
+    }
+
+    /// Reads the latest round of each block. Running blocks come first, because the number of steps is limited.
+    async fn read_blocks(
+        &self,
+        run: &Run,
+        reading: &mut Reading,
+    ) -> Result<BTreeMap<StepIx, (Arc<Run>, RunReport)>, Refusal> {
+        let round = |(place, step): (StepIx, &Step)| {
+            Some((step.status.is_terminal(), place, last_round(run, place)?))
+        };
+        let mut rounds: Vec<_> = (0..).zip(&run.steps).filter_map(round).collect();
+        rounds.sort_unstable();
+        let mut blocks = BTreeMap::new();
+        for (_, place, child) in rounds {
+            if reading.inner_steps >= INNER_STEPS_MAX || reading.inner_bytes >= INNER_BYTES_MAX {
+                reading.truncated = true;
+                break;
+            }
+            let Some(child) = self.cluster.find_run(child).await? else { continue };
+            reading.inner_steps += child.steps.len();
+            reading.inner_bytes += child.steps.iter().map(Step::json_bytes).sum::<usize>();
+            let report = self.read_report(&child, None, reading).await?;
+            blocks.insert(place, (child, report));
+        }
+        Ok(blocks)
+    }
+
+    async fn add_workspaces(
+        &self,
+        pipeline: &mut PipelineView,
+        run: &Run,
+        definition: &Definition,
+    ) -> Result<(), Refusal> {
+        if files::has_workspaces(definition) {
+            let rows = self.cluster.workspaces_of(run.id).await?;
+            pipeline.workspaces =
+                rows.iter().map(|(row, status)| crate::tasks::workspaces::view(row, *status)).collect();
+        }
+        Ok(())
+    }
+
+    /// Returns the active runs that occupy the concurrency group of this queued run.
+    async fn holders(&self, run: &Run) -> Result<Vec<RunId>, Refusal> {
+        match run.group.as_ref().filter(|_| run.status == RunStatus::Queued) {
+            Some(_) => {
+                let mut holders = self.cluster.holders(run.id).await?;
+                // Users know the run that they started, not the child run of its block.
+                for holder in &mut holders {
+                    if let Some(row) = self.cluster.run(holder) {
+                        *holder = self.workflow_run(&row).await?;
+                    }
+                }
+                Ok(holders)
+            }
+            None => Ok(Vec::new()),
+        }
+    }
+
+    async fn parent_of(&self, run: &Run) -> Result<Option<(Arc<Run>, Option<Arc<Definition>>)>, Refusal> {
+        let Some(parent) = &run.parent else { return Ok(None) };
+        let Some(parent) = self.cluster.find_run(parent.run).await? else { return Ok(None) };
+        let definition = self.cluster.find_definition(parent.definition).await?;
+        Ok(Some((parent, definition)))
+    }
+}
