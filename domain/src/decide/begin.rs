@@ -15,10 +15,10 @@ use crate::{
         request::{CreateRun, Expect},
     },
     decide::{
-        child,
+        block, child,
         key::{create_snapshot, write},
         run::{concurrency_name, make_room},
-        step,
+        scheduling, step, stop,
     },
     event::Event,
     model::{
@@ -26,11 +26,12 @@ use crate::{
         child::{Earlier, Item, Repeat, Role, child_id},
         definition::{Definition, StepDef, StepKind},
         evaluation::{ChildStart, ContinuedChild},
-        ids::{Json, Priority, StateKey, StepIx, Timestamp},
+        ids::{Json, Priority, StateKey, StepIx, Text, Timestamp},
         key::KeyWrite,
+        round::BlockStart,
         run::{Failure, Run},
         snapshot::{NewSnapshot, SnapshotId},
-        step::{EvalPoint, StepCache, StepOutcome},
+        step::{EvalPoint, Step, StepCache, StepOutcome},
         workflow::{Origin, StartedBy},
     },
     rules::Rules,
@@ -53,6 +54,9 @@ pub(super) enum StepInput<'a> {
     Values(&'a [Json]),
     Child(&'a ChildStart, Option<&'a ContinuedChild>),
     Cacheable(CacheKey, Option<&'a Json>),
+    Block(&'a BlockStart),
+    /// The outputs and the reason.
+    Stop(Option<&'a Json>, Option<&'a Text>),
 }
 
 /// The context for a decision about a step: the step, its run and its definition.
@@ -65,6 +69,15 @@ pub(super) struct StepContext<'a> {
 }
 
 impl<'a> StepContext<'a> {
+    pub(super) fn new(state: &'a State, run: &'a Run, place: StepIx) -> Self {
+        StepContext { state, run, definition: step::definition(state, run), place }
+    }
+
+    /// The step's status and results in this run.
+    pub(super) fn progress(&self) -> &'a Step {
+        &self.run.steps[usize::from(self.place)]
+    }
+
     pub(super) fn step(&self) -> &'a StepDef {
         &self.definition.block(self.run.block)[usize::from(self.place)]
     }
@@ -78,22 +91,26 @@ impl<'a> StepContext<'a> {
             | StepKind::Message { templated, .. } => *templated,
             // An `emit` step normally ends immediately. Inside a `foreach`, the step always waits for the
             // leader to evaluate it. This spreads the items over several log entries.
-            StepKind::Emit { templated, .. } => *templated || self.is_within_item(),
+            StepKind::Emit { templated, .. } => *templated || self.is_repeated(),
             // A step that reads state keys always waits for an evaluation by the leader. Otherwise, a single
             // log entry could execute all such steps of a run and copy too much data.
-            StepKind::State { templated, reads, .. } => {
-                *templated || !reads.is_empty() || self.is_within_item()
-            }
+            StepKind::State { templated, reads, .. } => *templated || !reads.is_empty() || self.is_repeated(),
             StepKind::Condition { .. }
             | StepKind::Until { .. }
             | StepKind::ForEach { .. }
-            | StepKind::Workflow { .. } => true,
+            | StepKind::Workflow { .. }
+            | StepKind::Block(_)
+            | StepKind::Stop(_) => true,
             StepKind::Parallel { .. }
             | StepKind::Delay { .. }
             | StepKind::Signal { .. }
             | StepKind::Event { .. } => false,
         };
-        if evaluates || step.only_if.is_some() || step.cache.is_some() {
+        if evaluates
+            || step.only_if.is_some()
+            || step.cache.is_some()
+            || scheduling::needs_evaluation(self.state, step)
+        {
             return vec![self.await_evaluation()];
         }
         self.proceed(&StepInput::Config(None)).expect("a step without expressions can always proceed")
@@ -148,12 +165,18 @@ impl<'a> StepContext<'a> {
                 vec![self.started(None), Event::ForEachStarted { run, step, items: items.to_vec().into() }]
             }
             (StepKind::Workflow { detach, .. }, StepInput::Child(start, continued)) => {
-                self.child(start, *continued, *detach)
+                self.start_with(Some(start.inputs.clone()), self.called(start, *continued, *detach))
             }
             (StepKind::State { writes, .. }, StepInput::Config(_)) => {
                 self.write(&writes.iter().map(|(_, value)| value.clone()).collect::<Vec<_>>())
             }
             (StepKind::State { .. }, StepInput::Values(values)) => self.write(values),
+            (StepKind::Block(block), StepInput::Block(start)) => {
+                self.start_with(None, block::start(self, block, start))
+            }
+            (StepKind::Stop(stop), StepInput::Stop(outputs, reason)) => {
+                self.start_with(None, Ok(stop::execute(self, stop, *outputs, *reason)))
+            }
             (
                 StepKind::Parallel { .. }
                 | StepKind::Task { .. }
@@ -167,7 +190,9 @@ impl<'a> StepContext<'a> {
                 | StepKind::Workflow { .. }
                 | StepKind::State { .. }
                 | StepKind::Message { .. }
-                | StepKind::Emit { .. },
+                | StepKind::Emit { .. }
+                | StepKind::Block(_)
+                | StepKind::Stop(_),
                 _,
             ) => return None,
         })
@@ -189,22 +214,23 @@ impl<'a> StepContext<'a> {
     }
 
     /// The run and its ancestors.
-    fn runs(&self) -> impl Iterator<Item = &'a Run> {
+    pub(super) fn runs(&self) -> impl Iterator<Item = &'a Run> {
         let above = |run: &&'a Run| self.state.runs.get(&run.parent.as_ref()?.run);
         core::iter::successors(Some(self.run), above)
     }
 
-    /// Whether the step belongs to an item of a `foreach`. Many items may start in the same log entry.
-    fn is_within_item(&self) -> bool {
-        let is_item = |run: &Run| run.parent.as_ref().is_some_and(|of| matches!(of.role, Role::Item { .. }));
-        self.runs().any(is_item)
+    /// Whether the step belongs to an item of a `foreach` or to a further round of a block. Many of these may
+    /// start in the same log entry.
+    fn is_repeated(&self) -> bool {
+        let mut parents = self.runs().filter_map(|run| run.parent.as_ref());
+        parents.any(|parent| matches!(parent.role, Role::Item { .. } | Role::Round { index: 1.., .. }))
     }
 
     /// Whether the cache must be bypassed, because the run, this step or an enclosing step is being
     /// re-executed.
     fn ignores_cache(&self) -> bool {
         let around = |run: &Run| match run.parent.as_ref()?.role {
-            Role::Item { step, .. } | Role::Step(step) => Some(step),
+            Role::Item { step, .. } | Role::Round { step, .. } | Role::Step(step) => Some(step),
             Role::Handler(_) => None,
         };
         let places = core::iter::once(Some(self.place)).chain(self.runs().map(around));
@@ -233,7 +259,7 @@ impl<'a> StepContext<'a> {
     }
 
     /// Whether this run or one of its ancestors is in the same concurrency group as the new run.
-    fn is_in_group_of(&self, create: &CreateRun) -> bool {
+    pub(super) fn is_in_group_of(&self, create: &CreateRun) -> bool {
         let (Some(group), Some(workflow)) = (&create.group, concurrency_name(self.state, create)) else {
             return false;
         };
@@ -242,10 +268,11 @@ impl<'a> StepContext<'a> {
             .any(|run| run.group.as_ref().is_some_and(|of| of.name == group.name) && name(run) == workflow)
     }
 
-    fn child(self, start: &ChildStart, continued: Option<&ContinuedChild>, detach: bool) -> Vec<Event> {
-        let mut events = vec![self.started(Some(start.inputs.clone()))];
-        match self.called(start, continued, detach) {
-            Ok(called) => events.extend(called),
+    /// Starts the step, and then records its work or its failure.
+    fn start_with(self, config: Option<Json>, work: Result<Vec<Event>, Failure>) -> Vec<Event> {
+        let mut events = vec![self.started(config)];
+        match work {
+            Ok(work) => events.extend(work),
             Err(failure) => events.push(self.ended(StepOutcome::Failed(failure))),
         }
         events
@@ -263,10 +290,7 @@ impl<'a> StepContext<'a> {
                 format!("workflows call one another {CALL_DEPTH_MAX} deep: end that by an `if`, or `detach`");
             return Err(Failure::new("CALLS_TOO_DEEP", message));
         }
-        if child::is_full(self.state, detach) {
-            let message = "there are too many live runs: start fewer at once, or raise `maxLiveRuns`";
-            return Err(Failure::new("LIMIT_EXCEEDED", message));
-        }
+        child::check_room(self.state, detach)?;
         let blank = child::blank(self.state, self.run, Role::Step(self.place));
         let mut create = CreateRun {
             definition: *definition,

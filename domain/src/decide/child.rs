@@ -6,15 +6,16 @@ use crate::{
     command::request::CreateRun,
     decide::{
         begin::StepContext,
-        run,
+        block::StartedBlock,
+        join, run,
         step::{self, steps_of, too_large},
         truncate::shorten_printed,
     },
     event::Event,
     model::{
         child::{
-            CHUNK_ITEMS, Earlier, ForEachItem, ForEachProgress, Parent, Repeat, Role, child_id, chunk_of,
-            place_in_chunk,
+            CHUNK_ITEMS, Earlier, ForEachItem, ForEachProgress, Job, Parent, Repeat, Role, child_id,
+            chunk_of, place_in_chunk,
         },
         definition::StepKind,
         ids::{Json, RunId, StepIx, Text},
@@ -52,9 +53,17 @@ pub(super) fn detached(create: CreateRun, starter: RunId) -> CreateRun {
 
 /// Whether there are too many live runs to create a child run. A detached child has the normal limit. Other
 /// children have twice that limit, so that their parents can finish even when the run queue is full.
-pub(super) fn is_full(state: &State, detach: bool) -> bool {
+fn is_full(state: &State, detach: bool) -> bool {
     let times = if detach { 1 } else { 2 };
     state.runs.len() >= times * state.config().runs_live_max as usize
+}
+
+pub(super) fn check_room(state: &State, detach: bool) -> Result<(), Failure> {
+    if is_full(state, detach) {
+        let message = "there are too many live runs: start fewer at once, or raise `maxLiveRuns`";
+        return Err(Failure::new("LIMIT_EXCEEDED", message));
+    }
+    Ok(())
 }
 
 /// Creates a child run. Unless the child has a concurrency group, it starts immediately and shares its
@@ -82,7 +91,7 @@ pub(super) fn pause_all(state: &State, id: RunId, pause: bool) -> Vec<Event> {
 /// Cancels the child runs of a step, with the usual grace period.
 pub(super) fn cancel_all(state: &State, id: RunId, step: StepIx, reason: &Text) -> Vec<Event> {
     let of_step = |role| match role {
-        Role::Item { step: of, .. } | Role::Step(of) => of == step,
+        Role::Item { step: of, .. } | Role::Round { step: of, .. } | Role::Step(of) => of == step,
         Role::Handler(_) => false,
     };
     let children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
@@ -95,9 +104,14 @@ fn item(state: &State, run: RunId, step: StepIx, index: u32) -> Option<&ForEachI
 }
 
 /// Starts more items of a `foreach`, up to its concurrency limit. Ends the step if no item is left.
+/// For a block, starts the next round instead.
 pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
     let step = &run.steps[usize::from(place)];
+    if step.block_progress().is_some() {
+        return StartedBlock::at(StepContext::new(state, run, place))
+            .map_or_else(Vec::new, StartedBlock::feed);
+    }
     let (StepStatus::Running, Some(progress)) = (step.status, step.foreach_progress()) else {
         return Vec::new();
     };
@@ -121,7 +135,7 @@ pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     waiting.take(free as usize).flat_map(start).collect()
 }
 
-/// Calls [`feed`] for every `foreach` of a run.
+/// Calls [`feed`] for every `foreach` and block of a run.
 pub(super) fn feed_all(state: &State, id: RunId) -> Vec<Event> {
     let steps = state.runs.get(&id).map_or(0, |run| run.steps.len());
     (0..).take(steps).flat_map(|place| feed(state, id, place)).collect()
@@ -215,15 +229,24 @@ pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: 
                 let decided = gated.then(|| was_false(run, step, Json::from("{}")));
                 decided.into_iter().chain(step::complete(state, run, step, output.clone())).collect()
             }
+            (None, _) if join::is_surplus(StepContext::new(state, run, step)) => {
+                vec![Event::StepEnded { run: run.id, step, outcome: child.clone() }]
+            }
             (None, _) => {
                 vec![Event::StepEnded { run: run.id, step, outcome: outcome_for_parent(run, child) }]
             }
         },
+        // After the parent's last step, such a child executes the compensations inside the block.
+        Role::Round { step, .. } if run.handling.is_some() => {
+            vec![Event::HandlerEnded { run: run.id, job: Job::Compensate(step), outcome: child.clone() }]
+        }
+        Role::Round { step, .. } => StartedBlock::at(StepContext::new(state, run, step))
+            .map_or_else(Vec::new, |block| block.after_child(child, gated)),
         Role::Handler(job) => vec![Event::HandlerEnded { run: run.id, job, outcome: child.clone() }],
     }
 }
 
-fn was_false(run: &Run, step: StepIx, inputs: Json) -> Event {
+pub(super) fn was_false(run: &Run, step: StepIx, inputs: Json) -> Event {
     Event::StepDecided { run: run.id, step, decision: Decision { value: false, inputs } }
 }
 
@@ -261,7 +284,7 @@ fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> Step
 }
 
 /// If a child was cancelled but its parent was not, the child counts as failed.
-fn outcome_for_parent(run: &Run, child: &StepOutcome) -> StepOutcome {
+pub(super) fn outcome_for_parent(run: &Run, child: &StepOutcome) -> StepOutcome {
     match child {
         StepOutcome::Cancelled(reason) if !run.is_winding_down() => {
             StepOutcome::Failed(Failure::new("CHILD_CANCELLED", reason.clone()))
@@ -285,12 +308,16 @@ fn cancel_other_items(
     events
 }
 
-/// Stops a `foreach` or `workflow` step that has exceeded its time limit, and cancels its child runs.
+/// Stops a step that has exceeded its time limit, and cancels its child runs.
 pub(super) fn stop_at_time_limit(context: StepContext<'_>) -> Vec<Event> {
     let (run, step) = (context.run.id, context.place);
-    let message = format!("step `{}` took longer than its time limit", context.step().id);
-    let outcome = StepOutcome::TimedOut(Failure::new("STEP_TIMEOUT", message));
-    let mut events = vec![Event::StepStopping { run, step, outcome }];
+    let mut events = vec![timing_out(context)];
     events.extend(cancel_all(context.state, run, step, &Text::from("the step's time was up")));
     events
+}
+
+pub(super) fn timing_out(context: StepContext<'_>) -> Event {
+    let message = format!("step `{}` took longer than its time limit", context.step().id);
+    let outcome = StepOutcome::TimedOut(Failure::new("STEP_TIMEOUT", message));
+    Event::StepStopping { run: context.run.id, step: context.place, outcome }
 }

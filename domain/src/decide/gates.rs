@@ -6,6 +6,7 @@ use core::mem::replace;
 
 use crate::model::{
     definition::{OnFalse, StepDef, StepKind},
+    flow::join_of,
     ids::StepIx,
     run::Run,
     step::{Step, StepStatus},
@@ -13,13 +14,14 @@ use crate::model::{
 
 impl StepDef {
     /// Whether the step can block later steps. This is true for a condition with `OnFalse::Skip`. It is also
-    /// true for `foreach` and `workflow` steps, because their child runs may contain such a condition.
+    /// true for joins and for steps with child runs, because they may contain such a condition.
     pub(crate) fn can_gate(&self) -> bool {
         match &self.kind {
             StepKind::Condition { on_false, .. } => *on_false == OnFalse::Skip,
-            StepKind::ForEach { .. } | StepKind::Workflow { .. } => true,
+            StepKind::ForEach { .. } | StepKind::Workflow { .. } | StepKind::Block(_) => true,
+            StepKind::Parallel { .. } => self.options.join.is_some(),
             StepKind::Task { .. }
-            | StepKind::Parallel { .. }
+            | StepKind::Stop(_)
             | StepKind::Delay { .. }
             | StepKind::Until { .. }
             | StepKind::Signal { .. }
@@ -99,6 +101,9 @@ impl<'a> Gates<'a> {
 
     /// The false condition that blocks a step, directly or indirectly.
     fn behind(&self, place: StepIx) -> Option<StepIx> {
+        // A false member of a join blocks only other members. The group decides about the steps after it.
+        let own_join = join_of(self.steps, place);
+        let counts = |need: StepIx| join_of(self.steps, need).is_none_or(|join| Some(join) == own_join);
         let mut open = vec![(place, false)];
         let mut seen = vec![[false; 2]; self.steps.len()];
         while let Some((place, passed)) = open.pop() {
@@ -106,7 +111,8 @@ impl<'a> Gates<'a> {
                 continue;
             }
             let needs = &self.steps[usize::from(place)].needs;
-            if let Some(need) = needs.iter().find(|need| self.holds(**need, place, passed)) {
+            if let Some(need) = needs.iter().find(|need| self.holds(**need, place, passed) && counts(**need))
+            {
                 return Some(*need);
             }
             let passes = passed || self.with_groups(place).any(|place| self.targets[usize::from(place)]);

@@ -4,11 +4,14 @@ use alloc::{format, string::String, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
-    decide::{child, run, truncate},
+    decide::{begin::StepContext, block::StartedBlock, child, join, run, truncate},
     event::Event,
     model::{
         child::{Handling, Job, Role},
-        definition::{Definition, StepDef, StepKind},
+        control::FlowEvent,
+        definition::{Definition, Handlers, StepDef, StepKind},
+        evaluation::Evaluation,
+        flow::Block,
         ids::{Json, RunId, StepIx, Text},
         run::{Conclusion, Failure, Run, RunStatus},
         step::{EvalPoint, Step, StepStatus},
@@ -26,17 +29,31 @@ pub(super) fn finish(state: &State, run: &Run, definition: &Definition) -> Event
         }
         () => of_steps(run),
     };
-    let has_outputs = run.block == 0 && !definition.outputs.is_empty();
-    let stopped = matches!(conclusion, Conclusion::Cancelled | Conclusion::TimedOut);
-    if has_outputs && !stopped && state.rules() >= Rules::V1 {
+    if awaits_outputs(state, run, definition, conclusion) {
         // Evaluate the run's outputs before choosing the handlers, because a failed evaluation fails the run.
         return Event::EvaluationAwaited { run: run.id, point: EvalPoint::Outputs };
     }
-    let jobs = if run.block == 0 { jobs(run, definition, conclusion) } else { Vec::new() };
+    let jobs = jobs(state, run, definition, conclusion, run.error.as_ref());
     if jobs.is_empty() {
         return conclude(state, run, definition, conclusion);
     }
     Event::RunConcluding { run: run.id, conclusion, jobs }
+}
+
+/// Whether the leader must evaluate the run's outputs, or the `until` of its loop.
+fn awaits_outputs(state: &State, run: &Run, definition: &Definition, conclusion: Conclusion) -> bool {
+    if matches!(conclusion, Conclusion::Cancelled | Conclusion::TimedOut) || given_outputs(run).is_some() {
+        return false;
+    }
+    match StartedBlock::around(state, run) {
+        Some(around) => conclusion != Conclusion::Failure && around.block.has_final_expressions(),
+        None => run.block == 0 && !definition.outputs.is_empty() && state.rules() >= Rules::V1,
+    }
+}
+
+/// The outputs of a run that does not compute them from its steps.
+fn given_outputs(run: &Run) -> Option<Json> {
+    if run.undoes() { Some(Json::null()) } else { run.stopped()?.outputs.clone() }
 }
 
 /// Determines the conclusion of a run from its steps. Not used if the run was cancelled or timed out.
@@ -52,16 +69,39 @@ fn of_steps(run: &Run) -> Conclusion {
 /// period, and must have no handler that undoes the work. Counting the child as completed lets the parent
 /// undo the work with its own compensation.
 fn completed_despite_cancel(state: &State, run: &Run, definition: &Definition) -> bool {
-    let is_part = run.parent.as_ref().is_some_and(|of| matches!(of.role, Role::Item { .. } | Role::Step(_)));
-    let stopped = run.steps.iter().any(|step| step.status == StepStatus::Cancelled);
+    let is_part = run.parent.is_some() && !run.is_handler();
+    let was_cut_short = |(place, step): (StepIx, &Step)| {
+        step.status == StepStatus::Cancelled
+            && !join::is_surplus(StepContext { state, run, definition, place })
+    };
+    let stopped = run.stopped().is_some() || (0..).zip(&run.steps).any(was_cut_short);
     let undoes = || {
-        run.block == 0 && jobs(run, definition, Conclusion::Cancelled).iter().any(|job| *job != Job::Finally)
+        run.block == 0
+            && jobs(state, run, definition, Conclusion::Cancelled, None)
+                .iter()
+                .any(|job| *job != Job::Finally)
     };
     state.rules() >= Rules::V1 && is_part && !stopped && run.error.is_none() && !undoes()
 }
 
+/// Applies the leader's result after the run's last step. Returns `None` if the result does not fit the run.
+pub(super) fn evaluated(state: &State, run: &Run, evaluation: &Evaluation) -> Option<Vec<Event>> {
+    match (evaluation, run.block_step()) {
+        (Evaluation::Failed(failure), _) => Some(returned(state, run, Err(failure))),
+        (Evaluation::Outputs(outputs), None) => Some(returned(state, run, Ok(outputs))),
+        (Evaluation::Round { outputs, until }, Some((parent, step))) => {
+            let (definition, around) =
+                (state.definitions.get(&run.definition)?, StartedBlock::around(state, run)?);
+            let outputs = outputs.clone().unwrap_or_else(|| run.block_output(definition, around.block));
+            let last = until.then(|| FlowEvent::LoopEnded { step }.of(parent));
+            Some(last.into_iter().chain(returned(state, run, Ok(&outputs))).collect())
+        }
+        _ => None,
+    }
+}
+
 /// Ends a run or starts its handlers, once the run's outputs have been evaluated.
-pub(super) fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>) -> Vec<Event> {
+fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>) -> Vec<Event> {
     let (outputs, failure) = (found.cloned().map_err(Clone::clone), found.err().cloned());
     if state.rules() == Rules::V0 || run.handling.is_some() {
         let conclusion = if failure.is_some() { Conclusion::Failure } else { Conclusion::Success };
@@ -71,7 +111,7 @@ pub(super) fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>)
     // Ignore any cancellation or timeout that occurred while the outputs were being evaluated, because all
     // steps had already ended by that time.
     let conclusion = if failure.is_some() { Conclusion::Failure } else { of_steps(run) };
-    let jobs = jobs(run, definition, conclusion);
+    let jobs = jobs(state, run, definition, conclusion, run.error.as_ref().or(failure.as_ref()));
     if jobs.is_empty() {
         let failure = failure.filter(|_| run.error.is_none());
         return vec![end_event(run, conclusion, outputs.unwrap_or_else(|_| Json::null()), failure)];
@@ -80,7 +120,7 @@ pub(super) fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>)
 }
 
 fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Conclusion) -> Event {
-    let known = run.outputs.clone();
+    let known = run.outputs.clone().or_else(|| given_outputs(run));
     if known.is_none()
         && conclusion == Conclusion::Success
         && run.block == 0
@@ -90,9 +130,10 @@ fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Concl
     }
     let outputs = match (known, conclusion) {
         (Some(outputs), _) => Ok(outputs),
-        (None, Conclusion::Success | Conclusion::Gated) => {
-            last_output(state.rules(), run, definition.block(run.block))
-        }
+        (None, Conclusion::Success | Conclusion::Gated) => match StartedBlock::around(state, run) {
+            Some(around) => Ok(run.block_output(definition, around.block)),
+            None => last_output(state.rules(), run, definition.block(run.block)),
+        },
         (None, Conclusion::Failure | Conclusion::Cancelled | Conclusion::TimedOut) => Ok(Json::null()),
     };
     match outputs {
@@ -119,22 +160,47 @@ fn reported_failure(state: &State, run: &Run, definition: &Definition) -> Option
 }
 
 /// Lists the compensations and handlers to execute after the run's last step, in execution order.
-fn jobs(run: &Run, definition: &Definition, conclusion: Conclusion) -> Vec<Job> {
-    let handlers = &definition.handlers;
+fn jobs(
+    state: &State,
+    run: &Run,
+    definition: &Definition,
+    conclusion: Conclusion,
+    failure: Option<&Failure>,
+) -> Vec<Job> {
+    let Some(handlers) = handlers(state, run, definition) else { return Vec::new() };
+    let is_retried = || StartedBlock::around(state, run).and_then(|block| block.retry(failure?)).is_some();
     let (undoes, handler) = match conclusion {
-        Conclusion::Success | Conclusion::Gated => (false, None),
+        Conclusion::Success | Conclusion::Gated => (run.undoes(), None),
+        Conclusion::Failure if is_retried() => (true, None),
         Conclusion::Failure | Conclusion::TimedOut => (true, handlers.on_failure.map(|_| Job::OnFailure)),
         Conclusion::Cancelled => (true, handlers.on_cancel.map(|_| Job::OnCancel)),
     };
-    let steps = (0..).zip(&definition.steps).zip(&run.steps);
-    let completed =
-        steps.filter(|((_, def), step)| def.compensate.is_some() && step.status == StepStatus::Completed);
-    let mut undone: Vec<_> = completed.map(|((place, _), step)| (step.ended_at, place)).collect();
+    let mut undone = Vec::new();
+    if undoes {
+        for ((place, def), step) in (0..).zip(definition.block(run.block)).zip(&run.steps) {
+            undone.extend(core::iter::repeat_n((step.ended_at, place), def.compensations(step)));
+        }
+    }
     undone.sort_unstable();
     let compensations = undone.into_iter().rev().map(|(_, place)| Job::Compensate(place));
-    let compensations = compensations.filter(|_| undoes);
     let finally = handlers.finally.map(|_| Job::Finally);
     compensations.chain(handler).chain(finally).collect()
+}
+
+/// The handlers of a workflow or a block. Items and handlers have neither handlers nor compensations.
+fn handlers(state: &State, run: &Run, definition: &Definition) -> Option<Handlers> {
+    if run.block == 0 {
+        return Some(definition.handlers.clone());
+    }
+    Some(Handlers { on_failure: StartedBlock::around(state, run)?.block.on_failure, ..Handlers::default() })
+}
+
+impl StepDef {
+    /// How many jobs undo the step: one for its own `compensate`, then one for the steps inside it.
+    pub(crate) fn compensations(&self, step: &Step) -> usize {
+        usize::from(self.compensate.is_some() && step.status == StepStatus::Completed)
+            + usize::from(step.has_steps_to_undo())
+    }
 }
 
 /// Starts the next handler, or ends the run after the last one.
@@ -148,11 +214,19 @@ pub(super) fn next(state: &State, id: RunId) -> Vec<Event> {
         return Vec::new();
     }
     let Some(job) = waiting.first() else { return vec![conclude(state, run, definition, *conclusion)] };
-    let block = match job {
-        Job::Compensate(step) => definition.steps[usize::from(*step)].compensate,
-        Job::OnFailure => definition.handlers.on_failure,
-        Job::OnCancel => definition.handlers.on_cancel,
-        Job::Finally => definition.handlers.finally,
+    let handlers = handlers(state, run, definition).unwrap_or_default();
+    let block = match *job {
+        Job::Compensate(place) => {
+            let context = StepContext { state, run, definition, place };
+            let is_inside = context.progress().has_steps_to_undo() && waiting.get(1) != Some(job);
+            if let Some(block) = StartedBlock::at(context).filter(|_| is_inside) {
+                return block.undo();
+            }
+            context.step().compensate
+        }
+        Job::OnFailure => handlers.on_failure,
+        Job::OnCancel => handlers.on_cancel,
+        Job::Finally => handlers.finally,
     };
     let block = block.expect("a job exists only if its block does");
     child::launch(CreateRun { block, ..child::blank(state, run, Role::Handler(*job)) })
@@ -179,14 +253,38 @@ pub(super) fn end_event(run: &Run, conclusion: Conclusion, outputs: Json, failur
     Event::RunEnded { run: run.id, status, conclusion, outputs, failure, parent: run.parent.clone() }
 }
 
+impl Run {
+    /// The output of a block that declares no `outputs`. This run must be a child run of `block`.
+    pub fn block_output(&self, definition: &Definition, block: &Block) -> Json {
+        let steps = definition.block(self.block);
+        if block.is_wrapper {
+            return last_output(Rules::V3, self, steps).expect("outputs are truncated to fit");
+        }
+        let has_output = |def: &StepDef| {
+            def.options.join.is_some() || !matches!(def.kind, StepKind::Parallel { .. } | StepKind::Stop(_))
+        };
+        let places: Vec<StepIx> =
+            (0..).zip(steps).filter(|(_, def)| has_output(def)).map(|(place, _)| place).collect();
+        outputs_by_id(self, steps, &places)
+    }
+}
+
+/// Builds an object that maps the ids of these steps to their outputs.
+pub(super) fn outputs_by_id(run: &Run, steps: &[StepDef], places: &[StepIx]) -> Json {
+    of_group(Rules::V3, run, steps, places).expect("outputs are truncated to fit")
+}
+
 /// Returns the output of the last completed step that has an output. The output of a `parallel` group is an
 /// object that maps the id of each member to its output.
 fn last_output(rules: Rules, run: &Run, steps: &[StepDef]) -> Result<Json, Failure> {
     let completed =
         run.steps.iter().zip(steps).rev().filter(|(step, _)| step.status == StepStatus::Completed);
-    let output = |(step, def): (&Step, &StepDef)| {
-        let StepKind::Parallel { children } = &def.kind else { return step.output.clone().map(Ok) };
-        Some(of_group(rules, run, steps, children))
+    let output = |(step, def): (&Step, &StepDef)| match &def.kind {
+        StepKind::Parallel { children } if def.options.join.is_none() => {
+            Some(of_group(rules, run, steps, children))
+        }
+        StepKind::Stop(_) => None,
+        _ => step.output.clone().map(Ok),
     };
     completed.filter_map(output).next().unwrap_or_else(|| Ok(Json::null()))
 }

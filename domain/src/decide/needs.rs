@@ -19,6 +19,8 @@ pub(super) enum Needs {
     Failed(Text),
     /// An earlier condition was false.
     Gated(Text),
+    /// An earlier manual step was not started.
+    Unplayed(Text),
 }
 
 impl StepContext<'_> {
@@ -41,6 +43,16 @@ impl StepContext<'_> {
         let steps = self.definition.block(self.run.block);
         match self.run.gate_before(self.place, steps) {
             Some(gate) => Needs::Gated(was_false(&steps[usize::from(gate)])),
+            None => self.met_unless_unplayed(&self.step().needs),
+        }
+    }
+
+    fn met_unless_unplayed(&self, needs: &[StepIx]) -> Needs {
+        let mut needs = needs.iter().map(|need| self.definition_and_step(*need));
+        match needs.find(|(def, step)| {
+            step.skip == Some(Skip::Manual) || (def.options.manual && step.skip.is_some())
+        }) {
+            Some((def, _)) => Needs::Unplayed(format!("step `{}` was not started", def.id).into()),
             None => Needs::Met,
         }
     }
@@ -55,7 +67,9 @@ impl StepContext<'_> {
     fn failed(&self, need: StepIx) -> Option<Text> {
         let (before, step) = self.definition_and_step(need);
         match step.status {
-            StepStatus::Skipped if matches!(step.skip, Some(Skip::Chosen | Skip::Gated)) => None,
+            StepStatus::Skipped if matches!(step.skip, Some(Skip::Chosen | Skip::Gated | Skip::Manual)) => {
+                None
+            }
             StepStatus::Failed | StepStatus::TimedOut if before.continue_on_error => None,
             StepStatus::Skipped => Some(format!("step `{}` was skipped", before.id).into()),
             StepStatus::Failed | StepStatus::Cancelled | StepStatus::TimedOut => {
@@ -81,7 +95,7 @@ impl StepContext<'_> {
                 .then(|| was_false(def))
                 .or_else(|| held.then(|| format!("step `{}` was skipped", def.id).into()))
         });
-        gated.map_or(Needs::Met, Needs::Gated)
+        gated.map_or_else(|| self.met_unless_unplayed(members), Needs::Gated)
     }
 
     /// Whether a member of the group has failed. Skipped members do not count.
@@ -116,7 +130,9 @@ impl StepContext<'_> {
                         Some(Skip::Chosen) => {}
                         Some(Skip::Gated) if self.run.goto_target(self.place, steps) => {}
                         Some(Skip::Gated) => verdict = worse(verdict, Needs::Gated(reason())),
-                        Some(Skip::Failure) | None => verdict = worse(verdict, Needs::Failed(reason())),
+                        Some(Skip::Failure | Skip::Manual) | None => {
+                            verdict = worse(verdict, Needs::Failed(reason()))
+                        }
                     }
                 }
                 StepStatus::Failed | StepStatus::TimedOut if before.continue_on_error => {}
@@ -137,6 +153,6 @@ fn was_false(condition: &StepDef) -> Text {
 fn worse(one: Needs, other: Needs) -> Needs {
     match (&one, &other) {
         (Needs::Failed(_), _) | (Needs::Gated(_), Needs::Gated(_)) => one,
-        (Needs::Open | Needs::Met | Needs::Gated(_), _) => other,
+        (Needs::Open | Needs::Met | Needs::Gated(_) | Needs::Unplayed(_), _) => other,
     }
 }

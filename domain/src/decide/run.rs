@@ -10,7 +10,7 @@ use crate::{
     decide::{Decided, handler, task, workflow},
     event::Event,
     model::{
-        definition::OnConflict,
+        definition::{Definition, OnConflict},
         ids::{Json, RunId, TaskId, Text},
         run::{Conclusion, Failure, Run, RunStatus},
         step::StepOutcome,
@@ -45,11 +45,21 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
         if body.steps.is_empty() {
             return Err(Rejection::Invalid("a workflow needs at least one step".to_string()));
         }
+        check_rules(state, body)?;
         events.push(Event::DefinitionAdded(body.clone()));
     }
     events.push(Event::RunCreated(Box::new(CreateRun { body: None, ..create.clone() })));
     events.extend(cancels);
     Ok(events)
+}
+
+/// Rejects a definition that needs newer rules than the cluster has agreed on.
+pub(super) fn check_rules(state: &State, definition: &Definition) -> Result<(), Rejection> {
+    if state.rules() == Rules::LATEST || definition.rules_min() <= state.rules() {
+        return Ok(());
+    }
+    let message = "the workflow uses features that this cluster has not enabled: run `orc cluster upgrade`";
+    Err(Rejection::Invalid(message.to_string()))
 }
 
 /// Finds a live run with the same workflow and `dedupe` value. If such a run exists, no new run is created.

@@ -7,7 +7,8 @@ use crate::{
     decide::{
         Decided,
         begin::{StepContext, StepInput},
-        child, handler,
+        block::StartedBlock,
+        child, handler, join, manual,
         needs::Needs,
         task,
         truncate::shorten_printed,
@@ -44,7 +45,9 @@ pub(super) fn start_all(state: &State, id: RunId) -> Vec<Event> {
             vec![handler::finish(state, run, definition)]
         };
     }
-    start_each((0..).zip(&run.steps).map(|(place, _)| StepContext { state, run, definition, place }))
+    let started =
+        start_each((0..).zip(&run.steps).map(|(place, _)| StepContext { state, run, definition, place }));
+    if started.is_empty() { manual::withdraw_offers(run) } else { started }
 }
 
 /// Starts the steps that are ready. Steps of kind `state` are started one at a time, because each must see
@@ -82,7 +85,7 @@ fn is_parent_paused(state: &State, run: &Run) -> bool {
     parent.is_some_and(|parent| parent.status == RunStatus::Paused)
 }
 
-fn definition<'a>(state: &'a State, run: &Run) -> &'a Definition {
+pub(super) fn definition<'a>(state: &'a State, run: &Run) -> &'a Definition {
     state.definitions.get(&run.definition).expect("a live run's definition is in memory")
 }
 
@@ -97,11 +100,15 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
     if run.steps[usize::from(context.place)].status != StepStatus::Pending {
         return Vec::new();
     }
+    if let Some(events) = join::intercept(context) {
+        return events;
+    }
+    let begin = || manual::hold(context).unwrap_or_else(|| context.begin());
     let is_group = matches!(step.kind, StepKind::Parallel { .. });
     let (why, reason) = match context.needs() {
         Needs::Open => return Vec::new(),
-        _ if step.runs_after_failure() => return vec![context.await_evaluation()],
-        Needs::Met if run.error.is_none() || ignores_run_failure(context) => return context.begin(),
+        _ if step.runs_after_failure() => return begin(),
+        Needs::Met if run.error.is_none() || ignores_run_failure(context) => return begin(),
         Needs::Met => (Skip::Failure, Text::from(RUN_FAILED)),
         Needs::Failed(reason)
             if is_group && (context.state.rules() == Rules::V0 || context.has_failed_member()) =>
@@ -116,6 +123,7 @@ fn start(context: StepContext<'_>) -> Vec<Event> {
         }
         Needs::Failed(reason) => (Skip::Failure, reason),
         Needs::Gated(reason) => (Skip::Gated, reason),
+        Needs::Unplayed(reason) => (Skip::Manual, reason),
     };
     vec![context.ended(StepOutcome::Skipped { why, reason })]
 }
@@ -146,8 +154,7 @@ pub(super) fn complete(state: &State, run: &Run, step: StepIx, mut output: Json)
 
 /// How many more bytes of step outputs the run can store.
 pub(super) fn output_room(run: &Run) -> usize {
-    let outputs = run.steps.iter().filter_map(|step| step.output.as_ref());
-    RUN_OUTPUT_BYTES_MAX.saturating_sub(outputs.map(|output| output.as_str().len()).sum())
+    RUN_OUTPUT_BYTES_MAX.saturating_sub(run.steps.iter().map(Step::json_bytes).sum())
 }
 
 pub(super) fn too_large(owner: &str, bytes_max: usize) -> StepOutcome {
@@ -172,7 +179,7 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
         return (0..).zip(&run.steps).flat_map(|(place, _)| start_or_skip(context(place))).collect();
     }
     let def = &definition.block(run.block)[usize::from(step)];
-    if matches!(def.kind, StepKind::State { .. }) || is_serial(state) {
+    if matches!(def.kind, StepKind::State { .. }) || is_serial(state) || manual::has_offered(run) {
         return start_all(state, id); // other steps may have waited for this one
     }
     start_each(def.followers.iter().map(|place| context(*place)))
@@ -195,32 +202,46 @@ fn start_or_skip(context: StepContext<'_>) -> Vec<Event> {
 pub(super) fn wind_down(state: &State, id: RunId) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
     let definition = definition(state, run);
-    let reason = run.cancelling.clone().unwrap_or_else(|| Text::from("the run's time was up"));
+    let reason = run.cancelling.as_ref().or(run.stopped().map(|stopped| &stopped.reason));
+    let reason = reason.cloned().unwrap_or_else(|| Text::from("the run's time was up"));
     if run.handling.is_some() {
-        return handler::skip_handlers(state, run, &reason);
+        // The handlers may have started since the cancellation, within the same log entry.
+        return if state.rules() >= Rules::V3 {
+            Vec::new()
+        } else {
+            handler::skip_handlers(state, run, &reason)
+        };
     }
     let mut events = Vec::new();
     for (place, step) in (0..).zip(&run.steps) {
         let context = StepContext { state, run, definition, place };
-        match step.status {
-            // Do not cancel a step that has finished its work and is only waiting for its outputs to be
-            // evaluated.
-            StepStatus::Evaluating if step.output.is_some() && state.rules() >= Rules::V1 => {}
-            StepStatus::Pending | StepStatus::Evaluating | StepStatus::Waiting => {
-                events.push(context.ended(StepOutcome::Cancelled(reason.clone())));
-            }
-            StepStatus::Running => events.extend(stop(context, step, &reason)),
-            StepStatus::Completed
-            | StepStatus::Failed
-            | StepStatus::Skipped
-            | StepStatus::Cancelled
-            | StepStatus::TimedOut => {}
+        match run.stopped().filter(|_| step.status == StepStatus::Pending) {
+            Some(stopped) => events.push(context.ended(stopped.of_pending_step())),
+            None => events.extend(cancel(context, &reason)),
         }
     }
     if run.open_steps == 0 && !run.finishing {
         events.push(handler::finish(state, run, definition));
     }
     events
+}
+
+/// Cancels a step, unless it has ended.
+pub(super) fn cancel(context: StepContext<'_>, reason: &Text) -> Vec<Event> {
+    let step = context.progress();
+    match step.status {
+        // Do not cancel a step that has finished its work and is only waiting for its outputs to be evaluated.
+        StepStatus::Evaluating if step.output.is_some() && context.state.rules() >= Rules::V1 => Vec::new(),
+        StepStatus::Pending | StepStatus::Evaluating | StepStatus::Waiting => {
+            vec![context.ended(StepOutcome::Cancelled(reason.clone()))]
+        }
+        StepStatus::Running => stop(context, step, reason),
+        StepStatus::Completed
+        | StepStatus::Failed
+        | StepStatus::Skipped
+        | StepStatus::Cancelled
+        | StepStatus::TimedOut => Vec::new(),
+    }
 }
 
 /// Stops a running step by cancelling its task, its child runs, or its wait for a reply.
@@ -230,7 +251,7 @@ fn stop(context: StepContext<'_>, step: &Step, reason: &Text) -> Vec<Event> {
     match step.work.as_deref() {
         None => task::wind_down(state, TaskId::Step(run.id, place), reason),
         Some(Work::Child(_)) => child::cancel_all(state, run.id, place, reason),
-        Some(Work::ForEach(_)) => {
+        Some(Work::ForEach(_) | Work::Block(_)) => {
             let stopping = Event::StepStopping { run: run.id, step: place, outcome: cancelled() };
             [vec![stopping], child::cancel_all(state, run.id, place, reason)].concat()
         }
@@ -257,7 +278,11 @@ pub(super) fn due(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
             ended(StepOutcome::TimedOut(Failure::new("EVENT_TIMEOUT", message)))
         }
         StepKind::Approval { on_timeout, .. } => {
-            let late = Failure::new("APPROVAL_TIMEOUT", "nobody decided in time");
+            let message = match state.rules() {
+                Rules::V0 | Rules::V1 | Rules::V2 => "nobody decided in time",
+                Rules::V3 => "the request was not approved or rejected in time",
+            };
+            let late = Failure::new("APPROVAL_TIMEOUT", message);
             match on_timeout {
                 OnTimeout::Reject => ended(StepOutcome::Failed(late)),
                 OnTimeout::Approve => completed("{\"approved\":true,\"by\":null,\"timedOut\":true}"),
@@ -268,7 +293,9 @@ pub(super) fn due(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
             ended(StepOutcome::Failed(Failure::new("COMPONENT_TIMEOUT", "no reply came in time")))
         }
         StepKind::ForEach { .. } | StepKind::Workflow { .. } => child::stop_at_time_limit(context),
-        StepKind::Task { .. }
+        StepKind::Block(_) => StartedBlock::at(context).map_or_else(Vec::new, StartedBlock::due),
+        StepKind::Stop(_)
+        | StepKind::Task { .. }
         | StepKind::Condition { .. }
         | StepKind::Parallel { .. }
         | StepKind::State { .. }
@@ -286,21 +313,7 @@ pub(super) fn record_evaluation(
     let run = state.runs.get(&id).ok_or(Rejection::RunNotLive { run: id })?;
     match point {
         EvalPoint::Outputs if !run.finishing => Err(not_awaited),
-        EvalPoint::Outputs => match evaluation {
-            Evaluation::Outputs(outputs) => Ok(handler::returned(state, run, Ok(outputs))),
-            Evaluation::Failed(failure) => Ok(handler::returned(state, run, Err(failure))),
-            Evaluation::Proceed { .. }
-            | Evaluation::Skip(_)
-            | Evaluation::Condition(_)
-            | Evaluation::Items(_)
-            | Evaluation::Until(_)
-            | Evaluation::Values(_)
-            | Evaluation::Child(_)
-            | Evaluation::OfState { .. }
-            | Evaluation::Cacheable { .. }
-            | Evaluation::NeedFailed
-            | Evaluation::ContinuedChild(_) => Err(not_awaited),
-        },
+        EvalPoint::Outputs => handler::evaluated(state, run, evaluation).ok_or(not_awaited),
         EvalPoint::Step(place) | EvalPoint::StepOutputs(place) => {
             let step = run.steps.get(usize::from(place));
             let awaits = step.is_some_and(|step| {
@@ -362,7 +375,11 @@ fn outputs_known(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Ve
         | Evaluation::OfState { .. }
         | Evaluation::Cacheable { .. }
         | Evaluation::NeedFailed
-        | Evaluation::ContinuedChild(_) => return None,
+        | Evaluation::ContinuedChild(_)
+        | Evaluation::Scheduled { .. }
+        | Evaluation::Block(_)
+        | Evaluation::Round { .. }
+        | Evaluation::Stop { .. } => return None,
     }])
 }
 
@@ -372,6 +389,11 @@ fn evaluated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Ev
         step: context.place,
         decision: decision.clone(),
     };
+    if !matches!(evaluation, Evaluation::Skip(_))
+        && let Some(offer) = manual::hold(context)
+    {
+        return Some(offer);
+    }
     let given = match (evaluation, &context.step().kind) {
         (Evaluation::Failed(failure), _) => {
             return Some(vec![context.ended(StepOutcome::Failed(failure.clone()))]);
@@ -394,7 +416,14 @@ fn evaluated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Ev
             let Needs::Failed(reason) = context.needs() else { return None };
             return Some(vec![context.ended(StepOutcome::Skipped { why: Skip::Failure, reason })]);
         }
-        (Evaluation::Condition(_) | Evaluation::Outputs(_) | Evaluation::OfState { .. }, _) => return None,
+        (
+            Evaluation::Condition(_)
+            | Evaluation::Outputs(_)
+            | Evaluation::OfState { .. }
+            | Evaluation::Scheduled { .. }
+            | Evaluation::Round { .. },
+            _,
+        ) => return None,
         (Evaluation::Proceed { config }, _) => StepInput::Config(config.as_ref()),
         (Evaluation::Items(items), _) => StepInput::Items(items),
         (Evaluation::Until(until), _) => StepInput::Until(*until),
@@ -402,6 +431,8 @@ fn evaluated(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Ev
         (Evaluation::Child(start), _) => StepInput::Child(start, None),
         (Evaluation::ContinuedChild(child), _) => StepInput::Child(&child.start, Some(child)),
         (Evaluation::Cacheable { key, config }, _) => StepInput::Cacheable(*key, config.as_ref()),
+        (Evaluation::Block(start), _) => StepInput::Block(start),
+        (Evaluation::Stop { outputs, reason }, _) => StepInput::Stop(outputs.as_ref(), reason.as_ref()),
     };
     if context.run.error.is_some() && !context.step().runs_after_failure() && !ignores_run_failure(context) {
         let reason = Text::from(RUN_FAILED);

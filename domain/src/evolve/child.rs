@@ -3,6 +3,7 @@
 use alloc::{boxed::Box, collections::BTreeMap, format, sync::Arc, vec::Vec};
 
 use crate::{
+    evolve::flow::change_block,
     model::{
         child::{
             CHUNK_ITEMS, ForEachItem, ForEachItems, ForEachProgress, Handling, Item, Job, Parent,
@@ -27,14 +28,26 @@ pub(super) fn created(state: &mut State, child: RunId, parent: &Parent) {
             });
         }
         Role::Step(step) => state.set_work(parent.run, step, Work::Child(child)),
-        Role::Handler(job) => state.change_run(parent.run, |run| {
-            if let Some(handling) = &mut run.handling {
-                handling.waiting.retain(|waiting| *waiting != job);
-                handling.current = Some(job);
-                handling.started.push((job, child));
-            }
+        Role::Handler(job) => handler_started(state, parent.run, job, child),
+        Role::Round { step, .. } if state.runs.get(&child).is_some_and(|child| child.undoes()) => {
+            change_block(state, parent.run, step, |block| block.to_undo = Vec::new());
+            handler_started(state, parent.run, Job::Compensate(step), child);
+        }
+        Role::Round { step, index } => change_block(state, parent.run, step, |block| {
+            (block.current, block.started, block.next_at) = (Some(child), index + 1, None);
         }),
     }
+}
+
+fn handler_started(state: &mut State, id: RunId, job: Job, child: RunId) {
+    state.change_run(id, |run| {
+        let Some(handling) = &mut run.handling else { return };
+        if let Some(place) = handling.waiting.iter().position(|waiting| *waiting == job) {
+            handling.waiting.remove(place);
+        }
+        handling.current = Some(job);
+        handling.started.push((job, child));
+    });
 }
 
 /// Stores the items of a `foreach` and reuses matching results from an earlier run. Items are matched by key.

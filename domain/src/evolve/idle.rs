@@ -98,12 +98,14 @@ pub(super) fn wake_with_ancestors(state: &mut State, id: RunId) {
     }
 }
 
-/// Whether the run has a queued child. The children of `foreach` items count too, because items have no time
+/// Whether the run has a queued child. The children of items and blocks count too, because these have no time
 /// limit of their own.
 fn has_queued_child(state: &State, id: RunId) -> bool {
     let mut children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
     children.any(|child| match child.parent.as_ref().map(|parent| parent.role) {
-        Some(Role::Item { .. }) => has_queued_child(state, child.id),
+        Some(Role::Item { .. } | Role::Round { .. }) if child.status != RunStatus::Queued => {
+            has_queued_child(state, child.id)
+        }
         _ => child.status == RunStatus::Queued,
     })
 }

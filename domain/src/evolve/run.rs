@@ -5,11 +5,12 @@ use alloc::{boxed::Box, vec::Vec};
 use crate::{
     command::request::CreateRun,
     event::Event,
-    evolve::child,
+    evolve::{child, flow},
     model::{
         cache::{CacheEvent, CachedOutput},
-        child::Role,
+        child::{Parent, Role},
         definition::{OnFalse, StepDef, StepKind},
+        flow::join_of,
         ids::{Json, RunId, StepIx, TaskId, Text},
         run::{Failure, Run, RunStatus},
         step::{EvalPoint, Step, StepCache, StepOutcome, StepStatus},
@@ -26,7 +27,9 @@ pub(super) fn created(state: &mut State, create: &CreateRun) {
     run.retention = run.retention.or(around.and_then(|around| around.retention));
     if state.rules() >= Rules::V1 {
         let steps = definition.block(create.block);
-        run.gated = create.carried.iter().any(|(place, step)| steps[usize::from(*place)].has_gated(step));
+        run.gated = create.carried.iter().any(|(place, step)| {
+            steps[usize::from(*place)].has_gated(step) && join_of(steps, *place).is_none()
+        });
     }
     state.add_run(run);
     if let Some(parent) = &create.parent {
@@ -46,9 +49,12 @@ fn set_step_status(step: &mut Step, next: StepStatus) {
 
 pub(super) fn started(state: &mut State, id: RunId) {
     let now = state.meta.now;
-    // An item of a `foreach` is covered by its parent's time limit. Every other run has its own limit.
-    let limited =
-        |run: &&Run| !run.parent.as_ref().is_some_and(|parent| matches!(parent.role, Role::Item { .. }));
+    // Items and blocks are covered by their parent's time limit. Every other run has its own limit.
+    let limited = |run: &&Run| {
+        !run.parent
+            .as_ref()
+            .is_some_and(|parent| matches!(parent.role, Role::Item { .. } | Role::Round { .. }))
+    };
     let run = state.runs.get(&id).filter(limited);
     let timeout = run.and_then(|run| state.definitions.get(&run.definition)).map(|def| def.timeout);
     state.change_run(id, |run| {
@@ -133,7 +139,7 @@ pub(super) fn returned(state: &mut State, id: RunId, outputs: &Result<Json, Fail
 }
 
 pub(super) fn ended(state: &mut State, event: &Event) {
-    let Event::RunEnded { run: id, status, conclusion, outputs, failure, parent: _ } = event else { return };
+    let Event::RunEnded { run: id, status, conclusion, outputs, failure, parent } = event else { return };
     let now = state.meta.now;
     state.change_run(*id, |run| {
         set_run_status(run, *status);
@@ -147,6 +153,9 @@ pub(super) fn ended(state: &mut State, event: &Event) {
         }
         run.open_steps = 0;
     });
+    if let Some(Parent { run: parent, role: Role::Round { step, .. }, .. }) = parent.as_deref() {
+        flow::round_ended(state, *id, *parent, *step);
+    }
     crate::evolve::schedule::run_ended(state, *id);
     state.archive_run(*id);
 }
@@ -161,7 +170,10 @@ pub(super) fn step_returned(state: &mut State, id: RunId, place: StepIx, output:
     state.drop_task(&task);
     state.change_step(id, place, |step| {
         set_step_status(step, StepStatus::Evaluating);
-        (step.attempts, step.history) = (attempts, history);
+        match step.block_progress_mut() {
+            Some(block) => block.current = None,
+            None => (step.attempts, step.history) = (attempts, history),
+        }
         step.wakes_at = None;
         step.output = Some(output.clone());
     });
@@ -178,14 +190,16 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx, config: 
         | StepKind::Signal { .. }
         | StepKind::Approval { .. }
         | StepKind::Event { .. } => (StepStatus::Waiting, limit),
-        StepKind::ForEach { .. } | StepKind::Workflow { .. } | StepKind::Message { .. } => {
-            (StepStatus::Running, limit)
-        }
+        StepKind::ForEach { .. }
+        | StepKind::Workflow { .. }
+        | StepKind::Message { .. }
+        | StepKind::Block(_) => (StepStatus::Running, limit),
         StepKind::Task { .. }
         | StepKind::Condition { .. }
         | StepKind::Parallel { .. }
         | StepKind::State { .. }
-        | StepKind::Emit { .. } => (StepStatus::Running, None),
+        | StepKind::Emit { .. }
+        | StepKind::Stop(_) => (StepStatus::Running, None),
     };
     let task = Task::of_step(run, place, step, config, now);
     state.change_run(id, |run| {
@@ -236,12 +250,15 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
     };
     state.drop_task(&task_id);
     let Some(run) = state.runs.get(&id) else { return };
-    let step = step_def(state, run, place);
+    let steps = step_defs(state, run);
+    let step = &steps[usize::from(place)];
     let progress = run.steps[usize::from(place)].foreach_progress().copied();
-    let forgiven = step.continue_on_error;
+    // A join decides what the outcomes of its members mean, and a `stop` has decided how the run ends.
+    let counts = run.stopped().is_none() && join_of(steps, place).is_none();
+    let forgiven = step.continue_on_error || !counts;
     let gates = match state.rules() {
         Rules::V0 => matches!(step.kind, StepKind::Condition { on_false: OnFalse::Skip, .. }),
-        Rules::V1 | Rules::V2 => step.can_gate(),
+        Rules::V1 | Rules::V2 | Rules::V3 => step.can_gate() && counts,
     };
     state.change_run(id, |run| {
         let step = &mut run.steps[place as usize];
@@ -252,6 +269,9 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
         }
         step.ended_at = Some(now);
         step.stopping = None;
+        if let Some(block) = step.block_progress_mut() {
+            (block.current, block.next_at) = (None, None);
+        }
         step.wakes_at = None;
         match outcome {
             StepOutcome::Completed(output) => step.output = Some(output.clone()),
@@ -275,7 +295,11 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
     }
 }
 
-fn step_def<'a>(state: &'a State, run: &Run, place: StepIx) -> &'a StepDef {
+pub(super) fn step_def<'a>(state: &'a State, run: &Run, place: StepIx) -> &'a StepDef {
+    &step_defs(state, run)[usize::from(place)]
+}
+
+fn step_defs<'a>(state: &'a State, run: &Run) -> &'a [StepDef] {
     let definition = state.definitions.get(&run.definition).expect("a live run's definition is in memory");
-    &definition.block(run.block)[usize::from(place)]
+    definition.block(run.block)
 }

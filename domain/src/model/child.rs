@@ -31,6 +31,12 @@ pub enum Role {
     Step(StepIx),
     /// A handler or compensation of the parent.
     Handler(Job),
+    /// One round or attempt of a block.
+    Round {
+        step: StepIx,
+        /// Counts all rounds and attempts of the block, from 0.
+        index: u32,
+    },
 }
 
 /// A handler or compensation: a list of steps that is executed after the last step of a run.
@@ -165,6 +171,7 @@ pub(crate) fn child_id(now: Timestamp, parent: RunId, role: Role) -> RunId {
         Role::Handler(Job::OnFailure) => (4, 0, 0),
         Role::Handler(Job::OnCancel) => (5, 0, 0),
         Role::Handler(Job::Finally) => (6, 0, 0),
+        Role::Round { step, index } => (7, step, index),
     };
     let salt = kind << 48 | u64::from(step) << 32 | u64::from(order);
     let bits = parent.0.as_u128();

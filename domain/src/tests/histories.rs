@@ -28,12 +28,12 @@ const HISTORIES: u64 = 1_000;
 const COMMANDS: usize = 250;
 
 /// Two replicas of one log. `stable` never restarts, and `other` sometimes restarts from its disk.
-struct Replicas {
-    stable: State,
+pub(super) struct Replicas {
+    pub(super) stable: State,
     other: State,
     disk: Store,
     rev: u64,
-    clock: Timestamp,
+    pub(super) clock: Timestamp,
     emitted: BTreeSet<Effect>,
     /// The last version of each state key.
     versions: BTreeMap<StateKey, u64>,
@@ -60,7 +60,7 @@ fn rows(state: &State) -> String {
 }
 
 impl Replicas {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Replicas {
             stable: State::default(),
             other: State::default(),
@@ -73,18 +73,19 @@ impl Replicas {
         }
     }
 
-    fn apply(&mut self, proposal: Proposal) -> Outcome {
+    pub(super) fn apply(&mut self, proposal: Proposal) -> Outcome {
         self.rev += 1;
         let entry = Entry { rev: self.rev, proposed_at: self.clock, proposal };
-        let (before, seq) = (rows(&self.stable), self.stable.meta.seq);
+        let seq = self.stable.meta.seq;
         let one = apply(&mut self.stable, &entry);
+        if one.outcome.result.is_err() || one.outcome.replayed {
+            // The other replica has not applied the entry yet.
+            assert_eq!(rows(&self.other), rows(&self.stable), "a rejected command changes nothing but time");
+        }
         let other = apply(&mut self.other, &entry);
         assert_eq!(one.outcome, other.outcome, "replicas answer alike");
         assert_eq!(one.effects, other.effects, "replicas emit the same effects");
         assert_eq!(self.stable.meta, self.other.meta);
-        if one.outcome.result.is_err() || one.outcome.replayed {
-            assert_eq!(before, rows(&self.stable), "a rejected command changes nothing but time");
-        }
         self.check_effects(one.effects, entry.proposal.command == Command::AdvanceTime);
         check_wake_ups(&self.stable);
         self.check_versions(seq);
@@ -114,12 +115,16 @@ impl Replicas {
                 effect,
                 Effect::DeliverTask { .. } | Effect::Evaluate { .. } | Effect::SendMessage { .. }
             );
-            // An effect is also obsolete if its run has ended. A run can start and end within one log entry
-            // if a related run stops it.
+            // An effect is also obsolete if its step or run has ended. Both can start and end within one log
+            // entry if a join or a related run stops them.
             let over = match effect {
-                Effect::Evaluate { run, .. } | Effect::SendMessage { run, .. } => {
-                    !self.stable.runs.contains(run)
-                }
+                Effect::Evaluate { run, point: EvalPoint::Step(step) }
+                | Effect::SendMessage { run, step } => self
+                    .stable
+                    .runs
+                    .get(run)
+                    .is_none_or(|run| run.steps[usize::from(*step)].status.is_terminal()),
+                Effect::Evaluate { run, .. } => !self.stable.runs.contains(run),
                 _ => false,
             };
             assert!(
@@ -132,14 +137,14 @@ impl Replicas {
         assert_eq!(self.emitted, pending, "every outstanding effect was emitted");
     }
 
-    fn restart_other(&mut self) {
+    pub(super) fn restart_other(&mut self) {
         self.disk.drain(&mut self.other);
         let loaded = self.disk.load();
         assert_eq!(rows(&loaded), rows(&self.other));
         self.other = loaded;
     }
 
-    fn agree(&self) {
+    pub(super) fn agree(&self) {
         assert_eq!(rows(&self.stable), rows(&self.other), "replicas hold the same rows");
         assert_eq!(self.stable.indexes, self.other.indexes);
         assert_eq!(self.stable.indexes, Indexes::of(&self.stable), "indexes are functions of rows");
@@ -192,7 +197,7 @@ fn check_backlog(state: &State) {
 }
 
 /// Stops injecting faults and carries out all outstanding effects, so that every run and task can end.
-fn finish(rng: &mut Rng, replicas: &mut Replicas) {
+pub(super) fn finish(rng: &mut Rng, replicas: &mut Replicas) {
     for run in replicas.stable.runs.iter().map(|(id, _)| *id).collect::<Vec<_>>() {
         replicas.apply(Command::ResumeRun { run }.into());
     }
@@ -281,7 +286,7 @@ fn is_stale(state: &State, command: &Command) -> bool {
     }
 }
 
-struct SeedReporter(u64);
+pub(super) struct SeedReporter(pub(super) u64);
 
 impl Drop for SeedReporter {
     fn drop(&mut self) {
@@ -291,13 +296,17 @@ impl Drop for SeedReporter {
     }
 }
 
+pub(super) fn seeds(count: u64) -> core::ops::Range<u64> {
+    let number = |name: &str| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    match number("SEED") {
+        Some(seed) => seed..seed + 1,
+        None => 0..number("HISTORIES").unwrap_or(count),
+    }
+}
+
 #[test]
 fn random_histories_preserve_all_invariants() {
-    let number = |name: &str| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let seeds = match number("SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("HISTORIES").unwrap_or(HISTORIES),
-    };
+    let seeds = seeds(HISTORIES);
     let (mut commands, mut refused) = (0, 0);
     for seed in seeds.clone() {
         let reporter = SeedReporter(seed);

@@ -143,7 +143,7 @@ pub(super) fn random_command(rng: &mut Rng, state: &State, next: u128) -> Comman
     }
 }
 
-fn random_group(rng: &mut Rng) -> Group {
+pub(super) fn random_group(rng: &mut Rng) -> Group {
     let policies = [OnConflict::Queue, OnConflict::Queue, OnConflict::CancelRunning, OnConflict::Reject];
     Group {
         name: rng.pick(&["g", "h"]).expect("the list is not empty").into(),

@@ -4,7 +4,7 @@
 use alloc::format;
 
 use crate::tests::{
-    random::{Rng, random_retry},
+    random::{Rng, random_group, random_retry},
     *,
 };
 
@@ -36,7 +36,7 @@ pub(super) fn random_definition_of(rng: &mut Rng, number: u128, count: StepIx) -
 }
 
 /// Generates random steps, which may refer to the blocks numbered 1 to `blocks`.
-fn random_steps(rng: &mut Rng, count: StepIx, blocks: BlockIx) -> Vec<StepDef> {
+pub(super) fn random_steps(rng: &mut Rng, count: StepIx, blocks: BlockIx) -> Vec<StepDef> {
     let mut steps = Vec::new();
     for place in 0..count {
         let needs: Vec<StepIx> = (0..place).filter(|_| rng.chance(40)).take(6).collect();
@@ -123,6 +123,9 @@ pub(super) fn random_evaluation(rng: &mut Rng, state: &State, id: RunId, point: 
     if rng.chance(10) {
         return Evaluation::Failed(Failure::new("EXPRESSION_FAILED", "unknown name"));
     }
+    if point == EvalPoint::Outputs && state.runs.get(&id).is_some_and(|run| run.round().is_some()) {
+        return Evaluation::Round { outputs: None, until: rng.chance(50) };
+    }
     let EvalPoint::Step(place) = point else { return Evaluation::Outputs("{}".into()) };
     let decision = Decision { value: rng.chance(60), inputs: "{}".into() };
     let run = state.runs.get(&id).expect("outstanding work belongs to live runs");
@@ -160,6 +163,11 @@ pub(super) fn random_evaluation(rng: &mut Rng, state: &State, id: RunId, point: 
             Evaluation::OfState { found: Box::new(found), versions: versions.into_iter().collect() }
         }
         StepKind::Workflow { .. } => random_call(rng, state, run),
+        StepKind::Block(block) => {
+            let group = block.concurrency.as_ref().map(|_| random_group(rng));
+            Evaluation::Block(Box::new(BlockStart { group, ..BlockStart::default() }))
+        }
+        StepKind::Stop(stop) => Evaluation::Stop { outputs: stop.outputs.clone(), reason: None },
         StepKind::Task { .. }
         | StepKind::Parallel { .. }
         | StepKind::Delay { .. }
@@ -248,7 +256,9 @@ pub(super) fn awaited_from_outside(state: &State) -> Option<Command> {
                     let (seq, event) = (state.meta.seq, Ok("{}".into()));
                     Some(Command::DeliverEvent { run: *id, step: place, seq, event })
                 }
-                Work::Event(_) | Work::Message(_) | Work::Child(_) | Work::ForEach(_) => None,
+                Work::Event(_) | Work::Message(_) | Work::Child(_) | Work::ForEach(_) | Work::Block(_) => {
+                    None
+                }
             }
         })
     })

@@ -22,6 +22,11 @@ pub(super) struct Store {
     saved: BTreeMap<SavedPlace, Arc<SavedKey>>,
     messages: BTreeMap<MessagePlace, Arc<QueuedMessage>>,
     dead_messages: BTreeMap<MessageId, Arc<DeadMessage>>,
+    debounced: BTreeMap<DebounceId, Arc<DebouncedRun>>,
+    workspaces: BTreeMap<WorkspaceKey, Arc<Workspace>>,
+    scheduler: BTreeMap<Text, Arc<SchedulerRow>>,
+    artifacts: BTreeMap<ArtifactId, Arc<Artifact>>,
+    artifact_holds: BTreeMap<RunId, Arc<ArtifactHold>>,
     answers: Vec<AnswerRecord>,
     meta: Meta,
 }
@@ -64,6 +69,11 @@ impl Store {
         write(&mut self.saved, &mut state.saved);
         write(&mut self.messages, &mut state.messages);
         write(&mut self.dead_messages, &mut state.dead_messages);
+        write(&mut self.debounced, &mut state.debounced);
+        write(&mut self.workspaces, &mut state.workspaces);
+        write(&mut self.scheduler, &mut state.scheduler);
+        write(&mut self.artifacts, &mut state.artifacts);
+        write(&mut self.artifact_holds, &mut state.artifact_holds);
         self.answers.append(&mut state.journal.answers);
         state.journal.events.clear();
         self.meta = state.meta.clone();
@@ -86,6 +96,11 @@ impl Store {
         restore(&self.saved, &mut state.saved);
         restore(&self.messages, &mut state.messages);
         restore(&self.dead_messages, &mut state.dead_messages);
+        restore(&self.debounced, &mut state.debounced);
+        restore(&self.workspaces, &mut state.workspaces);
+        restore(&self.scheduler, &mut state.scheduler);
+        restore(&self.artifacts, &mut state.artifacts);
+        restore(&self.artifact_holds, &mut state.artifact_holds);
         for answer in &self.answers {
             state.restore_answer(answer.clone());
         }

@@ -37,7 +37,8 @@ fn is_idle(run: &Run) -> bool {
     let mut waits = run.handling.as_ref().is_some_and(|handling| handling.current.is_some());
     for step in &run.steps {
         match (step.status, step.work.as_deref()) {
-            (StepStatus::Waiting, _) | (StepStatus::Running, Some(Work::Child(_) | Work::ForEach(_))) => {
+            (StepStatus::Waiting, _)
+            | (StepStatus::Running, Some(Work::Child(_) | Work::ForEach(_) | Work::Block(_))) => {
                 waits = true;
             }
             (StepStatus::Running | StepStatus::Evaluating, _) => return false,

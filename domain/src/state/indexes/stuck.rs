@@ -58,10 +58,19 @@ fn find_missing_work(state: &State, run: &Run, place: StepIx, step: &Step) -> Op
         Some(Work::ForEach(progress)) if progress.running == 0 && !is_queued_or_paused(run) => {
             Some(format!("step {place} of run {id} has no item at work"))
         }
+        Some(Work::Block(block)) if block.current.is_some_and(|child| !state.runs.contains(&child)) => {
+            Some(format!("step {place} of run {id} waits for a round that is gone"))
+        }
+        Some(Work::Block(block))
+            if block.current.is_none() && block.next_at.is_none() && !is_queued_or_paused(run) =>
+        {
+            Some(format!("step {place} of run {id} does not start its next round"))
+        }
         None
         | Some(
             Work::Child(_)
             | Work::ForEach(_)
+            | Work::Block(_)
             | Work::Message(_)
             | Work::Signal(_)
             | Work::Approval(_)

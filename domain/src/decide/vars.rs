@@ -1,0 +1,62 @@
+//! Decisions about the variables of a run. Blocks, items and handlers share those of the workflow's run.
+
+use alloc::{collections::BTreeMap, format, vec, vec::Vec};
+
+use crate::{
+    command::rejection::Rejection,
+    decide::{Decided, run::live, step, task},
+    model::{
+        control::FlowEvent,
+        ids::{Json, RunId, TaskId, Text, Token},
+        run::Failure,
+    },
+    state::State,
+};
+
+/// The maximum total size of the values of a run's variables, in bytes of JSON.
+const BYTES_MAX: usize = 64 * 1024;
+
+pub(super) fn set(state: &State, id: RunId, vars: &[(Text, Json)]) -> Decided {
+    let mut run = live(state, id)?;
+    while let Some(parent) = run.parent.as_ref().filter(|_| run.block != 0) {
+        run = live(state, parent.run)?;
+    }
+    let changed: BTreeMap<Text, Json> = vars.iter().cloned().collect();
+    if changed.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut values: BTreeMap<&Text, &Json> = run.vars(step::definition(state, run)).collect();
+    for (name, value) in &changed {
+        if values.insert(name, value).is_none() {
+            let message = format!("the workflow has no variable `{name:.80}`: declare it under `vars`");
+            return Err(Rejection::Invalid(message));
+        }
+    }
+    let bytes: usize = values.values().map(|value| value.as_str().len()).sum();
+    if bytes > BYTES_MAX {
+        return Err(Rejection::Invalid(format!(
+            "the variables would have {bytes} bytes, and the limit is {BYTES_MAX}: pass large values as outputs"
+        )));
+    }
+    Ok(vec![FlowEvent::VarsSet(changed.into_iter().collect()).of(run.id)])
+}
+
+/// Sets the variables and completes the task. Invalid variables fail the task, and none of them is set.
+pub(super) fn complete_task(
+    state: &State,
+    id: TaskId,
+    token: Token,
+    output: &Json,
+    vars: &[(Text, Json)],
+) -> Decided {
+    let completed = task::complete(state, id, token, output)?;
+    let no_run = || Err(Rejection::Invalid("only the steps of a run can set variables".into()));
+    match id.step().map_or_else(no_run, |(run, _)| set(state, run, vars)) {
+        Ok(set) => Ok([set, completed].concat()),
+        Err(rejection) => {
+            let failure = &Failure::new("INVALID_OUTPUT", format!("{rejection}"));
+            let failed = task::Failed { failure, retryable: false, retry_after: None, output: Some(output) };
+            task::fail(state, id, token, &failed)
+        }
+    }
+}
