@@ -9,8 +9,9 @@ use serde_json::{Map, Value as JsonValue};
 use super::{
     error::code,
     form::{fields_of, merge_env, object, task_kind},
+    inherit::Defaults,
     read::Reader,
-    step::{Defaults, Options},
+    step::Options,
     template,
     tree::{Node, Value},
     wait::inner_limit,
@@ -60,7 +61,7 @@ pub(super) fn workflow(reader: &mut Reader<'_>, node: &Node) -> StepKind {
 }
 
 /// Parses `name` or `name@version`.
-fn workflow_name(reader: &mut Reader<'_>, node: &Node) -> Option<(String, Option<u32>)> {
+pub(super) fn workflow_name(reader: &mut Reader<'_>, node: &Node) -> Option<(String, Option<u32>)> {
     let text = reader.text(node, "`workflow`")?;
     let (name, version) = match text.split_once('@') {
         None => (text, None),
@@ -229,7 +230,7 @@ pub fn custom_event_type(text: &str) -> Result<Text, String> {
     Ok(Text::from(text))
 }
 
-pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -> StepKind {
+pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults<'_>) -> StepKind {
     let known = [
         "provider",
         "prompt",

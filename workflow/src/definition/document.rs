@@ -2,22 +2,23 @@
 
 use std::sync::Arc;
 
-use orc_domain::{Definition, DefinitionId, Json, Labels, Text};
+use orc_domain::{Definition, DefinitionId, Json, Text, WorkflowOptions};
 use sha2::{Digest, Sha256};
 
 use super::{
-    Compiled, DOCUMENT_MAX, Mode, env,
+    Compiled, DOCUMENT_MAX, Mode,
     error::{DefinitionErrors, code},
     graph::{Linker, STEPS_MAX},
     handlers::{self, HandlerDrafts},
+    inherit::Defaults,
     inputs::InputSchema,
     limits,
     names::{Ids, NameScope},
     read::Reader,
-    step::{Defaults, Draft, read_steps},
+    step::{Draft, read_steps},
     suggest::did_you_mean,
     tree::Node,
-    triggers,
+    triggers, uses, vars,
 };
 
 const FIELDS: [&str; 22] = [
@@ -45,10 +46,11 @@ const FIELDS: [&str; 22] = [
     "retention",
 ];
 
+/// The fields that need version 3 of the rules.
+const PIPELINE_FIELDS: [&str; 5] = ["templates", "workspace", "vars", "rateLimit", "fairness"];
+
 pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, DefinitionErrors> {
-    let mut known: Vec<&str> = FIELDS.to_vec();
-    known.sort_unstable();
-    if !reader.fields(root, "a workflow", &known, &[]) {
+    if !check_fields(&mut reader, root) {
         return Err(DefinitionErrors::of(reader.report));
     }
     let name = read_name(&mut reader, root);
@@ -60,31 +62,30 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     reader.inputs = inputs.clone();
     reader.secrets = secrets.clone();
     let labels = reader.labels(root, "labels");
-    let defaults = read_defaults(&mut reader, root);
+    let vars = vars::read(&mut reader, root);
+    let defaults = Defaults::of_workflow(&mut reader, root, &workflow);
     let timeout = limits::of_run(&mut reader, root);
     let priority = reader.priority(root).unwrap_or_default();
     let retention = reader.duration(root, "retention");
-    let drafts = match root.get("steps") {
-        Some(steps) => read_steps(&mut reader, steps, "`steps`", &defaults),
-        None => {
-            reader.report.at(root, code::MISSING_FIELD, "a workflow needs `steps`");
-            Vec::new()
-        }
-    };
+    let drafts = reader.required(root, "steps", "a workflow");
+    let drafts = drafts.map(|steps| read_steps(&mut reader, steps, "`steps`", &defaults)).unwrap_or_default();
     let handlers = HandlerDrafts::read(&mut reader, root, &defaults);
-    let concurrency = handlers::concurrency(&mut reader, root);
+    let concurrency = handlers::concurrency(&mut reader, root, |reader, group| {
+        handlers::template_before_run(reader, group, "group")
+    });
     let title =
         root.get("title").and_then(|title| handlers::template_before_run(&mut reader, title, "title"));
     let outputs = root.get("outputs").map(|node| reader.expressions(node, "`outputs`")).unwrap_or_default();
     let mode = read_mode(&mut reader, root, &drafts);
     let ids = collect_ids(&mut reader, root, &drafts, &handlers)?;
     let uses = std::mem::take(&mut reader.uses);
-    let mut linker = Linker { reader: &mut reader, ids, blocks: Vec::new() };
-    let (steps, ended) = linker.steps(drafts, mode);
+    let mut linker = Linker::new(&mut reader, ids);
+    let (mut steps, ended) = linker.steps(drafts, mode);
     let handlers = handlers.link(&mut linker, &ended);
-    let Linker { ids, blocks, .. } = linker;
+    let (ids, blocks) = linker.finish(&mut steps);
     limits::warn_of_waits(&mut reader, timeout, [&steps].into_iter().chain(&blocks).flatten());
     NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
+    uses::check_unused(&mut reader, root);
     let source = root.canonical();
     if source.len() > DOCUMENT_MAX {
         // The size limit also applies to the document's canonical JSON form, because that form is stored and
@@ -107,9 +108,18 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
         concurrency,
         priority,
         retention,
+        options: WorkflowOptions { vars, uses_pipeline_forms: reader.uses_pipeline_forms },
     });
     let has_id = root.get("id").is_some();
     Ok(Compiled { definition, workflow, has_id, mode, labels, title, inputs, warnings, triggers, secrets })
+}
+
+/// Reports unknown fields. Returns false if the document is not a map.
+fn check_fields(reader: &mut Reader<'_>, root: &Node) -> bool {
+    reader.uses_pipeline_forms |= PIPELINE_FIELDS.iter().any(|field| root.get(field).is_some());
+    let mut known = [&FIELDS[..], &PIPELINE_FIELDS].concat();
+    known.sort_unstable();
+    reader.fields(root, "a workflow", &known, &[])
 }
 
 /// Collects the ids of all steps, including the steps in handlers and nested blocks. Fails if there are more
@@ -132,7 +142,7 @@ fn collect_ids(
 }
 
 impl DefinitionErrors {
-    fn of(report: super::error::Report) -> DefinitionErrors {
+    pub(super) fn of(report: super::error::Report) -> DefinitionErrors {
         report.finish().err().unwrap_or_default()
     }
 }
@@ -174,37 +184,8 @@ fn read_slug(reader: &mut Reader<'_>, root: &Node, name: &str) -> String {
     id.to_owned()
 }
 
-fn read_defaults(reader: &mut Reader<'_>, root: &Node) -> Defaults {
-    let (timeout, retry) = (reader.config.step_timeout, reader.config.step_retry.clone());
-    if let Some(env) = root.get("env") {
-        env::read(reader, env);
-    }
-    let env = read_env(reader, root);
-    let plain = Defaults { timeout, has_timeout: false, retry, labels: Labels::new(), env };
-    let Some(node) = root.get("defaults") else { return plain };
-    if !reader.fields(node, "`defaults`", &["timeout", "retry", "labels", "env"], &[]) {
-        return plain;
-    }
-    let mut env = plain.env;
-    env.extend(read_env(reader, node));
-    Defaults {
-        has_timeout: node.get("timeout").is_some(),
-        timeout: reader.time_limit(node, "timeout").unwrap_or(plain.timeout),
-        retry: reader.retry(node, &plain.retry),
-        labels: reader.labels(node, "labels"),
-        env,
-    }
-}
-
-fn read_env(reader: &mut Reader<'_>, parent: &Node) -> Vec<(String, String)> {
-    if let Some(env) = parent.get("env") {
-        reader.task_templates(env);
-    }
-    reader.environment(parent)
-}
-
 /// Reads `mode`. The default is `graph` if any step has `needs`, and `sequence` otherwise.
-fn read_mode(reader: &mut Reader<'_>, root: &Node, drafts: &[Draft<'_>]) -> Mode {
+pub(super) fn read_mode(reader: &mut Reader<'_>, root: &Node, drafts: &[Draft<'_>]) -> Mode {
     let implied = Mode::of(drafts);
     let Some(node) = root.get("mode") else { return implied };
     match reader.text(node, "`mode`") {

@@ -37,24 +37,26 @@ fn block(out: &mut String, how: Drawing, steps: &[StepOutline<'_>], prefix: &str
     let indent = "  ".repeat(depth);
     for (place, step) in steps.iter().enumerate() {
         let id = format!("{prefix}{place}");
+        let notes: String = step.notes.iter().flat_map(|note| [", ", note]).collect();
+        let label = format!("{}{notes}", step.name);
         match how {
             Drawing::Mermaid => {
                 let (open, close) = edges(&step.step.kind);
-                let name = step.name.replace('"', "#quot;").replace('\n', " ");
+                let name = label.replace('"', "#quot;").replace('\n', " ");
                 writeln!(out, "{indent}{id}{open}\"{name}\"{close}").ok();
             }
             Drawing::Dot => {
                 let shape = shape(&step.step.kind);
-                writeln!(out, "{indent}{id} [label={}, shape={shape}];", quoted(step.name)).ok();
+                writeln!(out, "{indent}{id} [label={}, shape={shape}];", quoted(&label)).ok();
             }
             Drawing::Text => {
                 let after = if step.needs.is_empty() { "" } else { "  after " };
                 let goto = step.goto.map_or_else(String::new, |goto| format!(", else to {goto}"));
                 let needs = step.needs.join(", ");
-                writeln!(out, "{indent}{}  ({}){after}{needs}{goto}", step.id, step.kind).ok();
+                writeln!(out, "{indent}{}  ({}{notes}){after}{needs}{goto}", step.id, step.kind).ok();
             }
         }
-        for (word, inner) in [("each", &step.each), ("compensate", &step.compensate)] {
+        for (word, inner) in step.lists() {
             if !inner.is_empty() {
                 part(out, how, word, inner, &format!("{id}_{word}"), depth);
                 match how {
@@ -110,7 +112,11 @@ fn quoted(text: &str) -> String {
 fn edges(kind: &StepKind) -> (&'static str, &'static str) {
     match kind {
         StepKind::Condition { .. } => ("{", "}"),
-        StepKind::Parallel { .. } | StepKind::ForEach { .. } | StepKind::Workflow { .. } => ("[[", "]]"),
+        StepKind::Parallel { .. }
+        | StepKind::ForEach { .. }
+        | StepKind::Workflow { .. }
+        | StepKind::Block(_) => ("[[", "]]"),
+        StepKind::Stop(_) => ("((", "))"),
         StepKind::Delay { .. }
         | StepKind::Until { .. }
         | StepKind::Signal { .. }
@@ -127,6 +133,7 @@ fn shape(kind: &StepKind) -> &'static str {
     match edges(kind).0 {
         "{" => "diamond",
         "[[" => "box3d",
+        "((" => "octagon",
         "(" => "ellipse",
         _ => "box",
     }

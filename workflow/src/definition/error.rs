@@ -1,6 +1,6 @@
 //! Errors in a workflow document, each with its position. All errors are collected and reported together.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use super::tree::{Entry, Node, Position};
 
@@ -31,7 +31,7 @@ pub mod code {
     pub const NOT_BEFORE: &str = "not-before";
     /// An expression uses an undefined name.
     pub const UNKNOWN_NAME: &str = "unknown-name";
-    /// Steps or `env` entries that depend on each other.
+    /// Steps, templates or `env` entries that depend on each other.
     pub const CYCLE: &str = "cycle";
     /// A `${{ }}` expression inside a script.
     pub const RUN_INTERPOLATION: &str = "run-interpolation";
@@ -43,6 +43,8 @@ pub mod code {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefinitionError {
+    /// The file that has the error, if it is not the main file but one that `uses` names.
+    pub file: Option<String>,
     /// JSON pointer to the value.
     pub pointer: String,
     /// The line number, starting at 1. `None` if the document was not parsed from text.
@@ -89,6 +91,7 @@ impl DefinitionErrors {
     pub fn render(&self, file: &str) -> String {
         let mut text = String::new();
         for error in &self.0 {
+            let file = error.file.as_deref().unwrap_or(file);
             let separator = if error.line.is_some() { ":" } else { " " };
             text.push_str(&format!("{file}{separator}{error}\n"));
             if let Some(hint) = &error.hint {
@@ -171,6 +174,11 @@ impl Report {
         }
     }
 
+    /// Prepends `prefix` to the JSON pointer of every error.
+    pub(super) fn under(self, prefix: &str) -> Report {
+        Report { errors: DefinitionErrors(self.errors).under(prefix).0, ..self }
+    }
+
     pub(super) fn extend(&mut self, other: Report) {
         self.errors.extend(other.errors);
         self.warnings.extend(other.warnings);
@@ -178,6 +186,10 @@ impl Report {
 
     /// Returns the warnings, or the errors if there are any.
     pub(super) fn finish(mut self) -> Result<Vec<String>, DefinitionErrors> {
+        // A template is read once for each use, but its mistakes are shown only once.
+        let (mut warnings, mut errors) = (BTreeSet::new(), BTreeSet::new());
+        self.warnings.retain(|warning| warnings.insert(warning.clone()));
+        self.errors.retain(|error| errors.insert((error.pointer.clone(), error.to_string())));
         if self.errors.is_empty() {
             return Ok(self.warnings);
         }
@@ -192,6 +204,7 @@ impl Report {
 
     fn push(&mut self, pointer: String, position: Option<Position>, code: &'static str, message: String) {
         self.errors.push(DefinitionError {
+            file: None,
             pointer,
             line: position.map(|position| position.line),
             column: position.map(|position| position.column),

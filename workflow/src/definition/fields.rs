@@ -23,12 +23,45 @@ pub(super) enum Form {
     State,
     Message,
     Emit,
+    Block,
+    Uses,
+    Stop,
 }
 
 impl Form {
     /// Whether a worker executes steps of this form.
     pub(super) fn runs_on_worker(self) -> bool {
         matches!(self, Form::Task | Form::Run | Form::Http | Form::Agent)
+    }
+
+    /// Whether steps of this form contain other steps.
+    pub(super) fn holds_steps(self) -> bool {
+        matches!(self, Form::Parallel | Form::Block | Form::Uses)
+    }
+
+    /// The fields of this form that need version 3 of the rules.
+    fn pipeline_fields(self) -> Vec<&'static str> {
+        let own: &[&str] = match self {
+            Form::Task => &["workspace"],
+            Form::Run => &["workspace", "artifacts", "files", "image", "services"],
+            Form::Agent => &["workspace", "artifacts", "files"],
+            Form::Parallel => &["join"],
+            Form::Block => &["steps", "env", "labels"],
+            Form::Uses => &["uses", "with", "env", "labels"],
+            Form::Stop => &["stop"],
+            _ => &[],
+        };
+        let mut fields = [own, &["manual"]].concat();
+        if !matches!(self, Form::Condition | Form::Stop) {
+            fields.extend(["repeat", "concurrency"]);
+        }
+        if self.runs_on_worker() || self.holds_steps() {
+            fields.extend(["rateLimit", "fairness"]);
+        }
+        if self.holds_steps() {
+            fields.extend(["workspace", "image", "timeout", "retry", "onFailure"]);
+        }
+        fields
     }
 
     fn word(self) -> &'static str {
@@ -51,6 +84,7 @@ impl Form {
             Form::State => &["state"],
             Form::Message => &["message", "timeout"],
             Form::Emit => &["emit"],
+            Form::Block | Form::Uses | Form::Stop => &[],
         }
     }
 
@@ -67,8 +101,10 @@ impl Form {
             | Form::Approval
             | Form::Workflow
             | Form::State
+            | Form::Block
+            | Form::Uses
             | Form::Message => true,
-            Form::Condition | Form::Parallel | Form::Delay | Form::Emit => false,
+            Form::Condition | Form::Parallel | Form::Delay | Form::Emit | Form::Stop => false,
         }
     }
 }
@@ -76,10 +112,10 @@ impl Form {
 const COMMON: [&str; 7] = ["id", "name", "type", "description", "needs", "if", "foreach"];
 const WORKER_FIELDS: [&str; 8] =
     ["timeout", "queueTimeout", "heartbeatTimeout", "totalTimeout", "retry", "labels", "priority", "cache"];
-const OUTPUT_FIELDS: [&str; 3] = ["continueOnError", "outputs", "compensate"];
+pub(super) const OUTPUT_FIELDS: [&str; 3] = ["continueOnError", "outputs", "compensate"];
 /// The allowed values of `type`. If a form has several entries, the first entry is its canonical name and the
 /// rest are aliases.
-const TYPES: [(&str, Form); 15] = [
+const TYPES: [(&str, Form); 18] = [
     ("task", Form::Task),
     ("run", Form::Run),
     ("http", Form::Http),
@@ -95,9 +131,12 @@ const TYPES: [(&str, Form); 15] = [
     ("state", Form::State),
     ("message", Form::Message),
     ("emit", Form::Emit),
+    ("block", Form::Block),
+    ("uses", Form::Uses),
+    ("stop", Form::Stop),
 ];
 /// If a step has no `type`, these fields determine its form. They are listed in order of precedence.
-const KIND_KEYS: [(&str, Form); 13] = [
+const KIND_KEYS: [(&str, Form); 16] = [
     ("run", Form::Run),
     ("http", Form::Http),
     ("agent", Form::Agent),
@@ -111,6 +150,9 @@ const KIND_KEYS: [(&str, Form); 13] = [
     ("message", Form::Message),
     ("emit", Form::Emit),
     ("action", Form::Task),
+    ("uses", Form::Uses),
+    ("stop", Form::Stop),
+    ("steps", Form::Block),
 ];
 
 /// Determines the form of a step. Reports an error and returns `None` if the step's `type` is invalid.
@@ -140,8 +182,7 @@ pub(super) fn form_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
 /// Whether a step has a field that defines its behaviour, such as `run`. Such a step may omit its name.
 pub(super) fn has_step_content(node: &Node) -> bool {
     let has = |key: &str| node.get(key).is_some();
-    KIND_KEYS.iter().any(|(key, _)| has(key))
-        || (has("type") && ["config", "with", "steps"].into_iter().any(has))
+    KIND_KEYS.iter().any(|(key, _)| has(key)) || (has("type") && ["config", "with"].into_iter().any(has))
 }
 
 fn type_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
@@ -162,27 +203,34 @@ fn type_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
 
 /// Reports unknown fields and fields that belong to other forms.
 pub(super) fn check_fields(reader: &mut Reader<'_>, node: &Node, form: Form) {
-    let foreach = node.get("foreach").is_some();
+    let has = |fields: &[&str]| fields.iter().any(|field| node.get(field).is_some());
+    let newer = form.pipeline_fields();
+    reader.uses_pipeline_forms |= has(&newer);
+    let has_output = form.has_output()
+        || has(&["foreach", "repeat", "concurrency"])
+        || (form == Form::Parallel && has(&["join", "timeout", "retry", "onFailure"]));
     let own = |key: &str| {
         is_extension(key)
             || COMMON.contains(&key)
             || form.fields().contains(&key)
             || (form.runs_on_worker() && WORKER_FIELDS.contains(&key))
-            || ((form.has_output() || foreach) && OUTPUT_FIELDS.contains(&key))
+            || newer.contains(&key)
+            || (has_output && OUTPUT_FIELDS.contains(&key))
     };
-    let all: Vec<&str> = COMMON
-        .into_iter()
-        .chain(WORKER_FIELDS)
-        .chain(OUTPUT_FIELDS)
-        .chain(TYPES.iter().flat_map(|(_, form)| form.fields().iter().copied()))
-        .collect();
     for entry in node.entries().unwrap_or_default().iter().filter(|entry| !own(&entry.key)) {
+        let all: Vec<&str> = COMMON
+            .into_iter()
+            .chain(WORKER_FIELDS)
+            .chain(OUTPUT_FIELDS)
+            .chain(TYPES.iter().flat_map(|(_, form)| form.fields().iter().copied()))
+            .chain(TYPES.iter().flat_map(|(_, form)| form.pipeline_fields()))
+            .collect();
         let key = entry.key.as_str();
         if all.contains(&key) {
             let message = format!("`{key}` does not apply to a step of type `{}`", form.word());
             reader.report.at_key(entry, code::CONFLICT, message);
-            if form == Form::Parallel && WORKER_FIELDS.contains(&key) {
-                reader.report.hint("set it on the children, or under `defaults`");
+            if let Some(hint) = misplaced_hint(form, key) {
+                reader.report.hint(hint);
             }
         } else {
             let known = all.iter().copied().filter(|known| own(known));
@@ -190,4 +238,18 @@ pub(super) fn check_fields(reader: &mut Reader<'_>, node: &Node, form: Form) {
             reader.report.at_key(entry, code::UNKNOWN_FIELD, message);
         }
     }
+}
+
+fn misplaced_hint(form: Form, key: &str) -> Option<&'static str> {
+    Some(match key {
+        _ if form.holds_steps() && WORKER_FIELDS.contains(&key) => {
+            "set it on the children, or under `defaults`"
+        }
+        "inputs" | "config" if form == Form::Uses => "pass inputs in `with`",
+        "artifacts" | "files" => "set it on a `run` or `agent` step",
+        "image" | "services" => "only `run` steps use containers",
+        "join" => "set it on a `parallel` step",
+        "onFailure" => "put the step into a block, `steps: [ … ]`, and set it there",
+        _ => return None,
+    })
 }

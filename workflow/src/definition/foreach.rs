@@ -135,7 +135,8 @@ fn read_name(reader: &mut Reader<'_>, node: &Node, field: &str) -> Option<Text> 
         reader.report.at(node, code::BAD_VALUE, message);
         return None;
     }
-    if ROOTS.contains(&name) || name == "output" || (field == "as" && name == "index") {
+    let is_taken = (name == "vars" && !reader.vars.is_empty()) || (name == "repeat" && reader.is_in_loop);
+    if is_taken || ROOTS.contains(&name) || name == "output" || (field == "as" && name == "index") {
         let message =
             format!("`{name}` cannot be the name of an item or its place: it stands for something else");
         reader.report.at(node, code::BAD_VALUE, message);

@@ -5,55 +5,70 @@ use orc_domain::{ActionName, Cache, Json, OnFalse, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
 
 use super::{
-    call,
+    block, call,
     error::code,
     fields::Form,
+    inherit::Defaults,
     read::{Reader, is_extension},
-    script,
-    step::{Body, Defaults, Options, read_steps},
+    script, setup,
+    step::{Body, Draft, Options, read_steps},
     suggest::did_you_mean,
     template,
     tree::{Node, Value},
-    wait,
+    uses, wait,
 };
 
 /// The default action of a task. This built-in action returns the task's config.
 const DEFAULT_ACTION: &str = "echo";
 
+/// `defaults` already includes the step's own settings.
 pub(super) fn read_body<'n>(
     reader: &mut Reader<'_>,
-    node: &'n Node,
+    draft: &mut Draft<'n>,
     form: Form,
-    defaults: &Defaults,
-    options: &mut Options,
-) -> Body<'n> {
-    if let (Some(cache), Some(_)) = (node.get("cache"), node.get("compensate")) {
+    defaults: &Defaults<'n>,
+) {
+    let (node, options) = (draft.node, &mut draft.options);
+    let cache = node.get("cache").filter(|cache| cache.get("paths").is_none());
+    if let (Some(cache), Some(_)) = (cache, node.get("compensate")) {
         let message =
             "a step with `compensate` cannot use `cache`: its cached result may have been undone since";
         reader.report.at(cache, code::CONFLICT, message);
     }
-    options.cache =
-        node.get("cache").filter(|_| form.runs_on_worker()).and_then(|cache| read_cache(reader, cache));
-    match form {
+    options.cache = cache.filter(|_| form.runs_on_worker()).and_then(|cache| read_cache(reader, cache));
+    draft.body = match form {
         Form::Task => Body::Single(task(reader, node, defaults, options)),
         Form::Run => Body::Single(run(reader, node, defaults)),
         Form::Http => Body::Single(http(reader, node)),
         Form::Agent => Body::Single(call::agent(reader, node, defaults)),
         Form::Condition => Body::Single(condition(reader, node)),
-        Form::Parallel => Body::Group(parallel(reader, node, defaults)),
+        Form::Parallel => {
+            let mut members = parallel(reader, node, defaults);
+            options.extra.join = block::join(reader, node, &mut members);
+            Body::Group(members)
+        }
+        Form::Block => block::read(reader, node, defaults),
+        Form::Uses => uses::read(reader, draft, defaults),
+        Form::Stop => Body::Single(block::stop(reader, node, defaults)),
         Form::Delay | Form::Signal | Form::Event => Body::Single(wait::wait(reader, node, options)),
         Form::Approval => Body::Single(wait::approval(reader, node, options)),
         Form::Workflow => Body::Single(call::workflow(reader, node)),
         Form::State => Body::Single(call::state(reader, node)),
         Form::Message => Body::Single(call::message(reader, node, options)),
         Form::Emit => Body::Single(call::emit(reader, node)),
+    };
+    if let Body::Single(StepKind::Task { action, .. }) = &draft.body {
+        setup::read(reader, node, action, defaults, &mut draft.options);
     }
 }
 
 /// Reads `cache`, which lets a step reuse its output from an earlier run.
 fn read_cache(reader: &mut Reader<'_>, node: &Node) -> Option<Cache> {
-    if !reader.fields(node, "`cache`", &["key", "maxAge"], &[]) {
+    if !reader.fields(node, "`cache`", &["key", "maxAge", "paths", "restoreKeys"], &[]) {
         return None;
+    }
+    if let Some(keys) = node.get("restoreKeys") {
+        reader.report.at(keys, code::CONFLICT, "`restoreKeys` needs `paths`, the folders to keep");
     }
     let key = reader.required(node, "key", "`cache`")?;
     reader.templates(key);
@@ -195,7 +210,7 @@ pub(super) fn goto<'n>(reader: &mut Reader<'_>, node: &'n Node) -> Option<(&'n N
     Some((target, reader.text(target, "`goto`")?))
 }
 
-fn parallel<'n>(reader: &mut Reader<'_>, node: &'n Node, defaults: &Defaults) -> Vec<super::step::Draft<'n>> {
+fn parallel<'n>(reader: &mut Reader<'_>, node: &'n Node, defaults: &Defaults<'n>) -> Vec<Draft<'n>> {
     match (node.get("parallel"), node.get("steps")) {
         (Some(children), None) => read_steps(reader, children, "`parallel`", defaults),
         (None, Some(children)) => read_steps(reader, children, "`steps`", defaults),

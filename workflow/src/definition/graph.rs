@@ -1,82 +1,166 @@
 //! Turns lists of steps into graphs: flattens groups, resolves dependencies, reports cycles, and creates the
 //! blocks of nested steps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    rc::Rc,
+};
 
-use orc_domain::{BlockIx, OnFalse, StepDef, StepIx, StepKind, Text};
+use orc_domain::{Block, BlockIx, OnFalse, StepDef, StepIx, StepKind, Text};
 
 use super::{
     Mode,
+    block::BlockDraft,
     error::{Report, code},
-    names::{Ids, NameScope, VisibleNames},
+    names::{Ids, NameScope, StepNames, VisibleNames},
     read::Reader,
+    setup,
     step::{Body, Draft, slug},
     suggest::did_you_mean,
     tree::Node,
+    workspace::Workspaces,
 };
 use crate::expression::uses_status_function;
 
 /// The maximum number of steps in a definition, including nested ones.
 pub(super) const STEPS_MAX: usize = 1_000;
+/// The maximum nesting of the child runs of one definition.
+const DEPTH_MAX: usize = 16;
+
+/// Stands for a block whose number is not known yet, because a block is numbered after the blocks inside it.
+/// The mark 0 is the workflow.
+pub(super) type Mark = BlockIx;
 
 /// Converts parsed steps (drafts) into the steps of a definition. Each nested list of steps and each handler
 /// becomes a separate block.
 pub(super) struct Linker<'r, 'c> {
-    pub(super) reader: &'r mut Reader<'c>,
-    /// The ids of all steps in the document.
-    pub(super) ids: Ids,
+    reader: &'r mut Reader<'c>,
+    /// The ids of all steps in the workflow, or in the current template.
+    ids: Ids,
     /// The blocks created so far. Block numbers start at 1.
-    pub(super) blocks: Vec<Vec<StepDef>>,
+    blocks: Vec<Vec<StepDef>>,
+    /// The block of each mark. A mark that is missing stands for the workflow.
+    marks: BTreeMap<Mark, BlockIx>,
+    workspaces: Workspaces,
+    depth: usize,
 }
 
-impl Linker<'_, '_> {
+impl<'r, 'c> Linker<'r, 'c> {
+    pub(super) fn new(reader: &'r mut Reader<'c>, ids: Ids) -> Self {
+        Linker {
+            reader,
+            ids,
+            blocks: Vec::new(),
+            marks: BTreeMap::new(),
+            workspaces: Workspaces::default(),
+            depth: 0,
+        }
+    }
+
     /// Links the top-level steps, placing each group after its children. Returns the linked steps and the
     /// names that are visible once all steps have ended.
     pub(super) fn steps(&mut self, drafts: Vec<Draft<'_>>, mode: Mode) -> (Vec<StepDef>, VisibleNames) {
-        let mut list = List::of(&mut self.reader.report, &self.ids, drafts, mode);
-        let outer = VisibleNames::default();
-        let all: Vec<&Draft<'_>> = list.nodes.iter().map(|node| &node.draft).collect();
-        let visible = outer.with(&all);
-        self.link_nested_lists(&mut list, &outer, Some(&visible));
-        (list.assemble(), visible)
+        let (list, ended) = self.list(drafts, mode, &VisibleNames::default());
+        (list.assemble(), ended)
     }
 
     /// Creates a block of steps whose expressions can also use names from `outer`.
     pub(super) fn block(&mut self, drafts: Vec<Draft<'_>>, outer: &VisibleNames) -> BlockIx {
-        let mode = Mode::of(&drafts);
-        let mut list = List::of(&mut self.reader.report, &self.ids, drafts, mode);
-        self.link_nested_lists(&mut list, outer, None);
-        self.blocks.push(list.assemble());
-        BlockIx::try_from(self.blocks.len()).expect("there are fewer blocks than steps")
+        self.child(Mode::of(&drafts), drafts, outer).0
     }
 
-    /// Checks the names that expressions use in a list of steps, and creates a block for each nested list.
-    fn link_nested_lists(
+    /// Links the body and the handler of a block step.
+    pub(super) fn nested(&mut self, draft: BlockDraft<'_>, outer: &VisibleNames) -> Block {
+        let BlockDraft { block, steps, mode, on_failure, mark, template } = draft;
+        let (body, ended) = match template {
+            None => self.child(mode, steps, outer),
+            Some(mut scope) => {
+                let callers = mem::replace(&mut self.ids, Ids::of_template(&mut self.reader.report, &steps));
+                scope.swap(self.reader);
+                let (body, ended) = self.child(mode, steps, &VisibleNames::default());
+                NameScope { before: Vec::new(), outer: &ended }.check(self.reader, &scope.uses, &self.ids);
+                scope.swap(self.reader);
+                self.ids = callers;
+                (body, ended)
+            }
+        };
+        self.marks.extend(mark.map(|mark| (mark, body)));
+        // The handler is a child of the body's run.
+        self.depth += 1;
+        let on_failure = (!on_failure.is_empty()).then(|| self.block(on_failure, &ended));
+        self.depth -= 1;
+        Block { body, on_failure, ..block }
+    }
+
+    /// Replaces all marks with the numbers of their blocks, and returns the blocks.
+    pub(super) fn finish(mut self, steps: &mut [StepDef]) -> (Ids, Vec<Vec<StepDef>>) {
+        let block = |mark: Mark| self.marks.get(&mark).copied().unwrap_or(0);
+        for step in steps.iter_mut().chain(self.blocks.iter_mut().flatten()) {
+            self.workspaces.apply(step);
+            if let Some(workspace) = &mut step.options.workspace {
+                workspace.owner = block(workspace.owner);
+            }
+            if let StepKind::Stop(stop) = &mut step.kind {
+                stop.block = block(stop.block);
+            }
+        }
+        (self.ids, self.blocks)
+    }
+
+    fn child(&mut self, mode: Mode, drafts: Vec<Draft<'_>>, outer: &VisibleNames) -> (BlockIx, VisibleNames) {
+        if let Some(first) = drafts.first().filter(|_| self.depth == DEPTH_MAX) {
+            let message = format!("blocks, templates and loops nest more than {DEPTH_MAX} deep");
+            self.reader.report.at(first.node, code::LIMIT, message);
+        }
+        self.depth += 1;
+        let (list, ended) = self.list(drafts, mode, outer);
+        self.depth -= 1;
+        let block = BlockIx::try_from(self.blocks.len() + 1).expect("a step has only a few blocks");
+        self.marks.extend(list.nodes.iter().filter_map(|node| Some((node.draft.mark?, block))));
+        self.blocks.push(list.assemble());
+        (block, ended)
+    }
+
+    fn list<'n>(
         &mut self,
-        list: &mut List<'_>,
+        drafts: Vec<Draft<'n>>,
+        mode: Mode,
         outer: &VisibleNames,
-        at_the_end: Option<&VisibleNames>,
-    ) {
+    ) -> (List<'n>, VisibleNames) {
+        let mut list = List::of(&mut self.reader.report, &self.ids, drafts, mode);
+        let ended = outer.with(list.nodes.iter().map(|node| &node.names));
         for position in 0..list.nodes.len() {
-            let draft = &list.nodes[position].draft;
-            let before = if draft.uses.is_empty() && draft.each.is_none() {
-                Vec::new()
-            } else {
-                list.before(position)
-            };
-            let view = NameScope { before, outer };
-            view.check(self.reader, &draft.uses, &self.ids);
-            let inner = draft.each.is_some().then(|| outer.with(&view.before));
-            let draft = &mut list.nodes[position].draft;
-            if let (Some(each), Some(visible)) = (draft.each.take(), inner) {
-                let made = self.block(vec![*each], &visible);
-                if let Body::Single(StepKind::ForEach { block, .. }) = &mut draft.body {
-                    *block = made;
-                }
+            let Draft { uses, each, body, options, .. } = &list.nodes[position].draft;
+            let looks_back = !uses.is_empty()
+                || each.is_some()
+                || matches!(body, Body::Block(_))
+                || options.setup.wants_files();
+            let before = if looks_back { list.before(position) } else { Vec::new() };
+            self.step(&mut list.nodes[position].draft, &NameScope { before, outer }, &ended);
+        }
+        (list, ended)
+    }
+
+    /// Checks the names that a step uses, and creates a block for each list inside it.
+    fn step(&mut self, draft: &mut Draft<'_>, scope: &NameScope<'_>, ended: &VisibleNames) {
+        scope.check(self.reader, &draft.uses, &self.ids);
+        self.workspaces.add(&mut self.reader.report, draft);
+        let visible = || scope.outer.with(&scope.before);
+        draft.body = match mem::replace(&mut draft.body, Body::Group(Vec::new())) {
+            Body::Block(body) => Body::Single(StepKind::Block(Box::new(self.nested(*body, &visible())))),
+            other => other,
+        };
+        if let Body::Single(kind) = &mut draft.body {
+            if let Some(resolved) = draft.options.setup.resolve(self.reader, scope, &self.ids) {
+                setup::insert(kind, resolved);
             }
-            if let (Some(undo), Some(visible)) = (draft.compensate.take(), at_the_end) {
-                draft.options.compensate = Some(self.block(vec![*undo], visible));
+            if let (Some(each), StepKind::ForEach { block, .. }) = (draft.each.take(), kind) {
+                *block = self.block(vec![*each], &visible());
             }
+        }
+        if let Some(undo) = draft.compensate.take() {
+            draft.options.compensate = Some(self.block(vec![*undo], ended));
         }
     }
 }
@@ -97,6 +181,7 @@ struct Upstream<'n> {
 }
 
 struct FlatStep<'n> {
+    names: Rc<StepNames>,
     draft: Draft<'n>,
     upstream: Upstream<'n>,
     children: Option<Vec<usize>>,
@@ -123,6 +208,7 @@ impl<'n> List<'n> {
             .collect();
         list.needs = list.nodes.iter().map(|node| resolve(report, ids, node, &positions)).collect();
         report_cycles(report, &list.nodes, &list.needs);
+        report_needs_of_joins(report, &list.nodes, &positions);
         let goto_target: Vec<_> =
             (0..list.nodes.len()).map(|position| list.goto_target(report, position, &positions)).collect();
         list.nodes.iter_mut().zip(goto_target).for_each(|(node, goto_target)| node.goto_target = goto_target);
@@ -130,17 +216,17 @@ impl<'n> List<'n> {
     }
 
     /// Returns the direct and indirect dependencies of a step, excluding the step's own children.
-    fn before(&self, position: usize) -> Vec<&Draft<'n>> {
+    fn before(&self, position: usize) -> Vec<Rc<StepNames>> {
         let mut seen = vec![false; self.nodes.len()];
         let children = self.nodes[position].children.as_deref().unwrap_or_default();
         let mut open: Vec<usize> =
             self.needs[position].iter().copied().filter(|need| !children.contains(need)).collect();
         while let Some(position) = open.pop() {
-            if !std::mem::replace(&mut seen[position], true) {
+            if !mem::replace(&mut seen[position], true) {
                 open.extend(&self.needs[position]);
             }
         }
-        self.nodes.iter().zip(seen).filter(|(_, seen)| *seen).map(|(node, _)| &node.draft).collect()
+        self.nodes.iter().zip(seen).filter(|(_, seen)| *seen).map(|(node, _)| node.names.clone()).collect()
     }
 
     /// Resolves the `goto` that is taken when a condition is false. The target must be a later step in the
@@ -177,24 +263,26 @@ impl<'n> List<'n> {
         Some(target)
     }
 
-    /// Adds steps to the list. In sequence mode, each step depends on the previous one.
+    /// Adds steps to the list. In sequence mode, each step depends on the previous one that is not manual.
     fn add_all(&mut self, drafts: Vec<Draft<'n>>, upstream: &Upstream<'n>) {
         let mut before = None;
         for draft in drafts {
             let mut upstream = upstream.clone();
             upstream.positions.extend(before);
+            let is_awaited = self.mode == Mode::Sequence && !draft.options.extra.manual;
             let position = self.add(draft, upstream);
-            before = (self.mode == Mode::Sequence).then_some(position);
+            before = is_awaited.then_some(position).or(before);
         }
     }
 
     /// Adds a step's children and then the step itself. Returns the step's position.
     fn add(&mut self, mut draft: Draft<'n>, mut upstream: Upstream<'n>) -> usize {
+        let names = Rc::new(StepNames::of(&draft));
         upstream.named.append(&mut draft.needs);
         draft.only_if = both(upstream.only_if.take(), draft.only_if);
-        let children = match std::mem::replace(&mut draft.body, Body::Group(Vec::new())) {
-            Body::Single(kind) => {
-                draft.body = Body::Single(kind);
+        let children = match mem::replace(&mut draft.body, Body::Group(Vec::new())) {
+            body @ (Body::Single(_) | Body::Block(_)) => {
+                draft.body = body;
                 None
             }
             Body::Group(children) => {
@@ -208,7 +296,7 @@ impl<'n> List<'n> {
                 Some(positions)
             }
         };
-        self.nodes.push(FlatStep { draft, upstream, children, goto_target: None });
+        self.nodes.push(FlatStep { names, draft, upstream, children, goto_target: None });
         self.nodes.len() - 1
     }
 
@@ -229,6 +317,7 @@ impl<'n> List<'n> {
                         StepKind::Condition { expression, on_false }
                     }
                     (Body::Single(kind), _) => kind,
+                    (Body::Block(_), _) => unreachable!("blocks are linked before their list is assembled"),
                     (Body::Group(_), children) => StepKind::Parallel {
                         children: children.unwrap_or_default().iter().map(index).collect(),
                     },
@@ -252,6 +341,7 @@ impl<'n> List<'n> {
                     outputs: draft.outputs,
                     compensate: draft.options.compensate,
                     cache: draft.options.cache,
+                    options: draft.options.extra,
                 }
             })
             .collect()
@@ -302,6 +392,29 @@ fn resolve(
         report.at(node, code::UNKNOWN_STEP, format!("step `{id}` needs unknown step `{name}`{suggestion}"));
     }
     needs
+}
+
+/// A member of a `join` may never complete, so a step outside the group cannot depend on it.
+fn report_needs_of_joins(report: &mut Report, nodes: &[FlatStep<'_>], positions: &BTreeMap<&str, usize>) {
+    let joins = nodes.iter().filter(|node| node.draft.options.extra.join.is_some());
+    let groups: BTreeMap<usize, &str> = joins
+        .flat_map(|group| group.children.iter().flatten().map(|member| (*member, group.draft.id.as_str())))
+        .collect();
+    for (position, step) in nodes.iter().enumerate() {
+        for (node, name) in &step.upstream.named {
+            let group = positions.get(name).and_then(|needed| groups.get(needed));
+            if let Some(group) = group.filter(|_| group != groups.get(&position)) {
+                report.at(
+                    node,
+                    code::CONFLICT,
+                    format!("`{name}` is a member of a `join`, so it may never complete"),
+                );
+                report.hint(format!(
+                    "name `{group}` in `needs`, and test `steps.{group}.outputs.winner` in `if`"
+                ));
+            }
+        }
+    }
 }
 
 /// Reports each dependency cycle once. The error points to a `needs` field in the cycle.

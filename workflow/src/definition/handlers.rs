@@ -5,9 +5,10 @@ use orc_domain::{BlockIx, Concurrency, Handlers, OnConflict, Text};
 use super::{
     error::code,
     graph::Linker,
+    inherit::Defaults,
     names::{Ids, NameScope, ROOTS, VisibleNames},
     read::Reader,
-    step::{Defaults, Draft, GeneratedId, read_list, read_step},
+    step::{Draft, GeneratedId, read_list, read_step},
     tree::Node,
 };
 
@@ -23,7 +24,7 @@ pub(super) struct HandlerDrafts<'n> {
 }
 
 impl<'n> HandlerDrafts<'n> {
-    pub(super) fn read(reader: &mut Reader<'_>, root: &'n Node, defaults: &Defaults) -> Self {
+    pub(super) fn read(reader: &mut Reader<'_>, root: &'n Node, defaults: &Defaults<'n>) -> Self {
         HandlerDrafts {
             on_failure: read_handler(reader, root, "onFailure", "on_failure", defaults),
             on_cancel: read_handler(reader, root, "onCancel", "on_cancel", defaults),
@@ -49,14 +50,15 @@ impl<'n> HandlerDrafts<'n> {
 }
 
 /// Reads the steps of one handler. Handler steps may omit their names.
-fn read_handler<'n>(
+pub(super) fn read_handler<'n>(
     reader: &mut Reader<'_>,
     root: &'n Node,
     field: &'static str,
     id: &str,
-    defaults: &Defaults,
+    defaults: &Defaults<'n>,
 ) -> Vec<Draft<'n>> {
     let Some(node) = root.get(field) else { return Vec::new() };
+    let defaults = &defaults.of_cleanup();
     let unnamed = |number: usize| GeneratedId { id: format!("{id}_{number}"), allowed: true };
     reader.inside(Some(field), &[], |reader| {
         read_list(reader, node, &format!("`{field}`"), &mut |reader, step, number| {
@@ -65,12 +67,17 @@ fn read_handler<'n>(
     })
 }
 
-pub(super) fn concurrency(reader: &mut Reader<'_>, root: &Node) -> Option<Concurrency> {
-    let node = root.get("concurrency")?;
+/// Reads the `concurrency` of a workflow or step. The two differ in the names that `group` can use.
+pub(super) fn concurrency(
+    reader: &mut Reader<'_>,
+    parent: &Node,
+    read_group: fn(&mut Reader<'_>, &Node) -> Option<Text>,
+) -> Option<Concurrency> {
+    let node = parent.get("concurrency")?;
     if !reader.fields(node, "`concurrency`", &["group", "limit", "onConflict"], &[]) {
         return None;
     }
-    let group = node.get("group").and_then(|group| template_before_run(reader, group, "group"));
+    let group = node.get("group").and_then(|group| read_group(reader, group));
     let limit = reader.integer(node, "limit", 1..=LIMIT_MAX).unwrap_or(1);
     let on_conflict = reader.choice(
         node,
@@ -93,7 +100,7 @@ pub(super) fn template_before_run(reader: &mut Reader<'_>, node: &Node, field: &
     let uses = std::mem::replace(&mut reader.uses, outer);
     let (early, late): (Vec<_>, Vec<_>) = uses.into_iter().partition(|of| {
         let root = of.path[0].as_str();
-        EARLY_ROOTS.contains(&root) || !ROOTS.contains(&root)
+        EARLY_ROOTS.contains(&root) || !(ROOTS.contains(&root) || (root == "vars" && !reader.vars.is_empty()))
     });
     NameScope { before: Vec::new(), outer: &VisibleNames::default() }.check(reader, &early, &Ids::default());
     for of in late {

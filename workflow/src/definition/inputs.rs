@@ -4,9 +4,10 @@ use crate::{expression, json::is_long_integer};
 use serde_json::{Map, Value as Json};
 
 use super::{
-    error::{DefinitionError, DefinitionErrors, code},
+    error::{DefinitionError, DefinitionErrors, Report, code},
     read::Reader,
     suggest::did_you_mean,
+    template,
     tree::{Node, Value},
 };
 
@@ -125,6 +126,33 @@ impl InputSchema {
             (name.clone(), kind(name).map_or_else(|| value.clone(), |kind| kind.read(value)))
         };
         self.resolve(&passed.iter().filter(|(name, value)| is_given(name, value)).map(read).collect())
+    }
+
+    /// Checks the `with` of a step that uses the template `name`. Values with expressions are checked when the
+    /// step runs.
+    pub(super) fn check_passed(&self, report: &mut Report, with: &Node, name: &str) {
+        let Some(inputs) = &self.inputs else { return };
+        for entry in with.entries().unwrap_or_default() {
+            let Some(input) = inputs.iter().find(|input| input.name == entry.key) else {
+                let suggestion = did_you_mean(&entry.key, inputs.iter().map(|input| input.name.as_str()));
+                let message = format!("`{name}` has no input `{}`{suggestion}", entry.key);
+                report.at_key(entry, code::UNKNOWN_INPUT, message);
+                continue;
+            };
+            let value = entry.value.to_json();
+            if !value.is_null()
+                && !template::has_any(&value.to_string())
+                && let Err(message) = input.check(&input.kind.read(&value))
+            {
+                report.at(&entry.value, code::WRONG_TYPE, message);
+            }
+        }
+        for input in inputs.iter().filter(|input| input.required && input.default.is_none()) {
+            if with.get(&input.name).is_none_or(|given| given.value == Value::Null) {
+                report.at(with, code::MISSING_FIELD, format!("`{name}` needs the input `{}`", input.name));
+                report.hint(format!("write `with: {{ {}: … }}`", input.name));
+            }
+        }
     }
 
     /// Returns the declared type of an input, which defaults to `any`. Returns `None` for an unknown input.
@@ -264,5 +292,5 @@ fn input_error(name: &str, code: &'static str, message: String) -> DefinitionErr
     } else {
         format!("/{}", name.replace('~', "~0").replace('/', "~1"))
     };
-    DefinitionError { pointer, line: None, column: None, code, message, hint: None }
+    DefinitionError { file: None, pointer, line: None, column: None, code, message, hint: None }
 }

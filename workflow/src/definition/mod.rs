@@ -1,8 +1,12 @@
 //! The workflow compiler. It turns YAML or JSON into an [`orc_domain::Definition`], or reports all errors in
 //! the document.
 
+mod artifacts;
+mod block;
+mod bundle;
 mod cache;
 mod call;
+mod container;
 mod document;
 pub mod drawing;
 pub mod duration;
@@ -13,6 +17,7 @@ mod foreach;
 mod form;
 mod graph;
 mod handlers;
+mod inherit;
 mod inputs;
 mod limits;
 mod names;
@@ -20,6 +25,7 @@ mod normalize;
 pub mod outline;
 mod read;
 mod script;
+mod setup;
 mod step;
 pub mod suggest;
 mod template;
@@ -28,24 +34,34 @@ mod tests;
 mod title;
 mod tree;
 pub mod triggers;
+mod uses;
+mod vars;
 mod wait;
+mod workspace;
 mod yaml;
 mod yaml_hints;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    borrow::Cow,
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use crate::expression;
 use orc_domain::{ClusterConfig, Definition, Labels, Text};
 
+use bundle::Bundler;
 pub use cache::Definitions;
 pub use call::custom_event_type;
 use error::Report;
 pub use error::{DefinitionError, DefinitionErrors, code};
 pub use inputs::InputSchema;
+pub use orc_domain::TITLE_LABEL;
 use read::Reader;
-pub use title::TITLE_LABEL;
-use tree::Position;
+use tree::{Node, Position};
 use triggers::Triggers;
+pub use uses::template_inputs;
 
 use crate::text::{self, NotText};
 
@@ -120,12 +136,22 @@ impl<'c> Compiler<'c> {
 
     /// Compiles a file or request body in any Unicode encoding.
     pub fn bytes(&self, bytes: &[u8]) -> Result<Compiled, DefinitionErrors> {
-        let text = text::decode(bytes).map_err(|NotText { line, column, detail }| {
-            let mut report = Report::default();
-            report.at_position(Some(Position { line, column }), code::SYNTAX, detail);
-            report.finish().err().unwrap_or_default()
-        })?;
-        self.text(&text)
+        let mut report = Report::default();
+        self.text(&decode(bytes, &mut report).ok_or_else(|| DefinitionErrors::of(report))?)
+    }
+
+    /// Compiles the content of the file at `path`, together with the files that it uses. This reads from the
+    /// disk, so a node must never call it for a submitted document.
+    pub fn file(&self, path: &Path, bytes: &[u8]) -> Result<Compiled, DefinitionErrors> {
+        let (mut reader, mut bundler) = (self.reader(), Bundler::new(path));
+        let compiled = match bundled(&mut bundler, bytes, &mut reader.report) {
+            Some(mut root) => {
+                normalize::normalize(&mut root);
+                document::compile(reader, &root)
+            }
+            None => Err(DefinitionErrors::of(reader.report)),
+        };
+        compiled.map_err(|errors| bundler.locate(errors))
     }
 
     /// Compiles YAML or JSON text. Errors include line and column.
@@ -142,11 +168,7 @@ impl<'c> Compiler<'c> {
     fn read(&self, text: &str, is_stored: bool) -> Result<Compiled, DefinitionErrors> {
         let mut reader = self.reader();
         reader.report.is_stored = is_stored;
-        if text.len() > DOCUMENT_MAX {
-            let message =
-                format!("the document has {} bytes, more than the {DOCUMENT_MAX} allowed", text.len());
-            reader.report.at_position(None, code::LIMIT, message);
-        } else if let Some(mut root) = yaml::parse(text, DEPTH_MAX, &mut reader.report) {
+        if let Some(mut root) = parse(text, DEPTH_MAX, &mut reader.report) {
             normalize::normalize(&mut root);
             return document::compile(reader, &root);
         }
@@ -166,6 +188,39 @@ impl<'c> Compiler<'c> {
             for_task: false,
             within: None,
             revisions: BTreeSet::new(),
+            uses_pipeline_forms: false,
+            vars: Vec::new(),
+            is_in_loop: false,
+            marks: 0,
+            expansion: uses::Expansion::default(),
         }
     }
+}
+
+/// Returns the files that the file at `path` uses, directly or through other files.
+pub fn used_files(path: &Path, bytes: &[u8]) -> Vec<PathBuf> {
+    let mut bundler = Bundler::new(path);
+    bundled(&mut bundler, bytes, &mut Report::default());
+    bundler.paths().collect()
+}
+
+fn bundled(bundler: &mut Bundler, bytes: &[u8], report: &mut Report) -> Option<Node> {
+    let mut root = parse(&decode(bytes, report)?, DEPTH_MAX, report)?;
+    bundler.bundle(report, &mut root).then_some(root)
+}
+
+fn decode<'b>(bytes: &'b [u8], report: &mut Report) -> Option<Cow<'b, str>> {
+    let refuse = |NotText { line, column, detail }| {
+        report.at_position(Some(Position { line, column }), code::SYNTAX, detail);
+    };
+    text::decode(bytes).map_err(refuse).ok()
+}
+
+fn parse(text: &str, depth_max: usize, report: &mut Report) -> Option<Node> {
+    if text.len() > DOCUMENT_MAX {
+        let message = format!("the document has {} bytes, more than the {DOCUMENT_MAX} allowed", text.len());
+        report.at_position(None, code::LIMIT, message);
+        return None;
+    }
+    yaml::parse(text, depth_max, report)
 }

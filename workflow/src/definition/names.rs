@@ -2,12 +2,16 @@
 //! steps are unknown at compile time. After such a step, every unqualified name is accepted, because it could
 //! be one of those outputs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
 use crate::expression::TRIGGER_FIELDS;
 use orc_domain::StepKind;
 
 use super::{
+    artifacts::{Makers, Wanted},
     error::{Report, code},
     read::Reader,
     step::{Body, Draft},
@@ -33,9 +37,17 @@ pub(super) struct Ids {
     /// The number of steps. The body of a `foreach` counts as a separate step, although it shares the id of
     /// the `foreach`.
     pub(super) count: usize,
+    is_template: bool,
 }
 
 impl Ids {
+    /// A template's steps have ids of their own.
+    pub(super) fn of_template(report: &mut Report, drafts: &[Draft<'_>]) -> Ids {
+        let mut ids = Ids { is_template: true, ..Ids::default() };
+        ids.add_all(report, drafts);
+        ids
+    }
+
     /// Adds a list of steps and all nested steps, and reports duplicate ids.
     pub(super) fn add_all<'d, 'n: 'd>(
         &mut self,
@@ -74,6 +86,16 @@ impl Ids {
         if let Body::Group(children) = &draft.body {
             self.add_all(report, children);
         }
+        if let Body::Block(body) = &draft.body {
+            if body.template.is_some() {
+                self.count += Ids::of_template(report, &body.steps).count;
+            } else if body.block.is_wrapper {
+                body.steps.iter().for_each(|inner| self.add_inside(report, inner));
+            } else {
+                self.add_all(report, &body.steps);
+            }
+            self.add_all(report, &body.on_failure);
+        }
         if let Some(each) = draft.each.as_deref() {
             self.add_inside(report, each);
         }
@@ -85,31 +107,73 @@ impl Ids {
 const STEP_FIELDS: [&str; 5] = ["outputs", "status", "conclusion", "error", "attempts"];
 
 /// The names that nested steps inherit from the enclosing lists of steps.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub(super) struct VisibleNames {
-    /// Maps each step id to the outputs that the step declares.
-    steps: BTreeMap<String, Vec<String>>,
-    names: BTreeSet<String>,
-    any_name: bool,
+    steps: Vec<Rc<StepNames>>,
 }
 
 impl VisibleNames {
     /// Returns a copy that also contains these steps.
-    pub(super) fn with(&self, steps: &[&Draft<'_>]) -> VisibleNames {
-        let mut visible = self.clone();
-        for step in steps {
-            visible.steps.insert(step.id.clone(), declared_outputs(step));
-            match output_names(step) {
-                OutputNames::Anything => visible.any_name = true,
-                OutputNames::Names(names) => visible.names.extend(names.into_iter().map(str::to_owned)),
-            }
-        }
-        visible
+    pub(super) fn with<'s>(&self, steps: impl IntoIterator<Item = &'s Rc<StepNames>>) -> VisibleNames {
+        VisibleNames { steps: steps.into_iter().cloned().chain(self.steps.iter().cloned()).collect() }
     }
 }
 
+/// The names that one step offers to later steps.
+pub(super) struct StepNames {
+    pub(super) id: String,
+    /// The outputs that the step or its template declares.
+    declared: Vec<String>,
+    /// The names of all outputs, or `None` if they are not known in advance.
+    outputs: Option<Vec<String>>,
+    artifacts: Makers,
+    /// The ids of the steps inside this step.
+    inner: Vec<String>,
+}
+
+impl StepNames {
+    pub(super) fn of(step: &Draft<'_>) -> Self {
+        let outputs = match output_names(step) {
+            OutputNames::Anything => None,
+            OutputNames::Names(names) => Some(names.into_iter().map(str::to_owned).collect()),
+        };
+        StepNames {
+            id: step.id.clone(),
+            declared: declared_outputs(step),
+            outputs,
+            artifacts: step.artifacts(),
+            inner: inner_steps(step).iter().map(|inner| inner.id.clone()).collect(),
+        }
+    }
+}
+
+/// Returns all steps inside a step, at any depth.
+fn inner_steps<'d, 'n>(step: &'d Draft<'n>) -> Vec<&'d Draft<'n>> {
+    let direct = match &step.body {
+        Body::Single(_) => &[][..],
+        Body::Group(members) => members,
+        Body::Block(body) => &body.steps,
+    };
+    direct
+        .iter()
+        .chain(step.each.as_deref())
+        .flat_map(|inner| [inner].into_iter().chain(inner_steps(inner)))
+        .collect()
+}
+
 fn declared_outputs(step: &Draft<'_>) -> Vec<String> {
-    step.outputs.iter().map(|(name, _)| name.to_string()).collect()
+    // A `stop` may replace the outputs of a template with others.
+    let may_stop =
+        || inner_steps(step).iter().any(|inner| matches!(inner.body, Body::Single(StepKind::Stop(_))));
+    let template = match &step.body {
+        Body::Block(body) if step.outputs.is_empty() && !may_stop() => body.block.template.as_ref(),
+        _ => None,
+    };
+    template
+        .map_or(&step.outputs, |template| &template.outputs)
+        .iter()
+        .map(|(name, _)| name.to_string())
+        .collect()
 }
 
 /// The output names of a step, or `Anything` if they are not known in advance.
@@ -122,13 +186,18 @@ fn output_names<'d>(step: &'d Draft<'_>) -> OutputNames<'d> {
     if !step.outputs.is_empty() {
         return OutputNames::Names(step.outputs.iter().map(|(name, _)| &**name).collect());
     }
-    let Body::Single(kind) = &step.body else { return OutputNames::Names(Vec::new()) };
+    let kind = match &step.body {
+        Body::Single(kind) => kind,
+        Body::Group(_) if step.options.extra.join.is_none() => return OutputNames::Names(Vec::new()),
+        Body::Group(_) | Body::Block(_) => return OutputNames::Anything,
+    };
     match kind {
         StepKind::Task { .. }
         | StepKind::Signal { .. }
         | StepKind::Event { .. }
         | StepKind::Approval { .. }
         | StepKind::Workflow { .. }
+        | StepKind::Block(_)
         | StepKind::Message { .. } => OutputNames::Anything,
         StepKind::Condition { .. } => OutputNames::Names(vec!["result"]),
         StepKind::State { snapshot: Some(_), .. } => {
@@ -139,6 +208,7 @@ fn output_names<'d>(step: &'d Draft<'_>) -> OutputNames<'d> {
         | StepKind::Delay { .. }
         | StepKind::Until { .. }
         | StepKind::ForEach { .. }
+        | StepKind::Stop(_)
         | StepKind::Emit { .. } => OutputNames::Names(Vec::new()),
     }
 }
@@ -146,7 +216,7 @@ fn output_names<'d>(step: &'d Draft<'_>) -> OutputNames<'d> {
 /// The names that are visible to an expression.
 pub(super) struct NameScope<'v> {
     /// The steps in the same list that end before the expression is evaluated.
-    pub(super) before: Vec<&'v Draft<'v>>,
+    pub(super) before: Vec<Rc<StepNames>>,
     /// Names from the enclosing lists.
     pub(super) outer: &'v VisibleNames,
 }
@@ -158,9 +228,12 @@ impl NameScope<'_> {
             match (path[0].as_str(), path.get(1)) {
                 ("inputs", Some(name)) => check_input(reader, node, name),
                 ("steps", Some(id)) => {
-                    if self.check_step(&mut reader.report, node, id, ids) {
+                    if self.check_step(&mut reader.report, node, "the expression", id, ids) {
                         self.check_field(&mut reader.report, node, path);
                     }
+                }
+                ("vars", name) if !reader.vars.is_empty() => {
+                    name.into_iter().for_each(|name| check_var(reader, node, name))
                 }
                 ("env", Some(name)) => check_env(reader, node, name),
                 ("trigger", Some(field)) if !TRIGGER_FIELDS.contains(&field.as_str()) => {
@@ -174,20 +247,55 @@ impl NameScope<'_> {
         }
     }
 
-    /// Checks that step `id` runs before the expression is evaluated. If it does not, this reports an error
-    /// and returns false.
-    fn check_step(&self, report: &mut Report, node: &Node, id: &str, ids: &Ids) -> bool {
-        if self.outer.steps.contains_key(id) || self.before.iter().any(|step| step.id == id) {
+    /// Returns the steps whose outputs contain the artifact for an entry of `files`.
+    pub(super) fn makers_of(&self, report: &mut Report, wanted: &Wanted, ids: &Ids) -> Vec<String> {
+        let Wanted { node, step: id, name, .. } = wanted;
+        self.check_step(report, node, "`files`", id, ids);
+        let Some(StepNames { artifacts, .. }) = self.step(id) else { return Vec::new() };
+        artifacts.get(name).cloned().unwrap_or_else(|| {
+            let suggestion = did_you_mean(name, artifacts.keys().map(String::as_str));
+            report.at(node, code::UNKNOWN_NAME, format!("step `{id}` has no artifact `{name}`{suggestion}"));
+            if suggestion.is_empty() {
+                report.hint("declare it in `artifacts`; if a called workflow returns it, use an expression");
+            }
+            Vec::new()
+        })
+    }
+
+    /// The visible steps, from the innermost list to the outermost.
+    fn steps(&self) -> impl Iterator<Item = &StepNames> {
+        self.before.iter().chain(&self.outer.steps).map(|step| &**step)
+    }
+
+    fn step(&self, id: &str) -> Option<&StepNames> {
+        self.steps().find(|step| step.id == id)
+    }
+
+    /// Checks that step `id` runs before `user` is evaluated. If it does not, this reports an error and returns
+    /// false.
+    fn check_step(&self, report: &mut Report, node: &Node, user: &str, id: &str, ids: &Ids) -> bool {
+        if self.step(id).is_some() {
             return true;
         }
         if ids.contains(id) {
-            let message = format!("the expression names step `{id}`, which is not before this step");
-            report.at(node, code::NOT_BEFORE, message);
+            report.at(
+                node,
+                code::NOT_BEFORE,
+                format!("{user} names step `{id}`, which is not before this step"),
+            );
             report.hint("a step is before another that `needs` it, directly or through others");
-            return false;
+        } else {
+            let suggestion = did_you_mean(id, ids.positions.keys().map(String::as_str));
+            report.at(node, code::UNKNOWN_STEP, format!("{user} names unknown step `{id}`{suggestion}"));
+            if ids.is_template {
+                report.hint("a template sees only its own steps: pass other values to it in `with`");
+            }
         }
-        let suggestion = did_you_mean(id, ids.positions.keys().map(String::as_str));
-        report.at(node, code::UNKNOWN_STEP, format!("the expression names unknown step `{id}`{suggestion}"));
+        if let Some(StepNames { id: outer, .. }) =
+            self.steps().find(|step| step.inner.iter().any(|inner| inner == id))
+        {
+            report.hint(format!("`{id}` is inside `{outer}`: use the outputs or artifacts of `{outer}`"));
+        }
         false
     }
 
@@ -200,8 +308,7 @@ impl NameScope<'_> {
             let message = format!("a step has no `{field}`{suggestion}");
             return report.at_unless_stored(node, code::UNKNOWN_NAME, message);
         }
-        let own = self.before.iter().find(|step| step.id == *id).map(|step| declared_outputs(step));
-        let declared = own.or_else(|| self.outer.steps.get(id).cloned()).unwrap_or_default();
+        let Some(StepNames { declared, .. }) = self.step(id) else { return };
         let Some(name) = path.get(3).filter(|_| field == "outputs" && !declared.is_empty()) else { return };
         if !declared.contains(name) {
             let suggestion = did_you_mean(name, declared.iter().map(String::as_str));
@@ -214,20 +321,29 @@ impl NameScope<'_> {
     fn check_bare(&self, reader: &mut Reader<'_>, node: &Node, name: &str) {
         let Some(inputs) = reader.inputs.names() else { return };
         let mut known: BTreeSet<&str> = inputs.into_iter().collect();
-        known.extend(self.outer.names.iter().map(String::as_str));
-        for step in &self.before {
-            match output_names(step) {
-                OutputNames::Anything => return,
-                OutputNames::Names(names) => known.extend(names),
-            }
+        for step in self.steps() {
+            let Some(outputs) = &step.outputs else { return };
+            known.extend(outputs.iter().map(String::as_str));
         }
-        if self.outer.any_name || known.contains(name) {
+        if known.contains(name) {
             return;
         }
         let suggestion = did_you_mean(name, known.into_iter().chain(ROOTS));
         let message = format!("the expression names unknown `{name}`{suggestion}");
         reader.report.at(node, code::UNKNOWN_NAME, message);
-        reader.report.hint("a name alone is an output of a step before, or an input");
+        reader.report.hint(match name {
+            "vars" => "declare the variables at the top: `vars: { NAME: VALUE }`",
+            "repeat" => "only `until` and the body of a loop can use `repeat`",
+            _ => "a name alone is an output of a step before, or an input",
+        });
+    }
+}
+
+fn check_var(reader: &mut Reader<'_>, node: &Node, name: &String) {
+    if !reader.vars.contains(name) {
+        let suggestion = did_you_mean(name, reader.vars.iter().map(String::as_str));
+        let message = format!("the expression names unknown variable `{name}`{suggestion}");
+        reader.report.at(node, code::UNKNOWN_NAME, message);
     }
 }
 

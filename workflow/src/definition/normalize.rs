@@ -17,6 +17,15 @@ const LISTS: [(&str, &str); 4] =
 const BUILT_IN: [&str; 2] = ["run", "http"];
 
 pub(super) fn normalize(root: &mut Node) {
+    let templates = root.get("templates").cloned();
+    normalize_piece(root, templates.as_ref());
+    for template in root.get_mut("templates").map(Node::entries_mut).unwrap_or_default() {
+        normalize_piece(&mut template.value, templates.as_ref());
+    }
+}
+
+/// Normalizes a workflow or a template.
+fn normalize_piece(root: &mut Node, templates: Option<&Node>) {
     texts(root, &["env", "labels"]);
     if let Some(defaults) = root.get_mut("defaults") {
         texts(defaults, &["env", "labels"]);
@@ -27,6 +36,7 @@ pub(super) fn normalize(root: &mut Node) {
     let mut taken = BTreeSet::new();
     each_step(root, &mut |step, position| {
         normalize_step_texts(step);
+        normalize_passed_texts(step, templates);
         taken.insert(chosen_id(step, position));
     });
     each_step(root, &mut |step, position| {
@@ -81,7 +91,27 @@ fn normalize_string_input(input: &mut Node) {
     }
 }
 
+/// Preserves the spelling of the values that a step passes to the `string` inputs of a template.
+fn normalize_passed_texts(step: &mut Node, templates: Option<&Node>) {
+    let Some(inputs) = step.get("uses").and_then(|name| templates?.get(name.text()?)?.get("inputs")) else {
+        return;
+    };
+    for entry in step.get_mut("with").map(Node::entries_mut).unwrap_or_default() {
+        if inputs.get(&entry.key).and_then(|input| input.get("type").unwrap_or(input).text())
+            == Some("string")
+        {
+            as_written(&mut entry.value);
+        }
+    }
+}
+
 fn normalize_step_texts(step: &mut Node) {
+    for service in step.get_mut("services").map(Node::entries_mut).unwrap_or_default() {
+        texts(&mut service.value, &["env"]);
+        if let Some(Value::List(words)) = service.value.get_mut("command").map(|command| &mut command.value) {
+            words.iter_mut().for_each(as_written);
+        }
+    }
     texts(step, &["env", "labels"]);
     normalize_line_endings(step, "run");
     if let Some(request) = step.get_mut("http") {
@@ -114,7 +144,7 @@ fn normalize_line_endings(parent: &mut Node, field: &str) {
 }
 
 /// The position of a step in the document.
-struct StepPosition<'p> {
+pub(super) struct StepPosition<'p> {
     /// The position including the enclosing steps, such as `step_2_1` for the first child of the second step.
     path: &'p str,
     /// The step's position in its list, starting at 1.
@@ -125,7 +155,7 @@ struct StepPosition<'p> {
 }
 
 /// Visits all steps, parents before their children.
-fn each_step(root: &mut Node, visit: &mut dyn FnMut(&mut Node, &StepPosition<'_>)) {
+pub(super) fn each_step(root: &mut Node, visit: &mut dyn FnMut(&mut Node, &StepPosition<'_>)) {
     for (field, prefix) in LISTS {
         if let Some(list) = root.get_mut(field) {
             each_of_list(list, prefix, field == "steps", visit);
@@ -156,6 +186,9 @@ fn each_inside(
         if let Some(children) = step.get_mut(field) {
             each_of_list(children, position.path, true, visit);
         }
+    }
+    if let Some(handler) = step.get_mut("onFailure") {
+        each_of_list(handler, &format!("{}_on_failure", position.path), false, visit);
     }
     if let Some(undo) = step.get_mut("compensate") {
         let path = format!("compensate_{}", position.path);

@@ -25,8 +25,29 @@ pub struct StepOutline<'d> {
     /// The steps that undo this one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub compensate: Vec<StepOutline<'d>>,
+    /// The steps of a block or template.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<StepOutline<'d>>,
+    /// The handler of a block.
+    #[serde(rename = "onFailure", skip_serializing_if = "Vec::is_empty")]
+    pub on_failure: Vec<StepOutline<'d>>,
+    /// The settings that affect the flow, in a few words each, such as `manual` or `join 2`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     #[serde(skip)]
     pub step: &'d StepDef,
+}
+
+impl StepOutline<'_> {
+    /// The lists of steps inside this step, each with its heading. Most of them are empty.
+    pub fn lists(&self) -> [(&'static str, &[Self]); 4] {
+        [
+            ("each", &self.each),
+            ("steps", &self.steps),
+            ("onFailure", &self.on_failure),
+            ("compensate", &self.compensate),
+        ]
+    }
 }
 
 pub fn steps(definition: &Definition) -> Vec<StepOutline<'_>> {
@@ -46,6 +67,7 @@ fn block<'d>(definition: &'d Definition, place: BlockIx) -> Vec<StepOutline<'d>>
     let outline = |step: &'d StepDef| {
         let StepDef { id, name, needs, kind, compensate, .. } = step;
         let each = if let StepKind::ForEach { block, .. } = kind { Some(*block) } else { None };
+        let body = if let StepKind::Block(body) = kind { Some(body) } else { None };
         let inside = |place: Option<BlockIx>| place.map(|place| block(definition, place)).unwrap_or_default();
         let goto = step.goto_target().and_then(|place| steps.get(usize::from(place))).map(|step| &*step.id);
         StepOutline {
@@ -60,8 +82,24 @@ fn block<'d>(definition: &'d Definition, place: BlockIx) -> Vec<StepOutline<'d>>
             goto,
             each: inside(each),
             compensate: inside(*compensate),
+            steps: inside(body.map(|block| block.body)),
+            on_failure: inside(body.and_then(|block| block.on_failure)),
+            notes: notes(step),
             step,
         }
     };
     steps.iter().map(outline).collect()
+}
+
+fn notes(step: &StepDef) -> Vec<String> {
+    let mut notes = Vec::new();
+    notes.extend(step.options.manual.then(|| "manual".to_owned()));
+    notes.extend(step.options.join.map(|join| format!("join {}", join.count)));
+    if let StepKind::Block(block) = &step.kind {
+        notes.extend(block.template.as_ref().map(|template| format!("uses {}", template.name)));
+        notes.extend(block.repeat.as_ref().map(|repeat| format!("up to {} rounds", repeat.rounds_max)));
+        notes.extend(block.retry.as_ref().map(|retry| format!("up to {} attempts", retry.limit)));
+        notes.extend(block.concurrency.as_ref().map(|group| format!("{} at a time", group.limit)));
+    }
+    notes
 }

@@ -7,12 +7,14 @@ use orc_domain::{ClusterConfig, Labels, Priority, Retry, Text};
 
 use super::{
     CheckExpression, InputSchema,
-    duration::{duration_of_number, parse_duration},
+    duration::{duration_of_number, format_duration, parse_duration},
     error::{Report, code},
+    graph::Mark,
     names::Use,
     suggest::did_you_mean,
     template,
     tree::{Entry, Node, Value},
+    uses::Expansion,
 };
 
 /// The maximum length of an action, signal or event name, in bytes.
@@ -68,6 +70,15 @@ pub(super) struct Reader<'c> {
     /// definition's id. As a result, reapplying a workflow from an older release creates a new version. Never
     /// reword a tag, because that would change the id.
     pub(super) revisions: BTreeSet<&'static str>,
+    /// Whether the document needs version 3 of the rules.
+    pub(super) uses_pipeline_forms: bool,
+    /// The declared variables. Without any, `vars` is an ordinary name.
+    pub(super) vars: Vec<String>,
+    /// Whether expressions can use `repeat`. Outside a loop, it is an ordinary name.
+    pub(super) is_in_loop: bool,
+    /// The last mark that was handed out.
+    pub(super) marks: Mark,
+    pub(super) expansion: Expansion,
 }
 
 impl Reader<'_> {
@@ -110,6 +121,41 @@ impl Reader<'_> {
             None => self.wrong_type(node, what, "a text"),
         }
         None
+    }
+
+    /// Returns a non-empty string, and checks the expressions in it.
+    pub(super) fn templated_text<'n>(&mut self, node: &'n Node, what: &str) -> Option<&'n str> {
+        let text = self.text(node, what)?;
+        self.templates(node);
+        Some(text)
+    }
+
+    /// Returns the first of the `known` fields of a map. Any other value is short for that field.
+    pub(super) fn short_form<'n>(&mut self, node: &'n Node, what: &str, known: &[&str]) -> Option<&'n Node> {
+        if node.entries().is_none() {
+            return Some(node);
+        }
+        self.fields(node, what, known, &[]);
+        self.required(node, known[0], what)
+    }
+
+    /// Returns the entries of a map whose names the author chooses.
+    pub(super) fn named_entries<'n>(&mut self, node: &'n Node, what: &str, count_max: usize) -> &'n [Entry] {
+        match node.entries() {
+            Some(entries) if entries.len() <= count_max => return entries,
+            Some(_) => self.report.at(node, code::LIMIT, format!("{what} has more than {count_max} entries")),
+            None => self.wrong_type(node, what, "a map of names and values"),
+        }
+        &[]
+    }
+
+    /// Checks a name that may become part of a path or a host name.
+    pub(super) fn check_short_name(&mut self, node: &Node, name: &str, what: &str) {
+        let is_legal = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
+        if name.len() > 63 || !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_legal) {
+            self.report.at(node, code::BAD_VALUE, format!("`{name}` cannot be the name of {what}"));
+            self.report.hint("use up to 63 letters, digits, `_` and `-`, and begin with a letter or digit");
+        }
     }
 
     /// Returns a required field.
@@ -160,16 +206,21 @@ impl Reader<'_> {
         None
     }
 
-    /// Reads a field that must be one of three keywords, and returns the value paired with that keyword.
-    pub(super) fn choice<T: Copy>(&mut self, parent: &Node, key: &str, words: [(&str, T); 3]) -> Option<T> {
+    /// Reads a field that must be one of several keywords, and returns the value paired with that keyword.
+    pub(super) fn choice<T: Copy, const N: usize>(
+        &mut self,
+        parent: &Node,
+        key: &str,
+        words: [(&str, T); N],
+    ) -> Option<T> {
         let node = parent.get(key)?;
         let word = self.text(node, &format!("`{key}`"))?;
         let found = words.iter().find(|(known, _)| *known == word).map(|(_, meaning)| *meaning);
         if found.is_none() {
-            let [first, second, third] = words.map(|(known, _)| known);
-            let suggestion = did_you_mean(word, [first, second, third]);
-            let message =
-                format!("`{key}` must be `{first}`, `{second}` or `{third}`, not `{word}`{suggestion}");
+            let known = words.map(|(known, _)| known);
+            let (others, last) = (known[..N - 1].join("`, `"), known[N - 1]);
+            let suggestion = did_you_mean(word, known);
+            let message = format!("`{key}` must be `{others}` or `{last}`, not `{word}`{suggestion}");
             self.report.at(node, code::BAD_VALUE, message);
         }
         found
@@ -198,6 +249,25 @@ impl Reader<'_> {
     pub(super) fn duration(&mut self, parent: &Node, key: &str) -> Option<Duration> {
         let node = parent.get(key)?;
         self.duration_at(node, &format!("`{key}`"))
+    }
+
+    /// Returns a duration within `bounds`.
+    pub(super) fn duration_within(
+        &mut self,
+        parent: &Node,
+        key: &str,
+        bounds: RangeInclusive<Duration>,
+    ) -> Option<Duration> {
+        let duration = self.duration(parent, key)?;
+        if !bounds.contains(&duration) {
+            let (least, most) = (format_duration(*bounds.start()), format_duration(*bounds.end()));
+            self.report.at(
+                parent.get(key)?,
+                code::BAD_DURATION,
+                format!("`{key}` must be from {least} to {most}"),
+            );
+        }
+        Some(duration)
     }
 
     /// Returns a duration greater than zero.
@@ -388,6 +458,21 @@ impl Reader<'_> {
         value
     }
 
+    /// Calls `read` inside a loop if `repeats` is true, and in the current scope otherwise.
+    pub(super) fn in_loop<T>(&mut self, repeats: bool, read: impl FnOnce(&mut Self) -> T) -> T {
+        let around = self.is_in_loop;
+        self.is_in_loop |= repeats;
+        let value = self.inside(if repeats { Some("repeat") } else { self.within }, &[], read);
+        self.is_in_loop = around;
+        value
+    }
+
+    /// Returns a new mark. A document that runs out of marks is refused for its number of steps.
+    pub(super) fn next_mark(&mut self) -> Mark {
+        self.marks = self.marks.saturating_add(1);
+        self.marks
+    }
+
     /// Checks the templates in a value that is passed to a task. Only these templates may contain secrets.
     pub(super) fn task_templates(&mut self, node: &Node) -> bool {
         self.for_task = true;
@@ -434,9 +519,9 @@ impl Reader<'_> {
                 if let Some(path) = paths.iter().find(|path| path[0] == "secrets") {
                     self.check_secret(node, text, path.get(1), secrets);
                 }
-                let free = paths.into_iter().filter(|path| !self.bound.iter().any(|name| **name == *path[0]));
-                let place = || Node { pointer: node.pointer.clone(), ..Node::new(Value::Null, node.at) };
-                self.uses.extend(free.map(|path| Use { path, node: place() }));
+                for path in paths {
+                    self.add_use(node, path);
+                }
                 true
             }
             Err(message) => {
@@ -449,6 +534,20 @@ impl Reader<'_> {
                 );
                 false
             }
+        }
+    }
+
+    fn add_use(&mut self, node: &Node, path: Vec<String>) {
+        if self.bound.iter().any(|name| **name == *path[0]) {
+            return;
+        }
+        if !self.is_in_loop || path[0] != "repeat" {
+            self.uses.push(Use { path, node: node.place() });
+        } else if let Some(field) =
+            path.get(1).filter(|field| !["index", "previous"].contains(&field.as_str()))
+        {
+            let message = format!("`repeat` has `index` and `previous`, but no `{field}`");
+            self.report.at(node, code::UNKNOWN_NAME, message);
         }
     }
 

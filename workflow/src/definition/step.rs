@@ -3,15 +3,19 @@
 
 use std::time::Duration;
 
-use orc_domain::{BlockIx, Cache, Labels, Priority, Retry, StepKind, Text};
+use orc_domain::{BlockIx, Cache, Labels, Priority, Retry, StepKind, StepOptions, Text};
 
 use super::{
+    artifacts::{self, Makers},
+    block::{self, BlockDraft},
     error::code,
     fields::{Form, check_fields, form_of},
-    foreach::{self, ForEachDraft},
-    form,
+    foreach, form,
+    graph::Mark,
+    inherit::{Defaults, passed_names},
     names::Use,
     read::Reader,
+    setup::Setup,
     tree::{Node, Value},
 };
 
@@ -34,29 +38,62 @@ pub(super) struct Draft<'n> {
     pub(super) uses: Vec<Use>,
     /// For a condition with a `goto`, the target step.
     pub(super) goto: Option<(&'n Node, &'n str)>,
+    /// Stands for the block that contains this step, as the owner of the step's private workspace.
+    pub(super) mark: Option<Mark>,
 }
 
 impl<'n> Draft<'n> {
-    /// Wraps this step in a `foreach`. The body moves into an inner step that runs for each item. The outer
-    /// step keeps the dependencies and outputs.
-    fn for_each(self, for_each: ForEachDraft, uses: Vec<Use>, only_if: Option<Text>) -> Draft<'n> {
-        let each = Draft {
-            node: self.node,
-            id: self.id.clone(),
-            name: self.name.clone(),
+    /// A step without a body or dependencies.
+    fn new(node: &'n Node, id: String, name: Text, options: Options) -> Self {
+        Draft {
+            node,
+            id,
+            name,
             needs: Vec::new(),
             has_needs: false,
-            only_if,
-            body: self.body,
-            options: Options { continue_on_error: false, ..self.options.clone() },
+            only_if: None,
+            body: Body::Group(Vec::new()),
+            options,
             outputs: Vec::new(),
             each: None,
             compensate: None,
-            uses,
-            goto: self.goto,
+            uses: Vec::new(),
+            goto: None,
+            mark: None,
+        }
+    }
+
+    /// Moves the body into an inner step, for a `foreach` or a block to execute. This step keeps the
+    /// dependencies and outputs, and needs a new body.
+    pub(super) fn take_body(&mut self) -> Draft<'n> {
+        let outer = &mut self.options;
+        let mut options = Options {
+            continue_on_error: false,
+            limit: outer.limit.take(),
+            cache: outer.cache.take(),
+            extra: std::mem::take(&mut outer.extra),
+            setup: std::mem::take(&mut outer.setup),
+            ..outer.clone()
         };
-        let options = Options { limit: for_each.limit, cache: None, ..self.options };
-        Draft { body: Body::Single(for_each.kind), options, each: Some(Box::new(each)), goto: None, ..self }
+        outer.extra.manual = std::mem::take(&mut options.extra.manual);
+        let mut inner = Draft::new(self.node, self.id.clone(), self.name.clone(), options);
+        std::mem::swap(&mut inner.body, &mut self.body);
+        inner.goto = self.goto.take();
+        inner
+    }
+
+    /// The artifacts that this step or the steps inside it make.
+    pub(super) fn artifacts(&self) -> Makers {
+        let names: Vec<String> = match (&self.each, &self.body) {
+            (Some(each), _) => each.artifacts().into_keys().collect(),
+            (None, Body::Group(members)) => return artifacts::makers(members),
+            (None, Body::Block(body)) => artifacts::makers(&body.steps).into_keys().collect(),
+            (None, Body::Single(_)) => {
+                let declared = self.node.get("artifacts").and_then(Node::entries).unwrap_or_default();
+                declared.iter().map(|entry| entry.key.clone()).collect()
+            }
+        };
+        names.into_iter().map(|name| (name, vec![self.id.clone()])).collect()
     }
 }
 
@@ -64,6 +101,8 @@ pub(super) enum Body<'n> {
     Single(StepKind),
     /// Steps that run in parallel.
     Group(Vec<Draft<'n>>),
+    /// Steps that execute as a child run.
+    Block(Box<BlockDraft<'n>>),
 }
 
 /// The settings that control how a step is executed.
@@ -83,16 +122,8 @@ pub(super) struct Options {
     pub(super) compensate: Option<BlockIx>,
     /// The settings for reusing the step's output from an earlier run.
     pub(super) cache: Option<Cache>,
-}
-
-/// The workflow's defaults for all steps.
-pub(super) struct Defaults {
-    pub(super) timeout: Duration,
-    /// Whether `timeout` comes from the file. Otherwise it is the cluster's default.
-    pub(super) has_timeout: bool,
-    pub(super) retry: Retry,
-    pub(super) labels: Labels,
-    pub(super) env: Vec<(String, String)>,
+    pub(super) extra: StepOptions,
+    pub(super) setup: Setup,
 }
 
 /// The generated id for a step that has neither `id` nor `name`.
@@ -134,7 +165,7 @@ pub(super) fn read_steps<'n>(
     reader: &mut Reader<'_>,
     node: &'n Node,
     what: &str,
-    defaults: &Defaults,
+    defaults: &Defaults<'n>,
 ) -> Vec<Draft<'n>> {
     let unnamed = |number: usize| GeneratedId { id: format!("step_{number}"), allowed: false };
     read_list(reader, node, what, &mut |reader, step, number| {
@@ -164,7 +195,7 @@ pub(super) fn read_step<'n>(
     reader: &mut Reader<'_>,
     node: &'n Node,
     unnamed: &GeneratedId,
-    defaults: &Defaults,
+    defaults: &Defaults<'n>,
 ) -> Option<Draft<'n>> {
     if node.entries().is_none() {
         reader.wrong_type(node, "a step", "a map");
@@ -181,42 +212,58 @@ pub(super) fn read_step<'n>(
     let needs = reader.text_list(node, "needs");
     let for_each = node.get("foreach").map(|for_each| foreach::read(reader, for_each));
     let names = for_each.as_ref().map_or(&[][..], |for_each| &for_each.names);
+    defaults.check_hiding(reader, node, names);
     let only_if = node.get("if").map(|node| foreach::read_if(reader, node, names)).unwrap_or_default();
-    let mut options = read_options(reader, node, form, defaults);
-    let has_timeout = defaults.has_timeout || node.get("timeout").is_some();
-    if form == Form::Agent && !has_timeout && options.timeout < AGENT_TIMEOUT {
-        reader.revisions.insert("agents have a longer default timeout");
-        options.timeout = AGENT_TIMEOUT;
-    }
-    let outputs = read_outputs(reader, node);
-    let compensate = read_compensate(reader, node, &id, defaults);
-    let uses = std::mem::take(&mut reader.uses);
+    let mut draft = Draft::new(node, id, name, read_options(reader, node, form, defaults));
+    block::manual(reader, node, defaults, &mut draft.options);
+    (draft.needs, draft.has_needs, draft.only_if) = (needs, node.get("needs").is_some(), only_if.step);
+    draft.outputs = read_outputs(reader, node);
+    draft.compensate = read_compensate(reader, node, &draft.id, defaults);
+    draft.goto = form::goto(reader, node);
+    draft.uses = std::mem::take(&mut reader.uses);
     let within = for_each.as_ref().map_or(reader.within, |_| Some("foreach"));
-    let body =
-        reader.inside(within, names, |reader| form::read_body(reader, node, form, defaults, &mut options));
+    reader.inside(within, names, |reader| read_work(reader, &mut draft, form, defaults));
     let inside = std::mem::replace(&mut reader.uses, around);
-    let mut draft = Draft {
-        node,
-        id,
-        name,
-        needs,
-        has_needs: node.get("needs").is_some(),
-        only_if: only_if.step,
-        body,
-        options,
-        outputs,
-        each: None,
-        compensate,
-        uses,
-        goto: form::goto(reader, node),
-    };
-    Some(match for_each {
-        Some(for_each) => draft.for_each(for_each, inside, only_if.item),
-        None => {
-            draft.uses.extend(inside);
-            draft
+    match for_each {
+        Some(for_each) => {
+            let each =
+                Draft { only_if: only_if.item, uses: inside, mark: draft.mark.take(), ..draft.take_body() };
+            draft.each = Some(Box::new(each));
+            (draft.body, draft.options.limit) = (Body::Single(for_each.kind), for_each.limit);
         }
-    })
+        None => draft.uses.extend(inside),
+    }
+    keep_artifacts(reader, &mut draft, form);
+    Some(draft)
+}
+
+/// Reads the part of a step that a `foreach` executes for each item.
+fn read_work<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: Form, defaults: &Defaults<'n>) {
+    let mark = *draft.mark.insert(reader.next_mark());
+    reader.expansion.steps += 1;
+    let own = reader.in_loop(draft.node.get("repeat").is_some(), |reader| {
+        let mut own = defaults.of_step(reader, draft.node, &draft.id, mark);
+        if form.holds_steps() {
+            own.read_env(reader, draft.node);
+            own.captured.extend(passed_names(reader, draft.node));
+        }
+        draft.options.labels.clone_from(&own.labels);
+        form::read_body(reader, draft, form, &own);
+        own
+    });
+    block::control(reader, draft, form, &own);
+}
+
+fn keep_artifacts(reader: &mut Reader<'_>, draft: &mut Draft<'_>, form: Form) {
+    let makers = draft.artifacts();
+    if makers.is_empty() {
+        return;
+    }
+    let expression = match form.holds_steps() || draft.each.is_some() {
+        true => artifacts::map_of(&makers, |name, _| format!("findArtifacts(output, '{name}')")),
+        false => "output.artifacts".to_owned(),
+    };
+    artifacts::keep(reader, draft.node, &mut draft.outputs, &expression);
 }
 
 fn read_outputs(reader: &mut Reader<'_>, node: &Node) -> Vec<(Text, Text)> {
@@ -230,7 +277,7 @@ fn read_compensate<'n>(
     reader: &mut Reader<'_>,
     node: &'n Node,
     id: &str,
-    defaults: &Defaults,
+    defaults: &Defaults<'n>,
 ) -> Option<Box<Draft<'n>>> {
     let undo = node.get("compensate")?;
     if let Some(within) = reader.within {
@@ -240,6 +287,7 @@ fn read_compensate<'n>(
         return None;
     }
     let unnamed = GeneratedId { id: format!("compensate_{id}"), allowed: true };
+    let defaults = &defaults.of_cleanup();
     reader.inside(Some("compensate"), &[], |reader| read_step(reader, undo, &unnamed, defaults)).map(Box::new)
 }
 
@@ -307,20 +355,26 @@ pub(super) fn slug(name: &str) -> Option<String> {
 }
 
 fn read_options(reader: &mut Reader<'_>, node: &Node, form: Form, defaults: &Defaults) -> Options {
-    let mut labels = defaults.labels.clone();
-    labels.extend(reader.labels(node, "labels"));
+    let has_timeout = defaults.has_timeout || node.get("timeout").is_some();
+    let mut default_timeout = defaults.timeout;
+    if form == Form::Agent && !has_timeout && default_timeout < AGENT_TIMEOUT {
+        reader.revisions.insert("agents have a longer default timeout");
+        default_timeout = AGENT_TIMEOUT;
+    }
     let timeout = reader.time_limit(node, "timeout");
     Options {
-        timeout: timeout.unwrap_or(defaults.timeout),
+        timeout: timeout.unwrap_or(default_timeout),
         queue_timeout: reader.time_limit(node, "queueTimeout"),
         heartbeat_timeout: reader.time_limit(node, "heartbeatTimeout"),
         total_timeout: reader.time_limit(node, "totalTimeout"),
         retry: reader.retry(node, &defaults.retry),
         continue_on_error: reader.boolean(node, "continueOnError").unwrap_or(false),
-        labels,
+        labels: Labels::new(),
         priority: reader.priority(node),
         limit: timeout.filter(|_| !form.runs_on_worker()),
         compensate: None,
         cache: None,
+        extra: StepOptions::default(),
+        setup: Setup::default(),
     }
 }

@@ -26,6 +26,18 @@ pub(super) fn expressions(text: &str) -> impl Iterator<Item = Result<&str, Strin
     })
 }
 
+/// Prefixes each expression with `^`, which makes a template evaluate it with the names of its caller. Secrets
+/// are the same everywhere and stay as they are.
+pub(super) fn in_caller(text: &str) -> String {
+    let (mut marked, mut from) = (String::new(), 0);
+    for expression in expressions(text).flatten().filter(|expression| !expression.starts_with("secrets.")) {
+        let start = expression.as_ptr().addr() - text.as_ptr().addr();
+        marked.extend([&text[from..start], "^"]);
+        from = start;
+    }
+    marked + &text[from..]
+}
+
 /// Whether a string contains template syntax.
 pub(super) fn has_any(text: &str) -> bool {
     text.contains("${{")

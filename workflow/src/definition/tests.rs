@@ -13,11 +13,13 @@ mod examples;
 mod forms;
 mod mistakes;
 mod names;
+mod pipelines;
 mod random;
 mod reference;
 mod schema;
 mod scripts;
 mod spelling;
+mod templates;
 mod triggers;
 
 /// The expression checker used in these tests. It rejects `??` with a fixed message, so the tests do not

@@ -2,14 +2,12 @@
 //! cannot be evaluated is omitted, and the run starts without it.
 
 use crate::expression::text_before_run;
-use orc_domain::{Json, Labels, Text};
+use orc_domain::{Json, Labels, TITLE_LABEL, Text};
 use serde_json::Value;
 use tracing::debug;
 
 use super::Compiled;
 
-/// The label that stores the title of a run.
-pub const TITLE_LABEL: &str = "orc.title";
 /// The maximum length of a title, in characters.
 const LENGTH_MAX: usize = 200;
 

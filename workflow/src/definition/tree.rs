@@ -43,6 +43,13 @@ pub(super) struct Entry {
     pub(super) value: Node,
 }
 
+impl Entry {
+    /// An empty node at the position of the field's name, for error messages.
+    pub(super) fn place(&self) -> Node {
+        Node { at: self.key_at, ..self.value.place() }
+    }
+}
+
 impl Node {
     /// Creates a node with an empty JSON pointer. [`Node::set_pointers`] sets the pointer later.
     pub(super) fn new(value: Value, at: Option<Position>) -> Node {
@@ -103,6 +110,16 @@ impl Node {
     /// Returns the fields of a map, or `None` for any other value.
     pub(super) fn entries(&self) -> Option<&[Entry]> {
         if let Value::Map(entries) = &self.value { Some(entries) } else { None }
+    }
+
+    /// Returns the fields of a map. Any other value has none.
+    pub(super) fn entries_mut(&mut self) -> &mut [Entry] {
+        if let Value::Map(entries) = &mut self.value { entries } else { &mut [] }
+    }
+
+    /// An empty node at the same position, for error messages.
+    pub(super) fn place(&self) -> Node {
+        Node { pointer: self.pointer.clone(), ..Node::new(Value::Null, self.at) }
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&Node> {

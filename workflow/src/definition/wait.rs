@@ -32,7 +32,7 @@ pub(super) fn wait(reader: &mut Reader<'_>, node: &Node, options: &mut Options) 
     let Value::Map(entries) = &given.value else {
         return StepKind::Delay { duration: reader.duration_at(given, "a delay").unwrap_or_default() };
     };
-    let known = ["duration", "until", "signal", "event", "filter", "timeout"];
+    let known = ["duration", "until", "signal", "event", "filter", "timeout", "since"];
     reader.fields(given, "`wait`", &known, &["onTimeout"]);
     let ways: Vec<&Entry> =
         entries.iter().filter(|entry| WAIT_FIELDS.contains(&entry.key.as_str())).collect();
@@ -46,11 +46,16 @@ pub(super) fn wait(reader: &mut Reader<'_>, node: &Node, options: &mut Options) 
         return StepKind::Delay { duration: Duration::ZERO };
     };
     if way.key == "event" {
+        reader.uses_pipeline_forms |= given.get("since").is_some();
+        options.extra.since_run =
+            reader.choice(given, "since", [("step", false), ("run", true)]) == Some(true);
         inner_limit(reader, node, given, options);
         return event(reader, given, &way.value);
     }
-    if let Some(filter) = given.get("filter") {
-        reader.report.at(filter, code::CONFLICT, "`filter` applies to a wait for an event");
+    for field in ["filter", "since"] {
+        if let Some(node) = given.get(field) {
+            reader.report.at(node, code::CONFLICT, format!("`{field}` applies to a wait for an event"));
+        }
     }
     if way.key == "signal" {
         inner_limit(reader, node, given, options);

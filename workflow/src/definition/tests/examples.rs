@@ -56,7 +56,7 @@ fn errors_in_the_training_example_have_positions() {
 #[test]
 fn errors_in_the_pull_request_example_have_positions() {
     check(
-        "pr-pipeline.yaml",
+        "github-hook.yaml",
         &[
             ("cancelRunning", "cancelRuning", 7, "not `cancelRuning`, did you mean `cancelRunning`?"),
             (

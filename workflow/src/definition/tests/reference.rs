@@ -21,7 +21,10 @@ fn every_example_of_the_manual_compiles() {
     for page in pages() {
         let text = std::fs::read_to_string(&page).expect("the page is text");
         for example in text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()) {
-            if let Err(errors) = compile(example) {
+            // An example with other files needs its folder. The test in `tests/manual` runs it there.
+            if let Err(errors) = compile(example)
+                && !example.contains("uses: ./")
+            {
                 panic!("{}of\n{example}", errors.render(&page.display().to_string()));
             }
             assert_eq!(schema::mistakes(example), [""; 0], "{}\n{example}", page.display());

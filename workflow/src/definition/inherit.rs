@@ -1,0 +1,219 @@
+//! The settings that a step takes over from its workflow, and from the blocks and templates around it.
+
+use std::time::Duration;
+
+use orc_domain::{Fairness, Labels, RateLimit, Retry, Scheduling, Text, WorkspaceUse};
+use serde_json::Value as JsonValue;
+
+use super::{container, error::code, graph::Mark, read::Reader, template, tree::Node, workspace};
+
+/// The maximum length of a literal rate limit key or fairness key, in bytes.
+const KEY_MAX: usize = Scheduling::KEY_BYTES_MAX;
+
+/// The settings and surroundings of the steps in one list.
+#[derive(Clone)]
+pub(super) struct Defaults<'n> {
+    pub(super) timeout: Duration,
+    /// Whether `timeout` comes from the file. Otherwise it is the cluster's default.
+    pub(super) has_timeout: bool,
+    pub(super) retry: Retry,
+    pub(super) labels: Labels,
+    pub(super) env: Vec<(String, String)>,
+    /// The owner is a [`Mark`] until the steps are linked.
+    pub(super) workspace: Option<WorkspaceUse>,
+    /// The `container` field of a script's setup.
+    pub(super) container: Option<JsonValue>,
+    pub(super) rate_limits: Vec<RateLimit>,
+    pub(super) fairness: Option<Fairness>,
+    /// The workflow's id, followed by the name of the current template. Default keys begin with it.
+    pub(super) namespace: String,
+    /// The document's `templates` field.
+    pub(super) templates: Option<&'n Node>,
+    /// The number of enclosing steps.
+    pub(super) depth: usize,
+    /// The block that a `stop` ends by default. `None` if there is no such block.
+    pub(super) block: Option<Mark>,
+    /// Whether the steps belong to a handler or a compensation.
+    pub(super) is_cleanup: bool,
+    /// The names that the settings of the enclosing steps use.
+    pub(super) captured: Vec<String>,
+}
+
+impl<'n> Defaults<'n> {
+    pub(super) fn of_workflow(reader: &mut Reader<'_>, root: &'n Node, workflow: &str) -> Self {
+        let mut defaults = Defaults {
+            timeout: reader.config.step_timeout,
+            has_timeout: false,
+            retry: reader.config.step_retry.clone(),
+            labels: Labels::new(),
+            env: Vec::new(),
+            workspace: None,
+            container: None,
+            rate_limits: Vec::new(),
+            fairness: None,
+            namespace: workflow.to_owned(),
+            templates: root.get("templates"),
+            depth: 0,
+            block: None,
+            is_cleanup: false,
+            captured: Vec::new(),
+        };
+        defaults.read_header(reader, root, 0, workspace::DEFAULT);
+        defaults
+    }
+
+    /// Adds the settings at the top of a workflow or template. `workspace: true` gets this owner and name.
+    pub(super) fn read_header(&mut self, reader: &mut Reader<'_>, header: &Node, owner: Mark, name: &str) {
+        if let Some(env) = header.get("env") {
+            super::env::read(reader, env);
+        }
+        self.read_env(reader, header);
+        if let Some(node) = header.get("workspace") {
+            self.workspace = workspace::read(reader, node, owner, name);
+        }
+        self.read_scheduling(reader, header, &self.namespace.clone());
+        let Some(node) = header.get("defaults") else { return };
+        if !reader.fields(node, "`defaults`", &["timeout", "retry", "labels", "env", "image"], &[]) {
+            return;
+        }
+        self.read_env(reader, node);
+        self.has_timeout |= node.get("timeout").is_some();
+        self.timeout = reader.time_limit(node, "timeout").unwrap_or(self.timeout);
+        self.retry = reader.retry(node, &self.retry);
+        self.read_placement(reader, node);
+    }
+
+    /// Returns the settings of a step, which the steps inside it inherit.
+    pub(super) fn of_step(&self, reader: &mut Reader<'_>, step: &Node, id: &str, mark: Mark) -> Self {
+        let mut own = Defaults { depth: self.depth + 1, ..self.clone() };
+        if let Some(node) = step.get("workspace") {
+            own.workspace = workspace::read(reader, node, mark, &format!("step.{id}"));
+        }
+        own.read_scheduling(reader, step, &format!("{}/{id}", self.namespace));
+        own.read_placement(reader, step);
+        own
+    }
+
+    /// Reports a loop variable that would change the meaning of an inherited expression. That expression is
+    /// evaluated inside the loop.
+    pub(super) fn check_hiding(&self, reader: &mut Reader<'_>, step: &Node, item_names: &[Text]) {
+        let of_items =
+            item_names.iter().filter(|name| reader.bound.contains(name)).map(|name| ("foreach", &**name));
+        for (field, name) in of_items.chain(reader.is_in_loop.then_some(("repeat", "repeat"))) {
+            if let Some(node) = step.get(field).filter(|_| self.captured.iter().any(|used| used == name)) {
+                let message =
+                    format!("this loop hides the `{name}` that a setting of an enclosing step uses");
+                reader.report.at(node, code::CONFLICT, message);
+                reader.report.hint("rename an item with `as` or `index`, or move this step into a template");
+            }
+        }
+    }
+
+    pub(super) fn of_cleanup(&self) -> Self {
+        Defaults { block: None, is_cleanup: true, ..self.clone() }
+    }
+
+    /// Returns the settings that a template inherits. Their expressions keep the names of the caller.
+    pub(super) fn of_template(&self, name: &str) -> Self {
+        let mut inner = Defaults { captured: Vec::new(), ..self.clone() };
+        let workflow = self.namespace.split('/').next().unwrap_or_default();
+        inner.namespace = format!("{workflow}/{}", name.trim_start_matches("./"));
+        let keys = inner.rate_limits.iter_mut().map(|limit| &mut limit.key);
+        let keys = keys.chain(inner.fairness.iter_mut().map(|fairness| &mut fairness.key));
+        for text in keys.chain(inner.labels.values_mut()) {
+            *text = Text::from(template::in_caller(text));
+        }
+        for (_, text) in &mut inner.env {
+            *text = template::in_caller(text);
+        }
+        for (_, value) in inner.container.iter_mut().filter_map(JsonValue::as_object_mut).flatten() {
+            if let JsonValue::String(text) = value {
+                *text = template::in_caller(text);
+            }
+        }
+        inner
+    }
+
+    pub(super) fn read_env(&mut self, reader: &mut Reader<'_>, parent: &Node) {
+        if let Some(env) = parent.get("env") {
+            reader.task_templates(env);
+        }
+        self.env.extend(reader.environment(parent));
+    }
+
+    fn read_placement(&mut self, reader: &mut Reader<'_>, parent: &Node) {
+        self.labels.extend(reader.labels(parent, "labels"));
+        // Earlier releases took a label as plain text, so a stored label may not be a valid template.
+        if let Some(labels) = parent.get("labels").filter(|_| !reader.report.is_stored) {
+            reader.templates(labels);
+        }
+        if let Some(image) = parent.get("image") {
+            reader.uses_pipeline_forms = true;
+            self.container = container::image(reader, image);
+        }
+    }
+
+    fn read_scheduling(&mut self, reader: &mut Reader<'_>, parent: &Node, default_key: &str) {
+        if let Some(node) = parent.get("rateLimit") {
+            self.rate_limits.extend(rate_limit(reader, node, default_key));
+            if self.rate_limits.len() > Scheduling::RATE_LIMITS_MAX {
+                let message = format!("more than {} rate limits apply here", Scheduling::RATE_LIMITS_MAX);
+                reader.report.at(node, code::LIMIT, message);
+            }
+        }
+        if let Some(node) = parent.get("fairness") {
+            self.fairness = fairness(reader, node);
+        }
+    }
+}
+
+/// Returns the names in the expressions that a step passes on to the steps inside it.
+pub(super) fn passed_names(reader: &Reader<'_>, step: &Node) -> Vec<String> {
+    let mut names = Vec::new();
+    for node in
+        ["with", "env", "labels", "image", "rateLimit", "fairness"].iter().filter_map(|field| step.get(field))
+    {
+        node.texts(&mut |_, text| {
+            let paths = template::expressions(text).flatten().flat_map(reader.check).flatten();
+            names.extend(paths.filter_map(|path| path.into_iter().next()));
+        });
+    }
+    names.sort();
+    names.dedup();
+    names
+}
+
+fn rate_limit(reader: &mut Reader<'_>, node: &Node, default_key: &str) -> Option<RateLimit> {
+    if !reader.fields(node, "`rateLimit`", &["key", "limit", "per"], &[]) {
+        reader.report.hint("write `rateLimit: { limit: 100, per: 1m }`");
+        return None;
+    }
+    for field in ["limit", "per"] {
+        reader.required(node, field, "`rateLimit`");
+    }
+    if node.get("key").is_none() && default_key.len() > KEY_MAX {
+        let message = "this `rateLimit` needs a `key`, because the default key would be too long";
+        reader.report.at(node, code::LIMIT, message);
+    }
+    let key = node.get("key").map_or_else(|| Some(Text::from(default_key)), |node| key(reader, node));
+    let (limit, per) = (
+        reader.integer(node, "limit", 1..=RateLimit::LIMIT_MAX),
+        reader.duration_within(node, "per", Duration::from_millis(1)..=RateLimit::PER_MAX),
+    );
+    Some(RateLimit { key: key?, limit: limit?, per: per? })
+}
+
+/// `fairness: KEY` is short for `fairness: { key: KEY }`.
+fn fairness(reader: &mut Reader<'_>, node: &Node) -> Option<Fairness> {
+    let given = reader.short_form(node, "`fairness`", &["key", "weight"])?;
+    let weight = reader.integer(node, "weight", 1..=Fairness::WEIGHT_MAX).unwrap_or(1);
+    Some(Fairness { key: key(reader, given)?, weight })
+}
+
+fn key(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
+    let key = reader.templated_text(node, "`key`")?;
+    if key.len() > KEY_MAX && !template::has_any(key) {
+        reader.report.at(node, code::LIMIT, format!("`key` is longer than {KEY_MAX} bytes"));
+    }
+    Some(Text::from(key))
+}

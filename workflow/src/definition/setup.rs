@@ -1,0 +1,129 @@
+//! Gives a task its workspace, its scheduling, and the `orc.setup` field of its config. That field tells the
+//! worker which files and containers to prepare.
+
+use orc_domain::{Json, Scheduling, StepKind, Text};
+use serde_json::{Map, Value as JsonValue};
+
+use super::{
+    artifacts::{self, Wanted},
+    container,
+    error::code,
+    inherit::Defaults,
+    names::{Ids, NameScope},
+    read::Reader,
+    step::Options,
+    template,
+    tree::Node,
+};
+
+/// The field of a task's config. The workers that understand the field have a label of the same name.
+const SETUP: &str = "orc.setup";
+
+#[derive(Clone, Default)]
+pub(super) struct Setup {
+    fields: Map<String, JsonValue>,
+    wanted: Vec<Wanted>,
+}
+
+/// Applies the task's own and inherited settings to `options`.
+pub(super) fn read(
+    reader: &mut Reader<'_>,
+    node: &Node,
+    action: &str,
+    own: &Defaults<'_>,
+    options: &mut Options,
+) {
+    let (is_script, has_folder) = (action == "run", matches!(action, "run" | "agent"));
+    read_scheduling(reader, own, options);
+    if has_folder || node.get("workspace").is_some() {
+        options.extra.workspace.clone_from(&own.workspace);
+    }
+    let Setup { fields, wanted } = &mut options.setup;
+    let cache = node.get("cache").filter(|cache| cache.get("paths").is_some());
+    if let Some(cache) = cache.filter(|_| !has_folder) {
+        reader.report.at(cache, code::CONFLICT, "`cache.paths` applies only to `run` and `agent` steps");
+    }
+    let parts = [
+        ("artifacts", node.get("artifacts").map(|given| artifacts::read(reader, given))),
+        ("files", node.get("files").map(|given| artifacts::files(reader, given, wanted))),
+        ("cache", cache.map(|given| artifacts::cache(reader, given))),
+        ("container", own.container.clone().filter(|_| is_script)),
+        ("services", node.get("services").map(|given| container::services(reader, given))),
+    ];
+    fields.extend(parts.into_iter().filter_map(|(name, part)| Some((name.to_owned(), part?))));
+    options.extra.has_setup = !fields.is_empty();
+    if fields.contains_key("container") {
+        options.labels.insert(Text::from("orc.container"), Text::from("true"));
+    } else if let Some(services) = node.get("services").filter(|_| is_script && !reader.expansion.is_trial) {
+        reader.report.at(services, code::MISSING_FIELD, "`services` need an `image` for the script");
+        reader.report.hint("only a script in a container can reach its services");
+    }
+    if options.extra.has_setup || options.extra.workspace.is_some() || (is_script && !reader.vars.is_empty())
+    {
+        reader.uses_pipeline_forms = true;
+        options.labels.insert(Text::from(SETUP), Text::from("1"));
+    }
+    check_output_cache(reader, node, options);
+}
+
+fn read_scheduling(reader: &mut Reader<'_>, own: &Defaults<'_>, options: &mut Options) {
+    let is_computed = |(_, value): &(Text, Text)| template::expressions(value).next().is_some();
+    let (labels, fixed) = std::mem::take(&mut options.labels).into_iter().partition(is_computed);
+    options.labels = fixed;
+    let scheduling =
+        Scheduling { labels, rate_limits: own.rate_limits.clone(), fairness: own.fairness.clone() };
+    if !scheduling.labels.is_empty() {
+        reader.revisions.insert("labels take expressions");
+    }
+    if scheduling != Scheduling::default() {
+        reader.uses_pipeline_forms = true;
+        options.extra.scheduling = Some(Box::new(scheduling));
+    }
+}
+
+/// A step whose output is reused does not run, so it makes no files.
+fn check_output_cache(reader: &mut Reader<'_>, node: &Node, options: &Options) {
+    let Some(cache) = node.get("cache").filter(|_| options.cache.is_some()) else { return };
+    if node.get("artifacts").is_some() {
+        let message = "a step with `artifacts` cannot reuse its output: artifacts are deleted with their run";
+        reader.report.at(cache, code::CONFLICT, message);
+        reader.report.hint("add `paths` to the `cache` to keep files for later runs");
+    } else if options.extra.workspace.is_some() {
+        let warning =
+            "a step whose output is reused leaves no files in its workspace: `cache.paths` keeps files";
+        reader.report.warn_once(cache, warning);
+    }
+}
+
+impl Setup {
+    pub(super) fn wants_files(&self) -> bool {
+        !self.wanted.is_empty()
+    }
+
+    /// Returns the value of `orc.setup`, with an expression for each `STEP.NAME` in `files`.
+    pub(super) fn resolve(
+        &self,
+        reader: &mut Reader<'_>,
+        scope: &NameScope<'_>,
+        ids: &Ids,
+    ) -> Option<JsonValue> {
+        let mut setup = (!self.fields.is_empty()).then(|| JsonValue::Object(self.fields.clone()))?;
+        for wanted in &self.wanted {
+            let steps = scope.makers_of(&mut reader.report, wanted, ids);
+            let expression = artifacts::find(&wanted.name, &steps);
+            artifacts::check_length(reader, &wanted.node, &expression);
+            setup["files"][wanted.index]["from"] = format!("${{{{ {expression} }}}}").into();
+        }
+        Some(setup)
+    }
+}
+
+/// Adds the setup to a task's config.
+pub(super) fn insert(kind: &mut StepKind, setup: JsonValue) {
+    let StepKind::Task { config, templated, .. } = kind else { return };
+    *templated |= template::has_any(&setup.to_string());
+    let mut fields: JsonValue =
+        serde_json::from_str(config.as_str()).expect("the compiler wrote this object");
+    fields[SETUP] = setup;
+    *config = Json::from(fields.to_string());
+}
