@@ -59,6 +59,14 @@ impl Workflows {
         self.client.call(Call::get(paths::fill(paths::WORKFLOW, name))).await
     }
 
+    /// Lists the runs of a workflow that triggers with `debounce` hold back.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn debounced(&self, name: &str) -> Result<orc_api::DebouncedRuns, Error> {
+        self.client.call(Call::get(paths::fill(paths::WORKFLOW, name))).await
+    }
+
     /// Lists the stored workflows, sorted by name.
     ///
     /// # Errors

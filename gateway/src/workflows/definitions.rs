@@ -1,7 +1,9 @@
-//! Compiles a workflow definition that is embedded in a request body.
+//! Compiles a workflow definition that is embedded in a request body, and checks that the cluster can run it.
 
 use std::sync::Arc;
 
+use orc_api::codes;
+use orc_domain::Definition;
 use serde_json::value::RawValue;
 
 use crate::{
@@ -13,12 +15,39 @@ use orc_workflow::{
     text,
 };
 
+pub(super) const UPGRADE_HINT: &str = "upgrade all nodes, then run `orc cluster upgrade`";
+
 impl Gateway {
     /// Compiles the definition. The lines and columns of errors refer to the whole request body.
     pub fn definition(&self, body: &[u8], definition: &RawValue) -> Result<Arc<Compiled>, Refusal> {
         let text = definition.get();
         let compiled = self.catalog.definitions.get(text, &self.cluster.config());
         compiled.map_err(|errors| Refusal::definition(in_body(errors, body, text).under("/definition")))
+    }
+
+    /// Refuses a definition that needs newer rules. Call this before proposing a definition, because a
+    /// node of an older release could not decode it.
+    pub async fn require_rules_of(&self, definition: &Definition) -> Result<(), Refusal> {
+        if self.missing_rules(definition).is_none() {
+            return Ok(());
+        }
+        // This node may not have applied the upgrade yet.
+        self.cluster.read_barrier().await?;
+        match self.missing_rules(definition) {
+            Some(detail) => Err(Refusal::new(codes::INVALID_TRANSITION, detail).hint(UPGRADE_HINT)),
+            None => Ok(()),
+        }
+    }
+
+    /// Explains why the cluster's rules are too old for a compiled definition, if they are.
+    pub(super) fn missing_rules(&self, definition: &Definition) -> Option<String> {
+        if !definition.options.uses_pipeline_forms {
+            return None;
+        }
+        let (needed, current) = (definition.rules_min().number(), self.cluster.rules().number());
+        (needed > current).then(|| {
+            format!("this workflow needs version {needed} of the rules, but the cluster uses {current}")
+        })
     }
 }
 

@@ -71,6 +71,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let mut view = render::view(&workflow, Some(&stored.definition));
     view.hooks = render::hooks(name.as_str(), &stored.compiled.triggers);
     view.definition = Some(raw(&stored.definition.source));
+    let view = gateway.with_debounced(name, view).await?;
     Ok(Reply::json(&view).header(header::ETAG, &headers::entity_tag(workflow.version)))
 }
 
@@ -111,6 +112,7 @@ impl Gateway {
         let text = call.document()?;
         let compiled =
             self.catalog.definitions.get(&text, &self.cluster.config()).map_err(Refusal::definition)?;
+        self.require_rules_of(&compiled.definition).await?;
         let name: WorkflowName = compiled.workflow.parse().map_err(illegal)?;
         if let Some(wanted) = wanted.as_ref().filter(|wanted| **wanted != name) {
             let detail = format!("this is workflow `{name}`, the path says `{wanted}`");

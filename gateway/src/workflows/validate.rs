@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use orc_api::ProblemError;
 use serde::Serialize;
 
+use super::definitions::UPGRADE_HINT;
 use crate::{
     Gateway,
     http::{
@@ -47,6 +48,8 @@ pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
         Ok(compiled) => {
             let lacking = gateway.lacking(&compiled.secrets).await;
             let warnings = compiled.warnings.iter().cloned().chain(lacking.iter().map(ToString::to_string));
+            let upgrade = gateway.missing_rules(&compiled.definition);
+            let warnings = warnings.chain(upgrade.map(|detail| format!("{detail}: {UPGRADE_HINT}")));
             let missing = lacking.iter().filter(|secret| !secret.elsewhere).map(|secret| secret.name.clone());
             Reply::json(&Validated {
                 warnings: warnings.collect(),
