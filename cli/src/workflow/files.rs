@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::{Failure, args::values, output::note};
-use orc_workflow::text;
+use orc_workflow::{definition::used_files, text};
 
 pub(super) struct WorkflowFile {
     pub(super) name: String,
@@ -33,7 +33,22 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<WorkflowFile>, Failure> {
             return Err(Failure::Usage(text));
         }
     }
-    Ok(files)
+    Ok(without_pieces(files))
+}
+
+/// Leaves out the files that are only pieces of the given workflows. They are checked where they are used.
+fn without_pieces(mut files: Vec<WorkflowFile>) -> Vec<WorkflowFile> {
+    let is_piece = |file: &WorkflowFile| missing_fields(&file.text) > 0;
+    let used: Vec<PathBuf> = files
+        .iter()
+        .filter(|file| !is_piece(file))
+        .flat_map(|file| used_files(Path::new(&file.name), &file.text))
+        .filter_map(|path| path.canonicalize().ok())
+        .collect();
+    let is_used =
+        |file: &WorkflowFile| Path::new(&file.name).canonicalize().is_ok_and(|path| used.contains(&path));
+    files.retain(|file| !(is_used(file) && is_piece(file)));
+    files
 }
 
 fn of_folder(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
@@ -52,10 +67,17 @@ fn of_folder(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
 /// Whether a YAML or JSON file holds something other than a workflow, such as inputs or settings. A file that
 /// cannot be parsed counts as a workflow, so that the compiler reports its errors.
 fn is_other_document(bytes: &[u8]) -> bool {
-    let Ok(text) = text::decode(bytes) else { return false };
+    missing_fields(bytes) == 2
+}
+
+/// Counts how many of `name` and `steps` a document lacks.
+fn missing_fields(bytes: &[u8]) -> usize {
+    let Ok(text) = text::decode(bytes) else { return 0 };
     match serde_saphyr::from_str::<Value>(&text) {
-        Ok(Value::Object(map)) => !map.contains_key("name") && !map.contains_key("steps"),
-        Ok(_) | Err(_) => false,
+        Ok(Value::Object(map)) => {
+            ["name", "steps"].into_iter().filter(|field| !map.contains_key(*field)).count()
+        }
+        Ok(_) | Err(_) => 0,
     }
 }
 

@@ -4,10 +4,10 @@
 mod files;
 pub(crate) mod stored;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use orc_domain::{ClusterConfig, StepKind};
+use orc_domain::{ClusterConfig, StepKind, StopAs};
 use serde_json::{Value, json};
 
 use crate::{
@@ -165,7 +165,7 @@ fn validate(out: &Out, files: &[PathBuf]) -> Result<(), Failure> {
     let mut documents = Vec::new();
     let mut valid = true;
     for WorkflowFile { name: file, text } in files::read(files)? {
-        let result = compile(&text);
+        let result = compile(&file, &text);
         valid &= result.is_ok();
         if out.is_structured() {
             documents.push(document(&file, &result));
@@ -187,9 +187,9 @@ fn validate(out: &Out, files: &[PathBuf]) -> Result<(), Failure> {
     if valid { Ok(()) } else { Err(Failure::Definition) }
 }
 
-/// Compiles a document. Errors are printed on stderr.
+/// Compiles a document with the files that it uses. Errors are printed on stderr.
 pub(crate) fn compile_or_print_errors(file: &str, text: impl AsRef<[u8]>) -> Result<Compiled, Failure> {
-    compile(text.as_ref()).map_err(|errors| {
+    compile(file, text.as_ref()).map_err(|errors| {
         note(&colored(&errors.render(file)));
         Failure::Definition
     })
@@ -236,8 +236,9 @@ fn add_rows(rows: &mut Vec<Row>, steps: &[StepOutline<'_>], depth: usize) {
     for outline in steps {
         let needs = if outline.needs.is_empty() { "-".to_owned() } else { outline.needs.join(", ") };
         let step = format!("{indent}{}", outline.id);
-        rows.push(Row { step, kind: outline.kind, does: does(&outline.step.kind), needs });
-        for (word, inside) in [("each", &outline.each), ("compensate", &outline.compensate)] {
+        let does = [&[does(&outline.step.kind)], &outline.notes[..]].concat().join(", ");
+        rows.push(Row { step, kind: outline.kind, does, needs });
+        for (word, inside) in outline.lists() {
             if !inside.is_empty() {
                 rows.push(Row { step: format!("{indent}  {word}"), ..Row::default() });
                 add_rows(rows, inside, depth + 2);
@@ -254,8 +255,8 @@ fn summary(compiled: &Compiled) -> String {
     format!("{steps}, {}", words.collect::<Vec<_>>().join(", "))
 }
 
-fn compile(text: &[u8]) -> Result<Compiled, DefinitionErrors> {
-    Compiler::new(&ClusterConfig::default()).bytes(text)
+fn compile(file: &str, text: &[u8]) -> Result<Compiled, DefinitionErrors> {
+    Compiler::new(&ClusterConfig::default()).file(Path::new(file), text)
 }
 
 fn document(file: &str, result: &Result<Compiled, DefinitionErrors>) -> Value {
@@ -271,7 +272,7 @@ fn document(file: &str, result: &Result<Compiled, DefinitionErrors>) -> Value {
                 .iter()
                 .map(|error| {
                     json!({"pointer": error.pointer, "line": error.line, "column": error.column, "code": error.code,
-                           "detail": error.message, "hint": error.hint})
+                           "detail": error.message, "hint": error.hint, "file": error.file.as_deref().unwrap_or(file)})
                 })
                 .collect();
             json!({"file": file, "valid": false, "errors": errors})
@@ -316,6 +317,15 @@ fn does(kind: &StepKind) -> String {
             format!("{} to {receiver}", request["type"].as_str().unwrap_or_default())
         }
         StepKind::Emit { kind, .. } => kind.to_string(),
+        StepKind::Block(_) => "the steps below".to_owned(),
+        StepKind::Stop(stop) => {
+            let verb = match stop.ends_as {
+                StopAs::Completed => "completes",
+                StopAs::Failed => "fails",
+                StopAs::Cancelled => "cancels",
+            };
+            format!("{verb} the {}", if stop.block == 0 { "run" } else { "block" })
+        }
     }
 }
 

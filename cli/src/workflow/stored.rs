@@ -245,8 +245,17 @@ async fn get(out: &Out, client: &Client, word: &str) -> Result<(), Failure> {
         if view.paused { ", paused" } else { "" },
         values::time(Some(view.applied_at), out)
     );
-    let hooks: String = view.hooks.iter().map(|path| format!("\n# hook: POST {path}")).collect();
+    let mut hooks: String = view.hooks.iter().map(|path| format!("\n# hook: POST {path}")).collect();
     let text = yaml(view.definition.as_deref().map_or("null", |raw| raw.get()));
+    if text.contains("debounce") && !out.is_structured() {
+        for run in client.workflows().debounced(name).await?.debounced {
+            let starts = run.starts_at;
+            hooks += &format!(
+                "\n# debounced: {} {}, {} events, starts at {starts}",
+                run.trigger, run.key, run.count
+            );
+        }
+    }
     out.item(&view, &view.name, || format!("{head}{hooks}\n{text}"))
 }
 
