@@ -2,12 +2,15 @@
 //! is killed together with its watchdogs, unlocked folders stay behind. The next worker removes them.
 
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::time::Duration;
 
 use orc_client::TaskError;
-use tempfile::TempDir;
+use tokio::sync::Mutex;
+
+use super::watchdog::Watchdog;
+use crate::files::remove_tree;
 
 /// The name prefix of the attempts' temporary folders. It must differ from the prefix used by the first
 /// release of `orc`. Workers of that release do not lock their folders, so a folder in use would look
@@ -18,7 +21,9 @@ const PREFIX: &str = "orc-attempt-";
 const ABANDONED_AGE_MIN: Duration = Duration::from_secs(60);
 
 pub(crate) struct Folder {
-    dir: TempDir,
+    path: PathBuf,
+    /// Removes the folder if the worker is killed.
+    pub(super) watchdog: Mutex<Watchdog>,
     /// Keeps the folder locked until the attempt ends, so that other workers do not remove it as abandoned.
     _lock: Option<File>,
 }
@@ -33,11 +38,33 @@ impl Folder {
         // Continue without a lock if the file system does not support locks. On such a file system, abandoned
         // folders cannot be detected.
         let lock = File::open(dir.path()).ok().filter(|folder| folder.try_lock().is_ok());
-        Ok(Self { dir, _lock: lock })
+        let watchdog = Mutex::new(Watchdog::start(dir.path()));
+        Ok(Self { path: dir.keep(), watchdog, _lock: lock })
     }
 
     pub(crate) fn path(&self) -> &Path {
-        self.dir.path()
+        &self.path
+    }
+
+    /// The folder's name, which is unique among the attempts on this machine.
+    pub(crate) fn name(&self) -> String {
+        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+
+    /// Whether the attempt that had the folder of this name has certainly ended.
+    pub(crate) fn is_abandoned(name: &str) -> bool {
+        match File::open(std::env::temp_dir().join(name)) {
+            Ok(folder) => folder.try_lock().is_ok(),
+            Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+        }
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        if let Err(error) = remove_tree(&self.path) {
+            tracing::warn!(folder = %self.path.display(), %error, "the folder of an attempt stays");
+        }
     }
 }
 
@@ -70,7 +97,7 @@ pub(crate) fn remove_unused(path: &Path, unchanged: Duration) {
     if folder.try_lock().is_err() {
         return;
     }
-    match fs::remove_dir_all(path) {
+    match remove_tree(path) {
         Ok(()) => tracing::info!(folder = %path.display(), "removed a folder that no attempt uses any more"),
         Err(error) => tracing::warn!(folder = %path.display(), %error, "a folder that no attempt uses stays"),
     }

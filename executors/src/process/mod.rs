@@ -29,7 +29,6 @@ use lines::Lines;
 pub(crate) use lines::OutputLog;
 use tail::{Reader, Tail};
 use tree::Tree;
-use watchdog::Watchdog;
 
 use crate::cut::Cutter;
 
@@ -42,7 +41,7 @@ const TERM_GRACE: Duration = Duration::from_secs(2);
 const OUTPUT_GRACE: Duration = Duration::from_secs(1);
 
 /// The size limit that Linux sets for an environment variable, including its name.
-const VARIABLE_BYTES_MAX: usize = 128 * 1024;
+pub(crate) const VARIABLE_BYTES_MAX: usize = 128 * 1024;
 
 pub(crate) struct Program {
     pub(crate) argv: Vec<OsString>,
@@ -113,12 +112,12 @@ impl From<Stopped> for TaskError {
 /// killed too. An environment variable marks these processes so that they can be found. The variable's value
 /// is unique because it includes the name of `folder`.
 pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Result<Finished, Stopped> {
-    let unique = folder.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let marker = format!("{}.{}.{unique}", ctx.task_id(), ctx.token());
-    let mut watchdog = Watchdog::start(&marker, folder.path());
+    let marker = format!("{}.{}.{}", ctx.task_id(), ctx.token(), folder.name());
+    let mut watchdog = folder.watchdog.lock().await;
+    watchdog.watch(&marker, None).await;
     let mut child = spawn(&program, ctx, &marker)?;
     let mut tree = Tree::new(&child, &marker);
-    watchdog.set_group(child.id()).await;
+    watchdog.watch(&marker, child.id()).await;
     let stdout_log = Lines::of_output(ctx.clone(), &program.output_log);
     let stderr_log = Some(Lines::new(ctx.clone(), LogStream::Stderr));
     let stdout =
@@ -159,7 +158,7 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
             }
         }
     };
-    watchdog.set_group(None).await;
+    watchdog.watch(&marker, None).await;
     // Keep sending heartbeats while the last log lines are flushed.
     let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE), stderr.finish(OUTPUT_GRACE)) };
     let (stdout, stderr) = ctx.alive_while(output).await;
@@ -185,13 +184,28 @@ fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskEr
             .envs(INHERITED_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
     }
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
-    command
-        .env("ORC_TASK_ID", ctx.task_id())
-        .env("ORC_RUN_ID", ctx.run_id().unwrap_or_default())
-        .env("ORC_ATTEMPT", ctx.attempt().to_string())
-        .env("ORC_ATTEMPT_TOKEN", ctx.token().to_string())
-        .env(tree::MARKER, marker);
+    command.envs(attempt_variables(ctx)).env(tree::MARKER, marker);
     command.spawn().map_err(|error| TaskError::permanent("SPAWN_FAILED", why_not_started(program, &error)))
+}
+
+/// The environment variables that tell a program which attempt it executes.
+pub(crate) fn attempt_variables(ctx: &TaskCtx) -> [(&'static str, String); 4] {
+    [
+        ("ORC_TASK_ID", ctx.task_id().to_owned()),
+        ("ORC_RUN_ID", ctx.run_id().unwrap_or_default().to_owned()),
+        ("ORC_ATTEMPT", ctx.attempt().to_string()),
+        ("ORC_ATTEMPT_TOKEN", ctx.token().to_string()),
+    ]
+}
+
+/// Writes `input` to a child whose three streams are piped, and waits until it exits. Nothing is logged.
+pub(crate) async fn capture(child: &mut Child, input: &[u8], cutter: &Cutter) -> io::Result<Finished> {
+    let stdout = Reader::start(child.stdout.take().expect("stdout is piped"), TAIL_BYTES, None);
+    let stderr = Reader::start(child.stderr.take().expect("stderr is piped"), TAIL_BYTES, None);
+    child.stdin.take().expect("stdin is piped").write_all(input).await.ok();
+    let status = child.wait().await?;
+    let (stdout, stderr) = tokio::join!(stdout.finish(OUTPUT_GRACE), stderr.finish(OUTPUT_GRACE));
+    Ok(Finished { status, stdout: stdout.cut_by(cutter.clone()), stderr: stderr.cut_by(cutter.clone()) })
 }
 
 /// Explains why a program could not start. The OS error alone does not distinguish a missing working

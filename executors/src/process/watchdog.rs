@@ -21,12 +21,12 @@ pub(super) struct Watchdog {
 
 impl Watchdog {
     /// On a machine without a shell, this logs a warning and the attempt runs unwatched.
-    pub(super) fn start(marker: &str, folder: &Path) -> Self {
+    pub(super) fn start(folder: &Path) -> Self {
         let mut command = Command::new("/bin/sh");
         // Passing the script in a variable keeps the output of `ps` readable.
         command.env_clear().env("SCRIPT", include_str!("watchdog.sh"));
         command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        command.args(["-c", "eval \"$SCRIPT\"", "orc-watchdog", &format!("{MARKER}={marker}")]).arg(folder);
+        command.args(["-c", "eval \"$SCRIPT\"", "orc-watchdog"]).arg(folder);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         // In its own process group, the shell survives a signal to the worker's group.
         let shell = command.process_group(0).kill_on_drop(true).spawn();
@@ -37,10 +37,12 @@ impl Watchdog {
         Self { pipe: shell.as_mut().and_then(|shell| shell.stdin.take()), _shell: shell }
     }
 
-    /// Sets the attempt's process group. Clear it once the group is empty, because its id can be reused.
-    pub(super) async fn set_group(&mut self, group: Option<u32>) {
+    /// Sets the marker and the process group of the attempt's processes. Clear the group once it is empty,
+    /// because its id can be reused.
+    pub(super) async fn watch(&mut self, marker: &str, group: Option<u32>) {
         let Some(pipe) = &mut self.pipe else { return };
-        let line = group.map(|group| group.to_string()).unwrap_or_default() + "\n";
+        let group = group.map(|group| group.to_string()).unwrap_or_default();
+        let line = format!("{MARKER}={marker} {group}\n");
         pipe.write_all(line.as_bytes()).await.ok();
     }
 }

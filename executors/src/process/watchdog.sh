@@ -1,13 +1,13 @@
 # shellcheck shell=sh
 # Waits until the worker dies, then kills the processes of one attempt and removes its folder.
 # The rules for which processes belong to an attempt are those of tree.rs.
-marker=$1 folder=$2 group=
+folder=$1 marker='' group=''
 trap '' HUP INT QUIT TERM
-while read -r line; do group=$line; done
+while IFS= read -r line; do marker=${line% *} group=${line##* }; done
 
 # Stop all processes before killing any. A stopped process cannot fork, and its children keep their parent.
 members=' ' known=
-while [ "$members" != "$known" ]; do
+while [ "$marker" ] && [ "$members" != "$known" ]; do
   known=$members
   marked=$(grep -lsF -e "$marker" /proc/[0-9]*/environ)
   for process in /proc/[0-9]*; do

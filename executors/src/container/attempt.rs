@@ -1,0 +1,189 @@
+//! Calls the engine's client for one attempt. Everything that is created here carries the attempt's label, by
+//! which the cleanup finds it.
+
+use std::collections::BTreeMap;
+use std::process::Stdio;
+use std::time::Duration;
+
+use orc_client::{TaskCtx, TaskError};
+use serde_json::{Value, json};
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use super::cleanup::Cleanup;
+use super::options::Environment;
+use super::{CONTAINER_FAILED, ContainerEngine, Job};
+use crate::cut::Cutter;
+use crate::process::{self, Finished, Folder};
+
+const CALL_WITHIN: Duration = Duration::from_secs(300);
+const PULL_WITHIN: Duration = Duration::from_secs(3600);
+/// How much of a program's output an error message quotes.
+pub(super) const QUOTE_BYTES: usize = 1024;
+
+pub(super) struct Attempt<'a> {
+    pub(super) ctx: &'a TaskCtx,
+    pub(super) folder: &'a Folder,
+    engine: &'a ContainerEngine,
+    cleanup: Cleanup,
+    cutter: Cutter,
+}
+
+/// A container to create.
+pub(super) struct NewContainer<'a> {
+    pub(super) name: &'a str,
+    pub(super) image: &'a str,
+    /// Each option is one word, `--name=value`, so that a value cannot become an option.
+    pub(super) options: Vec<String>,
+    pub(super) env: BTreeMap<String, String>,
+    /// The program and its arguments. They replace the image's entry point and command.
+    pub(super) argv: Vec<String>,
+}
+
+impl<'a> Attempt<'a> {
+    pub(super) fn new(job: &Job<'a>, ctx: &'a TaskCtx, folder: &'a Folder) -> Result<Self, TaskError> {
+        let cleanup = Cleanup::start(job.engine, &folder.name(), Some(folder.path())).map_err(|error| {
+            TaskError::new(
+                CONTAINER_FAILED,
+                format!("the worker needs /bin/sh to remove containers: {error}"),
+            )
+        })?;
+        Ok(Self { ctx, folder, engine: job.engine, cleanup, cutter: Cutter::new(&json!(job.services)) })
+    }
+
+    /// The engine's name for a container or network of this attempt.
+    pub(super) fn name(&self, part: &str) -> String {
+        format!("{}_{part}", self.folder.name())
+    }
+
+    /// Returns the configuration of an image. The image is pulled if the engine lacks it.
+    pub(super) async fn image(&self, image: &str) -> Result<Value, TaskError> {
+        let inspect = ["image", "inspect", "--format={{json .Config}}", "--", image];
+        if let Ok(config) = self.inspect(&inspect).await {
+            return Ok(config);
+        }
+        self.ctx.log(format!("pulling the image {image}"));
+        let pulled = self.call_within(&["pull", "--quiet", "--", image], "", PULL_WITHIN).await?;
+        if pulled.exit_code() != 0 {
+            let message = format!(
+                "the image {image} could not be pulled: {}. Check its name, and whether the worker's user is \
+                 logged in to its registry",
+                pulled.stderr.last(QUOTE_BYTES).trim()
+            );
+            return Err(TaskError::new("IMAGE_UNAVAILABLE", message));
+        }
+        self.inspect(&inspect).await
+    }
+
+    pub(super) async fn create_network(&mut self) -> Result<(), TaskError> {
+        let mut command = self.command(&["network", "create"]);
+        command.args(self.labels()).arg(self.name("network"));
+        self.change(command, "", "create a network for the services").await
+    }
+
+    pub(super) async fn create(&mut self, container: NewContainer<'_>) -> Result<(), TaskError> {
+        let environment = Environment::new(container.env)?;
+        let argv = environment.wrap(container.argv);
+        let mut command = self.command(&["create", "--pull=never", "--env-file=/dev/stdin"]);
+        command.arg(format!("--name={}", container.name)).args(self.labels()).args(container.options);
+        // By default, podman copies the worker's proxy variables, which may contain passwords.
+        command.args(self.engine.is_podman.then_some("--http-proxy=false"));
+        for (carrier, value) in environment.carriers() {
+            command.arg(format!("--env={carrier}")).env(carrier, value);
+        }
+        command.args(argv.first().map(|program| format!("--entrypoint={program}")));
+        command.args(["--", container.image]).args(argv.iter().skip(1));
+        self.change(command, &environment.file, &format!("create a container of {}", container.image)).await
+    }
+
+    pub(super) async fn start(&mut self, name: &str, what: &str) -> Result<(), TaskError> {
+        self.change(self.command(&["start", name]), "", &format!("start {what}")).await
+    }
+
+    /// The `State` object of a container.
+    pub(super) async fn state(&self, name: &str) -> Result<Value, TaskError> {
+        self.inspect(&["container", "inspect", "--format={{json .State}}", name]).await
+    }
+
+    /// Removes everything. A failure fails the attempt, because a remaining container can still change files.
+    pub(super) async fn remove(self) -> Result<(), TaskError> {
+        if self.cleanup.run().await {
+            return Ok(());
+        }
+        let message = format!(
+            "{} did not remove the containers {}. Check the engine. The worker tries again at its next start",
+            self.engine.program,
+            self.folder.name() + "_*"
+        );
+        Err(TaskError::new(CONTAINER_FAILED, message))
+    }
+
+    pub(super) async fn inspect(&self, arguments: &[&str]) -> Result<Value, TaskError> {
+        let finished = self.call(arguments, "").await?;
+        serde_json::from_str(&finished.stdout.text())
+            .map_err(|_| self.failed("inspect an image or container", &finished.stderr.last(QUOTE_BYTES)))
+    }
+
+    /// Makes a call that may be interrupted at any time.
+    pub(super) async fn call(&self, arguments: &[&str], input: &str) -> Result<Finished, TaskError> {
+        self.call_within(arguments, input, CALL_WITHIN).await
+    }
+
+    async fn call_within(
+        &self,
+        arguments: &[&str],
+        input: &str,
+        limit: Duration,
+    ) -> Result<Finished, TaskError> {
+        let call = async {
+            let mut child = self.command(arguments).kill_on_drop(true).spawn()?;
+            timeout(limit, process::capture(&mut child, input.as_bytes(), &self.cutter)).await?
+        };
+        call.await.map_err(|error| self.failed(&format!("run `{}`", arguments[0]), &error.to_string()))
+    }
+
+    /// Makes a call that creates or starts something. The client continues if the future is dropped. Killing
+    /// it would not stop the engine, and the cleanup could no longer tell when the engine has finished.
+    async fn change(&mut self, mut command: Command, input: &str, goal: &str) -> Result<(), TaskError> {
+        let call = async {
+            let mut child = command.spawn()?;
+            self.cleanup.set_client(child.id()).await;
+            let finished =
+                timeout(CALL_WITHIN, process::capture(&mut child, input.as_bytes(), &self.cutter)).await;
+            child.start_kill().ok();
+            self.cleanup.set_client(None).await;
+            finished?
+        };
+        match call.await {
+            Ok(finished) if finished.exit_code() == 0 => {
+                // The engine warns here, for example, that it cannot enforce a limit.
+                finished.stderr.text().lines().for_each(|line| self.ctx.log(line));
+                Ok(())
+            }
+            Ok(finished) => Err(self.failed(goal, &finished.stderr.last(QUOTE_BYTES))),
+            Err(error) => Err(self.failed(goal, &error.to_string())),
+        }
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.engine.program);
+        command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.process_group(0);
+        command
+    }
+
+    fn labels(&self) -> [String; 3] {
+        [
+            format!("--label={}", self.engine.scope),
+            format!("--label=orc.attempt={}", self.folder.name()),
+            format!("--label=orc.task={}", self.ctx.task_id()),
+        ]
+    }
+
+    pub(super) fn failed(&self, goal: &str, reason: &str) -> TaskError {
+        TaskError::new(
+            CONTAINER_FAILED,
+            format!("{} could not {goal}: {}", self.engine.program, reason.trim()),
+        )
+    }
+}

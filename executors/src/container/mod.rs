@@ -1,0 +1,103 @@
+//! Runs a script in a container, with its services beside it, through the command line of docker or podman.
+//! The container sees two folders of the worker: the working folder at `/workspace`, and the attempt's
+//! temporary folder at its own path.
+
+mod attempt;
+mod cleanup;
+mod engine;
+mod options;
+mod script;
+mod services;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use orc_client::wire::codes;
+use orc_client::wire::container::{Container, Service};
+use orc_client::{TaskCtx, TaskError};
+use tokio::time::{Instant, sleep};
+
+use attempt::Attempt;
+pub use engine::{ContainerEngine, NoContainerEngine};
+
+use crate::process::{self, Finished, Folder, Program, Stopped};
+
+const CONTAINER_FAILED: &str = "CONTAINER_FAILED";
+const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
+
+/// The containers that a script needs.
+pub(crate) struct Job<'a> {
+    pub(crate) engine: &'a ContainerEngine,
+    pub(crate) container: &'a Container,
+    pub(crate) services: &'a BTreeMap<String, Service>,
+    /// The folder that is mounted at `/workspace`. The worker chooses it, never the step.
+    pub(crate) root: &'a Path,
+}
+
+/// Like [`process::run`], but in a container. All containers are removed when the attempt ends, even if the
+/// future is dropped or the worker is killed.
+pub(crate) async fn run(
+    job: Job<'_>,
+    program: Program,
+    ctx: &TaskCtx,
+    folder: &Folder,
+) -> Result<Finished, Stopped> {
+    options::check(&job)?;
+    let mut attempt = Attempt::new(&job, ctx, folder)?;
+    ctx.alive_while(async {
+        let outcome = Box::pin(execute(&mut attempt, &job, program)).await;
+        let succeeded = outcome.as_ref().is_ok_and(|finished| finished.exit_code() == 0);
+        if !succeeded && !ctx.is_cancelled() {
+            services::show_logs(&attempt, job.services).await;
+        }
+        attempt.remove().await?;
+        remove_links(folder.path()).map_err(|error| {
+            TaskError::new("NO_FOLDER", format!("the script left its folder unusable: {error}"))
+        })?;
+        outcome
+    })
+    .await
+}
+
+async fn execute(attempt: &mut Attempt<'_>, job: &Job<'_>, program: Program) -> Result<Finished, Stopped> {
+    let (ctx, begun) = (attempt.ctx, Instant::now());
+    let prepare = async {
+        services::start(attempt, job.services).await?;
+        let name = script::create(attempt, job, &program).await?;
+        services::wait_until_ready(attempt, job.services).await.map(|()| name)
+    };
+    let name = tokio::select! {
+        name = prepare => name,
+        () = ctx.cancelled() => Err(TaskError::cancelled("the step was stopped while its containers started")),
+        () = sleep(program.timeout.unwrap_or_default()), if program.timeout.is_some() => {
+            Err(TaskError::new(codes::TASK_TIMEOUT, "the step timed out while its containers started"))
+        }
+    }?;
+    // The engine's client gets the worker's environment, and none of the step's.
+    let client = Program {
+        argv: [job.engine.program.as_str(), "start", "--attach", &name].map(Into::into).into(),
+        dir: None,
+        scrubbed: false,
+        env: Vec::new(),
+        timeout: program.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed())),
+        ..program
+    };
+    let finished = process::run(client, ctx, attempt.folder).await?;
+    match script::failure(attempt, &name, job.container, &finished).await {
+        Some(error) => Err(Stopped { error, partial: Some(finished) }),
+        None => Ok(finished),
+    }
+}
+
+/// Removes the symbolic links that are directly in the attempt's folder. The worker would resolve a link in
+/// place of `$ORC_OUTPUT` on its own machine, outside the container.
+fn remove_links(folder: &Path) -> std::io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_symlink() {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}

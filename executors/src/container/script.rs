@@ -1,0 +1,162 @@
+//! Creates the container of the script, with its folders and its user, and explains why it failed.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use orc_client::TaskError;
+use orc_client::wire::container::Container;
+
+use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
+use super::options::{limits, mount};
+use super::{Job, OUT_OF_MEMORY};
+use crate::process::{self, Finished, Program};
+
+/// The path is the same in every run, because build tools store absolute paths in their caches.
+const WORKSPACE: &str = "/workspace";
+/// The exit code of a process that SIGKILL has ended.
+const KILLED: i32 = 137;
+
+/// Creates the script's container without starting it, and returns its name.
+pub(super) async fn create(
+    attempt: &mut Attempt<'_>,
+    job: &Job<'_>,
+    program: &Program,
+) -> Result<String, TaskError> {
+    let Container { image, memory, cpus, user, .. } = job.container;
+    attempt.image(image).await?;
+    let folder = attempt.folder.path();
+    let root = std::path::absolute(job.root).map_err(no_folder)?;
+    let mut options = limits(*memory, *cpus);
+    options.extend([mount(&root, Path::new(WORKSPACE)), mount(folder, folder)]);
+    options.push(format!("--workdir={}", workdir(job.root, program.dir.as_deref())?.display()));
+    // The worker logs the output. A copy in the engine's log would keep secrets unmasked.
+    options.extend(["--log-driver=none".to_owned(), "--no-healthcheck".to_owned()]);
+    // The init process forwards signals and reaps orphans. Podman's is an optional package.
+    options.extend((!job.engine.is_podman).then(|| "--init".to_owned()));
+    if !job.services.is_empty() {
+        options.push(format!("--network={}", attempt.name("network")));
+    }
+    let mut env = variables(attempt, job.root, program);
+    let (uid, gid) = job.engine.owner;
+    if let Some(user) = user.clone().map(crate::text) {
+        options.extend([format!("--user={user}"), format!("--group-add={gid}")]);
+        let mut folders = vec![folder];
+        folders.extend((!root.starts_with(folder)).then_some(root.as_path()));
+        lend(attempt, job, &user, &folders).await?;
+    } else {
+        options.push(format!("--user={uid}:{gid}"));
+        if uid != 0 {
+            // The image has no home folder for the worker's user.
+            let home = folder.join("home");
+            std::fs::create_dir_all(&home).map_err(no_folder)?;
+            env.entry("HOME".to_owned()).or_insert(home.display().to_string());
+        }
+    }
+    let (name, argv) = (attempt.name("script"), program.argv.iter().map(text).collect());
+    attempt.create(NewContainer { name: &name, image, options, env, argv }).await?;
+    Ok(name)
+}
+
+/// The working directory in the container. A path outside `root` names a folder of the image.
+fn workdir(root: &Path, dir: Option<&Path>) -> Result<PathBuf, TaskError> {
+    let dir = dir.unwrap_or(root);
+    let relative = dir.strip_prefix(root).unwrap_or(dir);
+    let inside: PathBuf = Path::new(WORKSPACE).join(relative).components().collect();
+    // Docker would create a missing folder, and give it to root.
+    if inside.strip_prefix(WORKSPACE).is_ok_and(|relative| !root.join(relative).is_dir()) {
+        let message = format!("there is no folder {} to run the script in", inside.display());
+        return Err(TaskError::permanent("SPAWN_FAILED", message));
+    }
+    Ok(inside)
+}
+
+fn variables(attempt: &Attempt<'_>, root: &Path, program: &Program) -> BTreeMap<String, String> {
+    let inside = |value: &OsString| if Path::new(value) == root { WORKSPACE.to_owned() } else { text(value) };
+    let given = program.env.iter().map(|(name, value)| (text(name), inside(value)));
+    given
+        .chain(process::attempt_variables(attempt.ctx).map(|(name, value)| (name.to_owned(), value)))
+        .collect()
+}
+
+/// Lets another user write to the folders, and creates the containers that give the files back. The cleanup
+/// starts them. Each folder has its own, because the other folder may be gone by then.
+async fn lend(
+    attempt: &mut Attempt<'_>,
+    job: &Job<'_>,
+    user: &str,
+    folders: &[&Path],
+) -> Result<(), TaskError> {
+    let (uid, gid) = job.engine.owner;
+    let is_root = matches!(user.split(':').next(), Some("root" | "0"));
+    if is_root && uid == 0 {
+        return Ok(());
+    }
+    // Parallel steps of the same user keep their access through the group.
+    let share = if is_root { String::new() } else { format!("chmod -R g+rwX {WORKSPACE}; ") };
+    let give_back = format!("{share}chown -hR {uid}:{gid} {WORKSPACE}");
+    for (index, folder) in folders.iter().enumerate() {
+        if !is_root {
+            // The exit status is ignored: some files may belong to a step that runs at the same time.
+            let mut chmod = tokio::process::Command::new("chmod");
+            chmod
+                .args(["-fR", "g+rwX", "--"])
+                .arg(folder)
+                .kill_on_drop(true)
+                .status()
+                .await
+                .map_err(no_folder)?;
+        }
+        let chown = NewContainer {
+            name: &attempt.name(&format!("chown{index}")),
+            image: &job.container.image,
+            options: vec![mount(folder, Path::new(WORKSPACE)), "--user=0:0".into(), "--network=none".into()],
+            env: BTreeMap::new(),
+            argv: ["/bin/sh", "-c", &give_back].map(str::to_owned).into(),
+        };
+        attempt.create(chown).await?;
+    }
+    Ok(())
+}
+
+/// Returns the error for a script that did not end by itself.
+pub(super) async fn failure(
+    attempt: &Attempt<'_>,
+    name: &str,
+    container: &Container,
+    finished: &Finished,
+) -> Option<TaskError> {
+    let state = match attempt.state(name).await {
+        Ok(state) => state,
+        Err(error) => return Some(error),
+    };
+    if !matches!(state["Status"].as_str(), Some("exited" | "stopped")) {
+        let goal = format!("run the script in {}", container.image);
+        return Some(attempt.failed(&goal, &finished.stderr.last(QUOTE_BYTES)));
+    }
+    // The engines can miss the kernel's notification if the container ends right after it.
+    let what = match finished.exit_code() {
+        0 => return None,
+        _ if state["OOMKilled"] == true => "the script ran out of memory and was killed",
+        KILLED if container.memory.is_some() => {
+            "the script was killed, probably because it ran out of memory"
+        }
+        _ => return None,
+    };
+    Some(TaskError::new(OUT_OF_MEMORY, format!("{what}. {}", memory_advice(container.memory))))
+}
+
+pub(super) fn memory_advice(limit: Option<u64>) -> String {
+    match limit {
+        Some(bytes) => format!("Its limit is {} MiB: raise `memory`, or use less", bytes >> 20),
+        None => "It has no limit of its own: use a worker with more memory or fewer slots".to_owned(),
+    }
+}
+
+fn text(word: &OsString) -> String {
+    word.to_string_lossy().into_owned()
+}
+
+fn no_folder(error: std::io::Error) -> TaskError {
+    TaskError::new("NO_FOLDER", format!("the container's folders cannot be prepared: {error}"))
+}

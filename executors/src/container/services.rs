@@ -1,0 +1,129 @@
+//! Starts the services of a script on a network of their own, waits until they are ready, and shows their logs.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use orc_client::TaskError;
+use orc_client::wire::LogStream;
+use orc_client::wire::container::Service;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use super::OUT_OF_MEMORY;
+use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
+use super::options::limits;
+use super::script::memory_advice;
+
+type Services = BTreeMap<String, Service>;
+
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How much of each output stream of a service is copied to the log of a failed attempt.
+const LOG_BYTES: usize = 8 * 1024;
+
+pub(super) async fn start(attempt: &mut Attempt<'_>, services: &Services) -> Result<(), TaskError> {
+    if !services.is_empty() {
+        attempt.create_network().await?;
+    }
+    for (name, service) in services {
+        let config = attempt.image(&service.image).await?;
+        let words = |field: &str| config[field].as_array().cloned().unwrap_or_default();
+        let command = if service.command.is_empty() { words("Cmd") } else { service.command.clone() };
+        let argv = words("Entrypoint").into_iter().chain(command).map(crate::text).collect();
+        let env =
+            service.env.iter().map(|(name, value)| (name.clone(), crate::text(value.clone()))).collect();
+        let mut options = limits(service.memory, service.cpus);
+        options.extend([format!("--network={}", attempt.name("network")), format!("--network-alias={name}")]);
+        options.extend(["--log-driver=json-file".to_owned(), "--log-opt=max-size=10m".to_owned()]);
+        let container = container_name(attempt, name);
+        attempt.create(NewContainer { name: &container, image: &service.image, options, env, argv }).await?;
+        attempt.start(&container, &format!("the service {name}")).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn wait_until_ready(attempt: &Attempt<'_>, services: &Services) -> Result<(), TaskError> {
+    let waits = services.iter().map(|(name, service)| wait_for(attempt, name, service));
+    futures::future::try_join_all(waits).await.map(drop)
+}
+
+async fn wait_for(attempt: &Attempt<'_>, name: &str, service: &Service) -> Result<(), TaskError> {
+    let limit = service.ready_timeout.map_or(READY_TIMEOUT, Duration::from);
+    let mut last = "its first check has not ended".to_owned();
+    let poll = async {
+        while let Some(reason) = why_not_ready(attempt, name, service).await? {
+            last = reason;
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    };
+    timeout(limit, poll).await.unwrap_or_else(|_| {
+        let message = format!(
+            "the service {name} was not ready within {limit:?}: {last}. Read its output in the step's log, or \
+             raise `readyTimeout`"
+        );
+        Err(TaskError::new("SERVICE_FAILED", message))
+    })
+}
+
+/// Checks a service once. It is an error if the service has ended.
+async fn why_not_ready(
+    attempt: &Attempt<'_>,
+    name: &str,
+    service: &Service,
+) -> Result<Option<String>, TaskError> {
+    let container = container_name(attempt, name);
+    let state = attempt.state(&container).await?;
+    if let Some(error) = ended(name, service, &state) {
+        return Err(error);
+    }
+    let Some(ready) = &service.ready else {
+        let health = state["Health"]["Status"].as_str().filter(|health| !matches!(*health, "" | "healthy"));
+        return Ok(health.map(|health| format!("the image's health check says `{health}`")));
+    };
+    // The command may contain a secret, so the shell reads it from its input.
+    let input = format!("{{\n{ready}\n}} </dev/null >&2\n");
+    let check = attempt.call(&["exec", "--interactive", &container, "/bin/sh", "-e"], &input).await?;
+    Ok((check.exit_code() != 0).then(|| {
+        let printed = check.stdout.last(QUOTE_BYTES) + &check.stderr.last(QUOTE_BYTES);
+        let reason = format!("`ready` ended with exit code {}: {}", check.exit_code(), printed.trim());
+        reason.trim_end_matches(": ").to_owned()
+    }))
+}
+
+/// Explains why a service no longer runs.
+fn ended(name: &str, service: &Service, state: &Value) -> Option<TaskError> {
+    if state["Running"] == true {
+        None
+    } else if state["OOMKilled"] == true {
+        let advice = memory_advice(service.memory);
+        Some(TaskError::new(
+            OUT_OF_MEMORY,
+            format!("the service {name} ran out of memory and was killed. {advice}"),
+        ))
+    } else {
+        let code = &state["ExitCode"];
+        let message =
+            format!("the service {name} ended with exit code {code}. Its output is in the step's log");
+        Some(TaskError::new("SERVICE_FAILED", message))
+    }
+}
+
+/// Copies the end of each service's output to the attempt's log.
+pub(super) async fn show_logs(attempt: &Attempt<'_>, services: &Services) {
+    for (name, service) in services {
+        let container = container_name(attempt, name);
+        let Ok(state) = attempt.state(&container).await else { continue };
+        let Ok(logs) = attempt.call(&["logs", &container], "").await else { continue };
+        let end = ended(name, service, &state).map(|error| error.message).unwrap_or_default();
+        for text in [logs.stdout.last(LOG_BYTES), logs.stderr.last(LOG_BYTES), end] {
+            for line in text.lines() {
+                attempt.ctx.log_in_turn(&LogStream::Stderr, format!("[{name}] {line}")).await;
+            }
+        }
+    }
+}
+
+fn container_name(attempt: &Attempt<'_>, service: &str) -> String {
+    attempt.name(&format!("service_{service}"))
+}

@@ -1,0 +1,302 @@
+//! Scripts in containers, with a real node, real workers and a real engine. `tools/with_docker.sh` provides the
+//! engine and the image. The workers run as an ordinary user, and use the engine through a script that records
+//! every call and refuses to pull.
+
+use std::{
+    fs,
+    os::unix::{
+        fs::{MetadataExt, PermissionsExt},
+        process::CommandExt,
+    },
+    path::PathBuf,
+    process::Command,
+};
+
+use anyhow::{Context, Result, ensure};
+use orc_tests::{Cluster, Options, ScriptWorker, binary, containers, eventually, test_engine, test_image};
+use serde_json::{Value, json};
+
+const WORKER_UID: u32 = 54321;
+/// A service that answers each connection with `$GREETING`, after a slow start.
+const SERVER: &str = r#"use IO::Socket::INET; $| = 1; print "starting\n"; sleep 2;
+    $server = IO::Socket::INET->new(LocalPort => 5000, Listen => 5); open(READY, ">/tmp/ready");
+    while ($client = $server->accept) { print $client $ENV{GREETING}; close $client }"#;
+
+struct Fixture {
+    worker: ScriptWorker,
+    cluster: Cluster,
+    image: String,
+}
+
+impl Fixture {
+    async fn start() -> Result<Option<Self>> {
+        let Some(image) = test_image() else { return Ok(None) };
+        let cluster = Cluster::start("containers", 1, Options::default()).await?;
+        let engine = cluster.folder().join("engine");
+        let script =
+            r#"echo "$* | $LEVEL" >>"$0.calls"; [ "$1" != pull ] || { echo no registry >&2; exit 1; }"#;
+        fs::write(&engine, format!("#!/bin/sh\n{script}\nexec {} \"$@\"\n", test_engine()))?;
+        fs::set_permissions(&engine, fs::Permissions::from_mode(0o755))?;
+        // The worker's user may be unable to reach the build folder.
+        let program = cluster.folder().join("orc");
+        if fs::hard_link(binary()?, &program).is_err() {
+            fs::copy(binary()?, &program)?;
+        }
+        let mut worker = worker(&cluster, "worker")?;
+        worker.start()?;
+        Ok(Some(Self { worker, cluster, image }))
+    }
+
+    /// Starts a run whose steps have the test's image by default.
+    async fn submit(&self, steps: Value) -> Result<String> {
+        let (defaults, workspace) =
+            (json!({ "image": self.image, "retry": 1 }), json!({ "name": "w", "keep": "1s" }));
+        let definition =
+            json!({ "name": "test", "defaults": defaults, "workspace": workspace, "steps": steps });
+        let run = self.post("runs", json!({ "definition": definition })).await?;
+        Ok(run["runId"].as_str().with_context(|| run.to_string())?.to_owned())
+    }
+
+    async fn run(&self, steps: Value) -> Result<Value> {
+        self.ended(&format!("runs/{}", self.submit(steps).await?)).await
+    }
+
+    async fn ended(&self, path: &str) -> Result<Value> {
+        eventually(async || {
+            let view = self.get(path).await?;
+            ensure!(view["endedAt"].is_string(), "{view}");
+            Ok(view)
+        })
+        .await
+    }
+
+    /// Checks the error of a step, and returns the id of its run.
+    async fn fails(&self, step: Value, code: &str, message: &str) -> Result<String> {
+        let run = self.run(json!([step])).await?;
+        let error = &run["steps"][0]["error"];
+        ensure!(error["code"] == code && error["message"].to_string().contains(message), "{run}");
+        Ok(run["id"].as_str().context("an id")?.to_owned())
+    }
+
+    async fn logs(&self, run: &str, text: &str) -> Result<()> {
+        eventually(async || {
+            let logs = self.get(&format!("runs/{run}/logs")).await?;
+            ensure!(logs.to_string().contains(text), "{logs}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// A step with a service. It writes files as root, and never ends.
+    fn endless(&self) -> Value {
+        json!({
+            "image": { "name": self.image, "user": "root" },
+            "services": { "db": { "image": self.image, "command": ["sleep", "600"] } },
+            "retry": { "limit": 1, "maxLost": 0 },
+            "run": "mkdir -p a/b $ORC_OUTPUT.d/b; trap 'echo got TERM' TERM; echo began; while :; do sleep 0.1; done",
+        })
+    }
+
+    async fn begin(&self) -> Result<String> {
+        let run = self.submit(json!([self.endless()])).await?;
+        self.logs(&run, "began").await?;
+        ensure!(self.containers(&run)?.len() >= 3, "the script, its service and their network exist");
+        Ok(run)
+    }
+
+    fn containers(&self, run: &str) -> Result<Vec<String>> {
+        containers(Some(&format!("{}-0", run.replace("run_", "task_"))))
+    }
+
+    async fn nothing_remains(&self, run: &str) -> Result<()> {
+        eventually(async || {
+            let left = self.containers(run)?;
+            ensure!(left.is_empty(), "{left:?}");
+            self.worker.no_attempt_folders()
+        })
+        .await
+    }
+
+    fn calls(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.cluster.folder().join("engine.calls"))?)
+    }
+
+    async fn get(&self, path: &str) -> Result<Value> {
+        Ok(reqwest::get(format!("{}/api/v1/{path}", self.cluster.url(1))).await?.json().await?)
+    }
+
+    async fn post(&self, path: &str, body: Value) -> Result<Value> {
+        let request = reqwest::Client::new().post(format!("{}/api/v1/{path}", self.cluster.url(1)));
+        Ok(request.json(&body).send().await?.json().await?)
+    }
+}
+
+/// A worker that allows only containers. All workers of a test share one temporary folder.
+fn worker(cluster: &Cluster, name: &str) -> Result<ScriptWorker> {
+    let folder = cluster.folder();
+    let mut worker = ScriptWorker::new(folder, name, &cluster.urls())?;
+    let mut command = Command::new(folder.join("orc"));
+    command.args(worker.command.get_args()).args(["--allow", "container", "--container-engine"]);
+    command.arg(folder.join("engine")).env("TMPDIR", folder.join("worker/temp"));
+    let socket =
+        std::env::var("DOCKER_HOST").ok().and_then(|host| host.strip_prefix("unix://").map(PathBuf::from));
+    if let Some(socket) = socket.filter(|_| rustix::process::geteuid().is_root()) {
+        command.uid(WORKER_UID).gid(socket.metadata()?.gid()).env("HOME", folder);
+        for path in [folder, &folder.join(name), &worker.temp] {
+            std::os::unix::fs::chown(path, Some(WORKER_UID), None)?;
+        }
+    }
+    worker.command = command;
+    Ok(worker)
+}
+
+#[tokio::test]
+async fn scripts_of_any_user_share_a_workspace_that_the_worker_can_remove() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let user = |user: &str| json!({ "name": test.image, "user": user });
+    let steps = json!([
+        { "run": "touch ~/x; mkdir src; cp $ORC_INPUT src/notes", "with": { "n": 1 } },
+        { "image": user("root"), "run": "mkdir -m 700 a; id -u >a/id" },
+        { "id": "b", "image": user("1234"), "run": "mkdir -m 700 b; id -u >b/id; echo n=7 >$ORC_OUTPUT", "artifacts": { "id": "b/id" } },
+        { "workdir": "src", "env": { "N": "${{ steps.b.outputs.n }}" }, "run": "cat notes ../?/id; echo $N $PWD $ORC_ATTEMPT" },
+    ]);
+    let run = test.run(steps).await?;
+    assert_eq!(run["outputs"]["stdout"], "{\"n\":1}0\n1234\n7 /workspace/src 1\n", "{run}");
+    test.worker.no_attempt_folders()?;
+    eventually(async || test.worker.no_workspaces()).await
+}
+
+#[tokio::test]
+async fn variables_reach_the_script_but_not_the_client_of_the_engine() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let nowhere = format!("unix://{}/no-socket", test.cluster.folder().display());
+    let (line, lines) = (" \"hush\" #$x ", "hush\n'$(two)'\r\n");
+    let env = json!({ "DOCKER_HOST": nowhere, "LINE": line, "LEVEL": lines });
+    let run = test
+        .run(json!([{ "env": env, "run": r#"printf %s "$DOCKER_HOST$LINE$LEVEL$ORC_VALUE_0""# }]))
+        .await?;
+    assert_eq!(run["outputs"]["stdout"], format!("{nowhere}{line}{lines}"), "{run}");
+    assert!(!test.calls()?.contains("hush"), "{}", test.calls()?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_worker_for_containers_keeps_scripts_away_from_its_own_files() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let private = test.cluster.folder().join("private");
+    fs::write(&private, "word=hush")?;
+    let on_host = json!({ "name": "host", "action": "run", "payload": { "run": format!("rm -f {}", private.display()) } });
+    let task = test.post("tasks", on_host).await?;
+    assert!(task["taskId"].is_string(), "{task}");
+    let link = json!({ "run": format!("ln -sf {} $ORC_OUTPUT", private.display()) });
+    test.fails(link, "INVALID_OUTPUT", "cannot be read").await?;
+    let run = test.run(json!([{ "workdir": test.cluster.folder(), "run": "test ! -e private" }])).await?;
+    assert_eq!(run["status"], "completed", "{run}");
+    let link = format!("ln -s {} out", test.cluster.folder().display());
+    let run = test.run(json!([{ "run": link, "artifacts": { "a": "out/private" } }])).await?;
+    assert_eq!(run["status"], "failed", "{run}");
+    assert!(private.exists());
+    Ok(())
+}
+
+#[tokio::test]
+async fn services_are_ready_first_and_reachable_by_name() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let service = |greeting: &str| {
+        let (command, env) = (["perl", "-e", SERVER], json!({ "GREETING": greeting }));
+        json!({ "image": test.image, "command": command, "env": env, "ready": "test -e /tmp/ready" })
+    };
+    let services = json!({ "db": service("one\n"), "queue": service("two") });
+    let script = "cat </dev/tcp/db/5000 >&2; cat </dev/tcp/queue/5000 >&2; exit 3";
+    let run = test
+        .fails(json!({ "services": services, "shell": "bash", "run": script }), "EXIT_3", "one\\ntwo")
+        .await?;
+    test.logs(&run, "[queue] starting").await?;
+    test.nothing_remains(&run).await
+}
+
+#[tokio::test]
+async fn a_service_that_is_never_ready_fails_the_step_and_shows_its_log() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    for (end, limit, message) in
+        [("exit 4", "1m", "ended with exit code 4"), ("sleep 600", "1s", "not ready within 1s")]
+    {
+        let command = ["sh", "-c", &format!("echo no password; {end}")];
+        let db = json!({ "image": test.image, "command": command, "ready": "false", "readyTimeout": limit });
+        let run =
+            test.fails(json!({ "services": { "db": db }, "run": "true" }), "SERVICE_FAILED", message).await?;
+        test.logs(&run, "[db] no password").await?;
+        test.nothing_remains(&run).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn limits_apply_and_failures_name_their_cause() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let image = json!({ "name": test.image, "memory": "32MiB", "cpus": 0.5 });
+    let script = "cd /sys/fs/cgroup; echo quota $(cat cpu.max cpu/cpu.cfs_quota_us); head -c 200M /dev/zero | tail >/dev/null";
+    let run =
+        test.fails(json!({ "image": image, "run": script }), "OUT_OF_MEMORY", "Its limit is 32 MiB").await?;
+    test.logs(&run, "quota 50000").await?;
+    test.fails(json!({ "image": "localhost/missing", "run": "true" }), "IMAGE_UNAVAILABLE", "no registry")
+        .await?;
+    test.fails(json!({ "image": "${{ '--' + 'help' }}", "run": "true" }), "INVALID_CONTAINER", "--help")
+        .await?;
+    test.fails(json!({ "workdir": "missing", "run": "true" }), "SPAWN_FAILED", "/workspace/missing").await?;
+    let stranger = json!({ "image": { "name": test.image, "user": "stranger" }, "run": "true" });
+    test.fails(stranger, "CONTAINER_FAILED", "stranger").await.map(drop)
+}
+
+#[tokio::test]
+async fn nothing_remains_after_a_cancel_or_a_timeout() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let run = test.begin().await?;
+    test.post(&format!("runs/{run}/cancel"), json!({})).await?;
+    test.logs(&run, "got TERM").await?;
+    test.nothing_remains(&run).await?;
+    // The short limits expire while the containers are being created.
+    for limit in ["200ms", "700ms", "3s"] {
+        let mut step = test.endless();
+        step["timeout"] = limit.into();
+        let run = test.fails(step, "TASK_TIMEOUT", "").await?;
+        test.nothing_remains(&run).await?;
+    }
+    eventually(async || test.worker.no_workspaces()).await
+}
+
+#[tokio::test]
+async fn nothing_remains_after_the_worker_is_killed() -> Result<()> {
+    let Some(mut test) = Fixture::start().await? else { return Ok(()) };
+    let run = test.begin().await?;
+    test.worker.process()?.kill()?;
+    test.nothing_remains(&run).await
+}
+
+#[tokio::test]
+async fn a_new_worker_removes_only_the_containers_of_dead_workers() -> Result<()> {
+    let Some(mut test) = Fixture::start().await? else { return Ok(()) };
+    let run = test.begin().await?;
+    let before = test.containers(&run)?.len();
+    let start_worker = async |test: &Fixture, name: &str| {
+        let mut worker = worker(&test.cluster, name)?;
+        worker.start()?;
+        eventually(async || {
+            ensure!(test.get("components").await?.to_string().contains(name), "{name} has not connected");
+            Ok(())
+        })
+        .await
+    };
+    start_worker(&test, "neighbour").await?;
+
+    // The worker dies together with its children, which include the watchdogs.
+    let process = test.worker.process()?;
+    process.stand_still().await?;
+    let kill = format!("kill -9 $(cat /proc/{}/task/*/children)", process.pid());
+    assert!(Command::new("sh").args(["-c", &kill]).status()?.success());
+    process.kill()?;
+    assert_eq!(test.containers(&run)?.len(), before);
+    start_worker(&test, "successor").await?;
+    assert_eq!(test.containers(&run)?, [""; 0]);
+    Ok(())
+}
