@@ -1,0 +1,72 @@
+#!/usr/bin/env bash
+# Usage: tools/with_docker.sh COMMAND...
+# Runs COMMAND with a private Docker Engine, then removes the engine and its data. COMMAND finds the engine in
+# DOCKER_HOST, and a minimal Debian image in ORC_TEST_IMAGE. The engine has its own network namespace, so it
+# cannot change this machine's firewall or reach a registry.
+# If this machine cannot run an engine, COMMAND runs without one, and the tests with containers are left out.
+set -euo pipefail
+[ $# -gt 0 ] || { echo "usage: $0 COMMAND..." >&2; exit 2; }
+[ -z "${ORC_TEST_IMAGE:-}" ] || exec "$@"
+PATH=$PATH:/usr/sbin:/sbin
+
+if ! { [ "$(id -u)" = 0 ] && hash dockerd containerd docker debootstrap ip && unshare --net --mount --pid --fork true; } 2>/dev/null; then
+  status=0
+  "$@" || status=$?
+  echo "tests with containers were LEFT OUT, they need root, namespaces and: apt-get install docker.io debootstrap iproute2" >&2
+  exit $status
+fi
+
+cache="${ORC_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/orc-build}"
+suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
+image="$cache/image-$suite-$(uname -m).tar"
+folder=$(mktemp -d -t orc-docker-XXXXXX)
+chmod 711 "$folder" # Tests run workers as an ordinary user in the group of the socket.
+engine=
+
+clean_up() {
+  if [ -n "$engine" ]; then
+    # Removing the containers first also removes their control groups.
+    timeout 10 docker ps --all --quiet 2>/dev/null | timeout 60 xargs -r docker rm --force >/dev/null || true
+    # The kernel ends all processes and mounts of the namespaces together with their first process.
+    xargs -r -a "/proc/$engine/task/$engine/children" kill -s KILL 2>/dev/null || true
+    wait "$engine" 2>/dev/null || true
+  fi
+  rm -rf --one-file-system "$folder"
+}
+trap clean_up EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+fail() {
+  tail -n 20 "$folder/log" >&2 2>/dev/null || true
+  echo "error: $1" >&2
+  exit 1
+}
+
+if [ ! -f "$image" ]; then
+  # shellcheck disable=SC2016 # apt replaces the field.
+  mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' "Release: $suite" "Component: main" | sed -n 1p)
+  [ -n "$mirror" ] || fail "apt has no source for $suite, so the image cannot be built"
+  echo "building $image once, which takes a minute or two" >&2
+  unshare --mount debootstrap --variant=minbase "$suite" "$folder/root" "$mirror" >"$folder/log" 2>&1 || fail "debootstrap failed"
+  mkdir -p "$cache"
+  tar -C "$folder/root" --exclude=./var/{cache/apt,lib/apt/lists} --exclude=./usr/share/{doc,locale,man} -cf "$image.$$" .
+  mv "$image.$$" "$image"
+fi
+
+unset DOCKER_CONTEXT DOCKER_TLS_VERIFY
+export DOCKER_HOST="unix://$folder/socket" DOCKER_CONFIG="$folder/client" ORC_TEST_IMAGE=localhost/orc-test:latest
+echo '{}' >"$folder/daemon.json"
+# An empty /run keeps this engine apart from any other engine or containerd on this machine.
+unshare --net --mount --pid --fork --kill-child --mount-proc \
+  sh -ec 'mount -t tmpfs tmpfs /run; ip link set lo up; "$@" & wait' sh \
+  dockerd --host "$DOCKER_HOST" --config-file "$folder/daemon.json" --data-root "$folder/data" \
+  --exec-opt native.cgroupdriver=cgroupfs >"$folder/log" 2>&1 </dev/null &
+engine=$!
+deadline=$((SECONDS + 60))
+until timeout 10 docker version >/dev/null 2>&1; do
+  { kill -0 "$engine" 2>/dev/null && [ $SECONDS -lt $deadline ]; } || fail "dockerd did not start"
+  sleep 0.2
+done
+docker import - "$ORC_TEST_IMAGE" <"$image" >/dev/null
+"$@"
