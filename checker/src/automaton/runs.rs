@@ -74,8 +74,8 @@ impl Runs {
         }
         self.paused_runs_are_exempt |= kind == "cluster.rulesRaised" && fields.rules > Some(0);
         let Some(id) = fields.run_id.as_deref() else { return };
-        // Schedule and error events refer to a run without changing it.
-        if kind.starts_with("schedule.") || kind.starts_with("error") {
+        // These events refer to a run without changing it. A workspace outlives its run.
+        if ["schedule.", "error", "workflow.workspace"].iter().any(|prefix| kind.starts_with(prefix)) {
             return;
         }
         if matches!(kind, "workflow.created" | "workflow.childCreated") {

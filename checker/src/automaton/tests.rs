@@ -36,6 +36,7 @@ const GOOD: &str = r#"
 8 step.decided {"runId":"run_1","step":1,"value":true,"inputs":{}}
 8 step.completed {"runId":"run_1","step":1,"stepId":"b","output":1}
 8 workflow.completed {"runId":"run_1","status":"completed","conclusion":"success","outputs":null}
+9 workflow.workspaceRemoved {"runId":"run_1","workspace":"default"}
 9 workflow.deleted {"runIds":["run_1"]}
 9 error {"runId":"run_1","workflowId":"run_1","code":"WORKFLOW_FAILED","message":"","count":1}
 9 deadlock.resolved {"work":"run_0"}
@@ -368,4 +369,12 @@ fn a_malformed_event_is_reported_with_its_line() {
     let log = LogBuilder::events(r#"5 task.assigned {"taskId":"t","token":"one"}"#).log();
     let error = check(&log, &Expected::default(), &mut Findings::default()).expect_err("a token is a number");
     assert!(format!("{error:#}").starts_with("events-n1.jsonl:1"), "{error:#}");
+}
+
+#[test]
+fn p14_a_round_begins_before_its_pause_has_ended() {
+    let lines = r#"10 workflow.created {"runId":"run_2"}
+10 step.roundScheduled {"runId":"run_2","step":0,"until":"2026-01-01T00:00:12.000Z"}
+11 step.roundDue {"runId":"run_2","step":0}"#;
+    assert_violates(&then(lines), FIRED_EARLY);
 }

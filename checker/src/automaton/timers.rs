@@ -21,12 +21,12 @@ pub(super) struct Timers {
 impl Timers {
     pub(super) fn observe(&mut self, fields: &EventData, cursor: &mut Cursor<'_>) {
         match cursor.kind() {
-            "step.timeAwaited" => {
+            "step.timeAwaited" | "step.roundScheduled" => {
                 if let (Some((run, step)), Some(until)) = (fields.step(), &fields.until) {
                     self.waits.insert((run.to_owned(), step), (until.clone(), cursor.index));
                 }
             }
-            "step.completed" => {
+            "step.completed" | "step.roundDue" => {
                 if let Some((run, step)) = fields.step() {
                     let due = self.waits.remove(&(run.to_owned(), step));
                     not_before(due, cursor);
