@@ -12,6 +12,7 @@ pub mod limits;
 mod load;
 pub mod machines;
 mod process;
+mod script_worker;
 
 pub use check::{counted_once, equal_hashes, every_run_completed, started_once};
 pub use cluster::{Cluster, Options};
@@ -20,3 +21,4 @@ pub use durable::{DurableLoad, DurableReport};
 pub use examples::{example, run_example};
 pub use load::{Load, Probe, Report, three_echo_steps};
 pub use process::{Process, TempDir, binary, free_ports};
+pub use script_worker::{ScriptWorker, containers, eventually, test_engine, test_image};

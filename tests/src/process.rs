@@ -94,6 +94,8 @@ impl Process {
         let log = folder.join(format!("{name}.log"));
         let out = File::options().create(true).append(true).open(&log)?;
         command.current_dir(folder).stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out);
+        // Workers would otherwise keep their workspaces in the home folder.
+        command.env("XDG_STATE_HOME", std::path::absolute(folder.join("state"))?);
         for (variable, _) in std::env::vars().filter(|(variable, _)| variable.starts_with("ORC_")) {
             command.env_remove(variable);
         }

@@ -9,6 +9,7 @@ use orc_check::verdict::Verdict;
 use orc_tests::{
     chaos::{
         FAULTS, Fault, fault,
+        pipelines::PipelineFault,
         round::{self, Outcomes, Plan},
         statistics::Bounds,
     },
@@ -61,17 +62,25 @@ fn main() -> Result<ExitCode> {
             let bound = outage_max.map_or_else(String::new, |most| format!("; writes go on within {most:?}"));
             println!("{name:<24} {about}{bound}");
         }
+        for fault in PipelineFault::ALL {
+            println!("{:<24} {}", fault.name(), fault.about());
+        }
         return Ok(ExitCode::SUCCESS);
     }
     machines::enter()?;
+    let is_chosen =
+        |name: &str| arguments.faults.is_empty() || arguments.faults.iter().any(|chosen| chosen == name);
+    let pipelines: Vec<PipelineFault> =
+        PipelineFault::ALL.into_iter().filter(|fault| is_chosen(fault.name())).collect();
+    let is_under_load = |name: &&String| pipelines.iter().all(|fault| fault.name() != *name);
     let faults: Vec<Fault> = match arguments.faults.as_slice() {
         [] => FAULTS.iter().copied().filter(Fault::runs_by_default).collect(),
-        names => names.iter().map(|name| fault(name)).collect::<Result<_>>()?,
+        names => names.iter().filter(is_under_load).map(|name| fault(name)).collect::<Result<_>>()?,
     };
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(async {
         tokio::select! {
-            code = all(&arguments, &faults) => code,
+            code = all(&arguments, &faults, &pipelines) => code,
             signal = machines::termination_requested() => {
                 signal?;
                 println!("interrupted: no promise was checked");
@@ -81,7 +90,7 @@ fn main() -> Result<ExitCode> {
     })
 }
 
-async fn all(arguments: &Arguments, faults: &[Fault]) -> Result<ExitCode> {
+async fn all(arguments: &Arguments, faults: &[Fault], pipelines: &[PipelineFault]) -> Result<ExitCode> {
     let mut broken = Vec::new();
     let (rounds, seed, alike) = (arguments.rounds, arguments.seed, arguments.alike);
     let plan = Plan { rounds, seed, calm: arguments.calm_ms * 3 / 8..arguments.calm_ms + 1, alike };
@@ -102,7 +111,21 @@ async fn all(arguments: &Arguments, faults: &[Fault]) -> Result<ExitCode> {
             }
         }
     }
-    let (passed, all) = (faults.len() - broken.len(), faults.len());
+    for fault in pipelines {
+        let (name, folder) = (fault.name(), std::path::absolute(arguments.out.join(fault.name()))?);
+        for _ in 0..rounds {
+            match fault.run(&folder).await {
+                Ok(summary) => println!("{name:<24} Valid: {summary}"),
+                Err(error) => {
+                    println!("{name:<24} FAILED: {error:#}; see {}", folder.display());
+                    broken.push(name);
+                    break;
+                }
+            }
+        }
+    }
+    let all = faults.len() + pipelines.len();
+    let passed = all - broken.len();
     println!("{all} faults, {rounds} rounds each: all promises hold under {passed} of them");
     if let Some(bug) = &arguments.bug {
         println!("{bug}: caught by {} of {all}", broken.len());

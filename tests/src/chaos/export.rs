@@ -44,7 +44,7 @@ pub async fn logs(harness: &Harness, urls: &[String]) -> Result<()> {
     Ok(())
 }
 
-async fn log(url: &str, to: &mut impl std::io::Write) -> Result<()> {
+pub async fn log(url: &str, to: &mut impl std::io::Write) -> Result<()> {
     let http = reqwest::Client::builder().timeout(PAGE_WITHIN).build()?;
     let mut since = 0;
     loop {

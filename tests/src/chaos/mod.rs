@@ -18,6 +18,7 @@ mod load;
 mod membership;
 mod no_workers;
 pub mod outages;
+pub mod pipelines;
 mod processes;
 mod registers;
 pub mod retrying;
