@@ -4,14 +4,19 @@ use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
-    model::{following::EventInbox, ids::RunId},
+    model::{
+        child::Role,
+        following::EventInbox,
+        ids::{RunId, StepIx},
+        run::Run,
+    },
     state::State,
 };
 
 /// Gives a new run an inbox if it needs one. A retry already has the inbox of the earlier run.
 pub(super) fn open_inbox(state: &mut State, create: &CreateRun) {
     if create.block != 0 || create.extension.inbox.is_some() {
-        return;
+        return release(state, create);
     }
     let is_needed = state.definitions.get(&create.definition).is_some_and(|definition| {
         let mut steps = definition.steps.iter().chain(definition.blocks.iter().flatten());
@@ -19,17 +24,61 @@ pub(super) fn open_inbox(state: &mut State, create: &CreateRun) {
     });
     if is_needed {
         let since = state.meta.seq + 1; // the number of the event that creates the run
-        let inbox = EventInbox { since, taken: Vec::new() };
+        let inbox = EventInbox { since, taken: Vec::new(), releases: 0 };
         state.change_run(create.id, |run| run.extension.inbox = Some(Box::new(inbox)));
     }
 }
 
-pub(super) fn taken(state: &mut State, owner: RunId, seq: u64) {
+/// Gives back the events of the steps that a retried run or block executes again.
+fn release(state: &mut State, create: &CreateRun) {
+    let Some(run) = state.runs.get(&create.id).filter(|run| may_repeat_steps(state, run)) else { return };
+    let (owner, prefix) = path_of(state, run);
+    let Some(inbox) = &owner.extension.inbox else { return };
+    let is_reused = |&(place, index): &(StepIx, u32)| {
+        // A continued block has no items. It gives its events back when its child run is created.
+        let mut kept = run.kept.iter().filter(|kept| kept.step == place).map(|kept| &kept.items);
+        run.steps.get(usize::from(place)).is_some_and(|step| step.status.is_terminal())
+            || kept.any(|items| items.is_empty() || items.binary_search_by_key(&index, |item| item.0).is_ok())
+    };
+    let mut taken = inbox.taken.clone();
+    taken.retain(|(_, path)| path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_none_or(is_reused));
+    if taken.len() < inbox.taken.len() {
+        let inbox = EventInbox { since: inbox.since, taken, releases: inbox.releases + 1 };
+        state.change_run(owner.id, |run| run.extension.inbox = Some(Box::new(inbox)));
+    }
+}
+
+fn may_repeat_steps(state: &State, run: &Run) -> bool {
+    let Some((round, (parent, _))) = run.round().zip(run.block_step()) else { return run.block == 0 };
+    let is_in_retry = || state.runs.get(&parent).is_some_and(|parent| parent.earlier.is_some());
+    round.failures > 0 || (round.index == 0 && is_in_retry())
+}
+
+/// Returns the workflow's run, and the path from there to `run`.
+fn path_of<'s>(state: &'s State, mut run: &'s Run) -> (&'s Run, Vec<(StepIx, u32)>) {
+    let mut path = Vec::new();
+    while let Some(parent) = run.parent.as_ref().filter(|_| run.block != 0)
+        && let Some(outer) = state.runs.get(&parent.run)
+    {
+        path.push(match parent.role {
+            Role::Item { step, index } => (step, index),
+            Role::Round { step, .. } => (step, run.round().map_or(0, |round| round.index)),
+            Role::Step(_) | Role::Handler(_) => (StepIx::MAX, 0), // a handler is never reused
+        });
+        run = outer;
+    }
+    path.reverse();
+    (run, path)
+}
+
+pub(super) fn taken(state: &mut State, owner: RunId, seq: u64, run: RunId, step: StepIx) {
+    let Some((_, mut path)) = state.runs.get(&run).map(|run| path_of(state, run)) else { return };
+    path.push((step, 0));
     state.change_run(owner, |run| {
         if let Some(inbox) = &mut run.extension.inbox
-            && let Err(place) = inbox.taken.binary_search(&seq)
+            && let Err(place) = inbox.taken.binary_search_by_key(&seq, |(taken, _)| *taken)
         {
-            inbox.taken.insert(place, seq);
+            inbox.taken.insert(place, (seq, path.into()));
         }
     });
 }

@@ -1,7 +1,7 @@
 //! Types for events that trigger a run or wake a waiting step. The leader's actors read the events in order
 //! and report how far they have read.
 
-use alloc::vec::Vec;
+use alloc::{sync::Arc, vec::Vec};
 use serde::{Deserialize, Serialize};
 
 use crate::command::rejection::Rejection;
@@ -36,9 +36,15 @@ pub struct EventWait {
 pub struct EventInbox {
     /// The sequence number at which the run was created.
     pub since: u64,
-    /// The sequence numbers of the events that steps have received, in ascending order.
-    pub taken: Vec<u64>,
+    /// The sequence numbers of the events that steps have received, in ascending order, each with its step.
+    pub taken: Vec<(u64, StepPath)>,
+    /// How often a retry has made taken events available again.
+    pub releases: u64,
 }
+
+/// Leads from a workflow's run to a step. Each part is a step with the index of its item or round. All
+/// attempts and retries of a step have the same path.
+type StepPath = Arc<[(StepIx, u32)]>;
 
 impl EventInbox {
     /// The maximum number of events that one run takes.
@@ -46,7 +52,7 @@ impl EventInbox {
 
     /// Whether a step can still take the event.
     pub fn offers(&self, seq: u64) -> bool {
-        self.since < seq && self.taken.binary_search(&seq).is_err()
+        self.since < seq && self.taken.binary_search_by_key(&seq, |(taken, _)| *taken).is_err()
     }
 }
 

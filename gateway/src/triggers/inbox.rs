@@ -52,6 +52,8 @@ struct Positions {
 struct Topic {
     /// All matching events up to this sequence number are taken.
     floor: u64,
+    /// The `releases` of the inbox for which `floor` is valid.
+    releases: u64,
     steps: BTreeMap<StepId, Position>,
 }
 
@@ -104,7 +106,10 @@ impl Inboxes {
         };
         let mut positions = self.positions.lock();
         let topic = positions.topics.entry(owner.id).or_default().entry(kind.clone());
-        let topic = topic.or_insert(Topic { floor: inbox.since, steps: BTreeMap::new() });
+        let topic = topic.or_insert(Topic { floor: inbox.since, releases: 0, steps: BTreeMap::new() });
+        if topic.releases != inbox.releases {
+            (topic.floor, topic.releases) = (inbox.since, inbox.releases);
+        }
         topic.steps.insert(step, Position { read: topic.floor, wanted: gateway.cluster.last_seq() });
         positions.topic_of.insert(step, (owner.id, kind.clone()));
         positions.behind.insert((owner.id, kind.clone()));
@@ -142,6 +147,7 @@ impl Inboxes {
 
     /// Reads one page of events for the steps of a topic, and delivers the events that they accept.
     async fn search(&self, gateway: &Gateway, id: TopicId) -> Result<(), Stop> {
+        let releases = self.positions.lock().topic(&id).map(|topic| topic.releases);
         let steps = self.steps_behind(&id);
         let Some(after) = steps.iter().map(|(_, read)| *read).min() else { return Ok(()) };
         let Some(page) = untaken(gateway, &id, after, page_length(gateway, &steps)).await? else {
@@ -157,7 +163,7 @@ impl Inboxes {
         }
         let mut positions = self.positions.lock();
         let Some(topic) = positions.topic(&id) else { return Ok(()) };
-        if after <= topic.floor {
+        if after <= topic.floor && releases == Some(topic.releases) {
             topic.floor = topic.floor.max(page.events.first().map_or(page.upto, |first| first.seq - 1));
         }
         for (step, _) in steps.iter().filter(|_| is_settled) {
