@@ -4,7 +4,7 @@
 use clap::{Args, Subcommand};
 use orc_client::{
     Client,
-    wire::{ApprovalView, Decide, PageQuery, RunView},
+    wire::{ApprovalView, Decide, ItemsQuery, PageQuery, RunView},
 };
 
 use serde_json::Value;
@@ -81,6 +81,9 @@ pub struct RunDecisionArgs {
 /// The maximum number of characters in the REQUEST column.
 const REQUEST_MAX: usize = 60;
 
+/// The maximum number of running items that are searched for an approval.
+const ITEMS_MAX: u32 = 500;
+
 const COLUMNS: [Column<ApprovalView>; 7] = [
     column("APPROVAL", |approval, _| approval.id.clone()),
     text_column("WORKFLOW", |approval, _| approval.workflow.clone()),
@@ -125,23 +128,77 @@ pub(crate) async fn run(global: &Global, out: &Out, command: ApprovalCommand) ->
 pub(crate) async fn decide_for_run(
     out: &Out,
     client: &Client,
-    view: &RunView,
+    run: &str,
     args: RunDecisionArgs,
     approved: bool,
 ) -> Result<(), Failure> {
-    let named = |step: &str| args.step.as_deref().is_none_or(|wanted| wanted == step);
-    let waiting = view.steps.iter().filter(|step| named(&step.id));
-    let found: Vec<(&str, &str)> =
-        waiting.filter_map(|step| Some((step.id.as_str(), step.approval_id.as_deref()?))).collect();
+    let found = pending(client, run, args.step.as_deref()).await?;
     match found.as_slice() {
         [(_, id)] => decide(out, client, id, args.decision, approved).await,
-        [] => {
-            Err(Failure::Conflict(format!("no step of {} awaits this decision: orc approval list", view.id)))
-        }
+        [] => Err(Failure::Conflict(format!("no step of {run} awaits this decision: orc approval list"))),
         many => {
-            let steps: Vec<&str> = many.iter().map(|(step, _)| *step).collect();
+            let steps: Vec<&str> = many.iter().map(|(step, _)| step.as_str()).collect();
             Err(Failure::Usage(format!("several steps wait, name one: {}", steps.join(", "))))
         }
+    }
+}
+
+/// Returns the path and the id of each matching approval. Searches the items only if no other step matches.
+async fn pending(client: &Client, run: &str, wanted: Option<&str>) -> Result<Vec<(String, String)>, Failure> {
+    let (mut found, mut item_count) = (Vec::new(), 0);
+    let mut open = vec![(run.to_owned(), String::new())];
+    while let Some((run, item)) = open.pop() {
+        let report = client.runs().report(&run).await?;
+        let waiting =
+            report.steps().filter_map(|step| Some((path_in(&item, &step.id), step.approval_id.clone()?)));
+        found.extend(waiting.filter(|(path, _)| {
+            wanted.is_none_or(|wanted| wanted == path || wanted == without_indexes(path))
+        }));
+        if item.is_empty() && !found.is_empty() {
+            break;
+        }
+        for step in report.steps().filter(|step| step.items.is_some() && !step.status.is_terminal()) {
+            let query =
+                ItemsQuery { status: Some("running".to_owned()), limit: Some(ITEMS_MAX), cursor: None };
+            let items = client.runs().handle(&run).items(&step.id, &query).await?.items;
+            item_count += items.len();
+            if item_count >= ITEMS_MAX as usize {
+                let text = "too many items are running to search them: find the id with `orc approval list`";
+                return Err(Failure::Conflict(text.to_owned()));
+            }
+            let path = path_in(&item, &step.id);
+            open.extend(
+                items
+                    .into_iter()
+                    .rev()
+                    .filter_map(|item| Some((item.run_id?, format!("{path}[{}]", item.index)))),
+            );
+        }
+    }
+    Ok(found)
+}
+
+/// The path of a step inside an item. The item's body has the id of its `foreach`, which is not repeated.
+fn path_in(item: &str, step: &str) -> String {
+    let (first, rest) = step.split_at(step.find('.').unwrap_or(step.len()));
+    match without_indexes(item).rsplit('.').next() {
+        Some("") => step.to_owned(),
+        Some(each) if each == first => format!("{item}{rest}"),
+        _ => format!("{item}.{step}"),
+    }
+}
+
+fn without_indexes(path: &str) -> String {
+    path.split(['[', ']']).step_by(2).collect()
+}
+
+/// Reads the run that the user started, if `run` is a part of it.
+async fn top_run(client: &Client, run: &str) -> Option<RunView> {
+    let mut parent = client.runs().handle(run).get().await.ok()?.parent?;
+    loop {
+        let view = client.runs().handle(&parent.run_id).get().await.ok()?;
+        let Some(outer) = &view.parent else { return Some(view) };
+        parent = outer.clone();
     }
 }
 
@@ -158,13 +215,10 @@ async fn decide(
     let approvals = client.approvals();
     let decided =
         if approved { approvals.approve(id, &body).await? } else { approvals.reject(id, &body).await? };
+    let top = if out.is_human_readable() { top_run(client, &decided.run_id).await } else { None };
+    let (run, status) = top.as_ref().map_or((&decided.run_id, &decided.status), |top| (&top.id, &top.status));
     out.item(&decided, &decided.id, || {
         let word = if approved { "approved" } else { "rejected" };
-        format!(
-            "{word} by {}; run {} is {}",
-            decided.by,
-            decided.run_id,
-            style::status(decided.status.as_str())
-        )
+        format!("{word} by {}; run {run} is {}", decided.by, style::status(status.as_str()))
     })
 }

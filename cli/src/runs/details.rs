@@ -51,7 +51,7 @@ pub(super) fn run_text(out: &Out, report: &RunReport, items: &Items) -> String {
         let why = view
             .waiting_for
             .as_ref()
-            .map(|waiting| format!(", waiting for {}", waiting.detail.as_ref().unwrap_or(&waiting.reason)));
+            .map(|waiting| format!(": {}", waiting.detail.as_ref().unwrap_or(&waiting.reason)));
         format!("{}{}", style::status(view.status.as_str()), why.unwrap_or_default())
     };
     let started = values::time(view.started_at.or(Some(view.created_at)), out);

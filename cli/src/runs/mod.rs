@@ -12,8 +12,7 @@ use clap::{Args, Subcommand};
 use orc_client::{
     Client, RunHandle, RunStatus,
     wire::{
-        BatchAction, ItemView, ItemsQuery, RunChanged, RunFilter, RunReport, RunSummary, RunView, RunsQuery,
-        codes,
+        BatchAction, ItemView, ItemsQuery, RunChanged, RunFilter, RunReport, RunSummary, RunsQuery, codes,
     },
 };
 
@@ -389,9 +388,8 @@ async fn decide(
     args: RunDecisionArgs,
     approved: bool,
 ) -> Result<(), Failure> {
-    let report = client.runs().report(handle(global, client, &args.run).await?.id()).await?;
-    let view = RunView { steps: report.steps().cloned().collect(), ..report.run };
-    approval::decide_for_run(out, client, &view, args, approved).await
+    let run = handle(global, client, &args.run).await?;
+    approval::decide_for_run(out, client, run.id(), args, approved).await
 }
 
 /// Resolves a run id for a command that changes the run.

@@ -48,7 +48,17 @@ pub async fn run(gateway: Arc<Gateway>, call: Call) -> Answered {
             && let Ok((run, _, step_index)) = gateway.find_step(run.clone(), &step.id).await
         {
             let items = gateway.items_of(&run, step_index, 0, ITEMS_MAX, &ITEMS.map(str::to_owned)).await?;
-            part.because = items.iter().map(|item| explain::item(&step.id, item)).collect();
+            for item in &items {
+                let live = item.run_id.as_ref().and_then(|id| gateway.cluster.run(&id.parse().ok()?));
+                let waiting = match live {
+                    Some(child) => gateway.show_run(&child).await?.waiting_for,
+                    None => None,
+                };
+                let item = explain::item(&step.id, item, waiting);
+                explain::add_advice(&mut part.unblock, &item);
+                explain::add_advice(&mut explanation.unblock, &item);
+                part.because.push(item);
+            }
         }
     }
     explanation.because = explain::nested(explanation.because);

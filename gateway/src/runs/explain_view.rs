@@ -119,9 +119,7 @@ pub fn nested(steps: Vec<Explanation>) -> Vec<Explanation> {
     fn place(level: &mut Vec<Explanation>, step: Explanation) {
         match level.last_mut().filter(|block| step.id.starts_with(&format!("{}.", block.id))) {
             Some(block) => {
-                let new: Vec<_> =
-                    step.unblock.iter().filter(|advice| !block.unblock.contains(advice)).cloned().collect();
-                block.unblock.extend(new);
+                add_advice(&mut block.unblock, &step);
                 place(&mut block.because, step);
             }
             None => level.push(step),
@@ -130,6 +128,15 @@ pub fn nested(steps: Vec<Explanation>) -> Vec<Explanation> {
     let mut top = Vec::new();
     steps.into_iter().for_each(|step| place(&mut top, step));
     top
+}
+
+/// Adds the advice for an inner step or an item, without repeating any.
+pub fn add_advice(unblock: &mut Vec<String>, inner: &Explanation) {
+    for advice in &inner.unblock {
+        if !unblock.contains(advice) {
+            unblock.push(advice.clone());
+        }
+    }
 }
 
 /// Describes the condition that ended a run early.
@@ -145,8 +152,13 @@ fn gate(view: &RunView, steps: &[StepDef]) -> String {
 }
 
 /// Explains an item of a `foreach` step.
-pub fn item(step: &str, view: &ItemView) -> Explanation {
+pub fn item(step: &str, view: &ItemView, waiting: Option<WaitingFor>) -> Explanation {
     let why = view.error.as_ref().map(|error| format!(": {}: {}", error.code, error.message));
+    let why = why.or_else(|| {
+        waiting
+            .as_ref()
+            .map(|waiting| format!(" waits: {}", waiting.detail.as_ref().unwrap_or(&waiting.reason)))
+    });
     let summary = match &view.run_id {
         Some(run) => format!("{run}{}", why.unwrap_or_default()),
         None => why.unwrap_or_default().trim_start_matches(": ").to_owned(),
@@ -156,9 +168,9 @@ pub fn item(step: &str, view: &ItemView) -> Explanation {
         name: view.key.clone().unwrap_or_else(|| view.value.get().chars().take(VALUE_MAX).collect()),
         status: view.status.to_string(),
         summary,
-        waiting_for: None,
+        unblock: waiting.iter().map(|waiting| remedy(waiting, "")).collect(),
+        waiting_for: waiting,
         error: view.error.clone(),
-        unblock: Vec::new(),
         history: Vec::new(),
         because: Vec::new(),
     }
