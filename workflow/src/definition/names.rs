@@ -8,7 +8,7 @@ use std::{
 };
 
 use crate::expression::TRIGGER_FIELDS;
-use orc_domain::StepKind;
+use orc_domain::{StepKind, Text};
 
 use super::{
     artifacts::{Makers, Wanted},
@@ -38,6 +38,8 @@ pub(super) struct Ids {
     /// the `foreach`.
     pub(super) count: usize,
     is_template: bool,
+    /// Specific advice for an expression that names one of these steps too early.
+    hints: BTreeMap<String, &'static str>,
 }
 
 impl Ids {
@@ -77,6 +79,14 @@ impl Ids {
                     report.hint("ids come from names: give one of the steps an `id` of its own");
                 }
             }
+        }
+        if draft.node.get("repeat").is_some() {
+            let hint = "a loop reads its own result as `output` in `until`, and as `repeat.previous` in its body; \
+                        other steps must come after it";
+            self.hints.insert(draft.id.clone(), hint);
+        } else if draft.options.extra.manual {
+            let hint = "later steps pass over a manual step, unless they name it in `needs`";
+            self.hints.insert(draft.id.clone(), hint);
         }
         self.add_inside(report, draft);
     }
@@ -122,7 +132,7 @@ impl VisibleNames {
 /// The names that one step offers to later steps.
 pub(super) struct StepNames {
     pub(super) id: String,
-    /// The outputs that the step or its template declares.
+    /// The outputs that the step or its template declares, or else the ids of the steps in its block.
     declared: Vec<String>,
     /// The names of all outputs, or `None` if they are not known in advance.
     outputs: Option<Vec<String>>,
@@ -162,18 +172,19 @@ fn inner_steps<'d, 'n>(step: &'d Draft<'n>) -> Vec<&'d Draft<'n>> {
 }
 
 fn declared_outputs(step: &Draft<'_>) -> Vec<String> {
-    // A `stop` may replace the outputs of a template with others.
+    // A `stop` may replace the outputs of a block with others.
     let may_stop =
         || inner_steps(step).iter().any(|inner| matches!(inner.body, Body::Single(StepKind::Stop(_))));
-    let template = match &step.body {
-        Body::Block(body) if step.outputs.is_empty() && !may_stop() => body.block.template.as_ref(),
-        _ => None,
+    let names = |outputs: &[(Text, Text)]| outputs.iter().map(|(name, _)| name.to_string()).collect();
+    let body = match &step.body {
+        Body::Block(body) if step.outputs.is_empty() && !may_stop() => body,
+        _ => return names(&step.outputs),
     };
-    template
-        .map_or(&step.outputs, |template| &template.outputs)
-        .iter()
-        .map(|(name, _)| name.to_string())
-        .collect()
+    match &body.block.template {
+        Some(template) if !template.outputs.is_empty() => names(&template.outputs),
+        _ if body.block.is_wrapper => Vec::new(),
+        _ => inner_steps(step).iter().map(|inner| inner.id.clone()).collect(),
+    }
 }
 
 /// The output names of a step, or `Anything` if they are not known in advance.
@@ -283,7 +294,8 @@ impl NameScope<'_> {
                 code::NOT_BEFORE,
                 format!("{user} names step `{id}`, which is not before this step"),
             );
-            report.hint("a step is before another that `needs` it, directly or through others");
+            let usual = "a step is before another that `needs` it, directly or through others";
+            report.hint(ids.hints.get(id).copied().unwrap_or(usual));
         } else {
             let suggestion = did_you_mean(id, ids.positions.keys().map(String::as_str));
             report.at(node, code::UNKNOWN_STEP, format!("{user} names unknown step `{id}`{suggestion}"));
