@@ -17,7 +17,7 @@ use crate::{
             CHUNK_ITEMS, Earlier, ForEachItem, ForEachProgress, Job, Parent, Repeat, Role, child_id,
             chunk_of, place_in_chunk,
         },
-        definition::StepKind,
+        definition::{Definition, StepKind},
         ids::{Json, RunId, StepIx, Text},
         run::{Failure, Run, RunStatus},
         step::{Decision, StepOutcome, StepStatus},
@@ -144,24 +144,37 @@ pub(super) fn feed_all(state: &State, id: RunId) -> Vec<Event> {
 /// Ends a `foreach` step, either with the ordered outputs of its items or with a failure.
 fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) -> Vec<Event> {
     let step = &run.steps[usize::from(place)];
+    let ended = |outcome| Event::StepEnded { run: run.id, step: place, outcome };
+    let collected = |output| Event::ItemsCollected { run: run.id, step: place, output };
+    let items = || {
+        (0..progress.total.div_ceil(CHUNK_ITEMS))
+            .filter_map(|number| state.foreach_items.get(&chunk_of(run.id, place, number * CHUNK_ITEMS)))
+            .flat_map(|chunk| &chunk.items)
+    };
+    let output_of = |(index, item): (u32, &ForEachItem)| match &item.outcome {
+        Some(StepOutcome::Completed(output)) => output.clone(),
+        _ => run.partial_items(place).and_then(|items| items.get(&index)).cloned().unwrap_or_else(Json::null),
+    };
+    let list = || as_list(state, (0..).zip(items()).map(output_of).collect());
     if let Some(outcome) = step.stopping.as_deref().filter(|outcome| !is_complete(state, progress, outcome)) {
-        return vec![Event::StepEnded { run: run.id, step: place, outcome: outcome.clone() }];
+        let definition = step::definition(state, run);
+        let output = definition.options.uses_pipeline_forms.then(list).flatten();
+        let kept = output.filter(|output| has_artifacts(definition, output)).map(collected);
+        return kept.into_iter().chain([ended(outcome.clone())]).collect();
     }
-    let items = (0..progress.total.div_ceil(CHUNK_ITEMS))
-        .filter_map(|number| state.foreach_items.get(&chunk_of(run.id, place, number * CHUNK_ITEMS)))
-        .flat_map(|chunk| &chunk.items);
-    let mut outputs = Vec::new();
-    let mut first_failure = None;
-    for (index, item) in items.enumerate() {
-        outputs.push(match &item.outcome {
-            Some(StepOutcome::Completed(output)) => output.clone(),
-            outcome => {
-                let failure = outcome.as_ref().and_then(StepOutcome::failure);
-                first_failure = first_failure.or_else(|| Some((index, failure.cloned())));
-                Json::null()
-            }
-        });
-    }
+    let Some(output) = list() else { return vec![ended(too_large("items", OUTPUT_BYTES_MAX))] };
+    let failed =
+        items().enumerate().find(|(_, item)| !matches!(item.outcome, Some(StepOutcome::Completed(_))));
+    let Some((index, item)) = failed else { return step::complete(state, run, place, output) };
+    let failure = item.outcome.as_ref().and_then(StepOutcome::failure);
+    let why = failure.map_or_else(String::new, |failure| format!(": {}", failure.message));
+    let message =
+        format!("{} of {} items failed, the first is item {index}{why}", progress.failed, progress.total);
+    vec![collected(output), ended(StepOutcome::Failed(Failure::new("ITEM_FAILED", message)))]
+}
+
+/// Joins the outputs of items into a JSON list. Returns `None` if the list is too large.
+fn as_list(state: &State, mut outputs: Vec<Json>) -> Option<Json> {
     if state.rules() >= Rules::V1 {
         let room = OUTPUT_BYTES_MAX.saturating_sub(outputs.len() + 1);
         shorten_printed(&mut outputs.iter_mut().collect::<Vec<_>>(), room);
@@ -173,24 +186,15 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
         }
         list.push_str(output.as_str());
         if list.len() > OUTPUT_BYTES_MAX {
-            return vec![Event::StepEnded {
-                run: run.id,
-                step: place,
-                outcome: too_large("items", OUTPUT_BYTES_MAX),
-            }];
+            return None;
         }
     }
-    list.push(']');
-    let output = Json::from(list);
-    let Some((index, failure)) = first_failure else { return step::complete(state, run, place, output) };
-    let why = failure.map_or_else(String::new, |failure| format!(": {}", failure.message));
-    let message =
-        format!("{} of {} items failed, the first is item {index}{why}", progress.failed, progress.total);
-    let outcome = StepOutcome::Failed(Failure::new("ITEM_FAILED", message));
-    vec![
-        Event::ItemsCollected { run: run.id, step: place, output },
-        Event::StepEnded { run: run.id, step: place, outcome },
-    ]
+    Some(Json::from(list + "]"))
+}
+
+/// Whether an output contains a reference to an artifact.
+pub(super) fn has_artifacts(definition: &Definition, output: &Json) -> bool {
+    definition.options.uses_pipeline_forms && output.as_str().contains("\"art_")
 }
 
 /// Whether all items of a `foreach` completed even though the step was being cancelled.

@@ -58,7 +58,7 @@ fn given_outputs(run: &Run) -> Option<Json> {
 
 /// Determines the conclusion of a run from its steps. Not used if the run was cancelled or timed out.
 fn of_steps(run: &Run) -> Conclusion {
-    match (&run.error, run.gated) {
+    match (run.error.as_ref().or(run.inherited_failure()), run.gated) {
         (Some(_), _) => Conclusion::Failure,
         (None, true) => Conclusion::Gated,
         (None, false) => Conclusion::Success,
@@ -171,6 +171,8 @@ fn jobs(
     let is_retried = || StartedBlock::around(state, run).and_then(|block| block.retry(failure?)).is_some();
     let (undoes, handler) = match conclusion {
         Conclusion::Success | Conclusion::Gated => (run.undoes(), None),
+        // The earlier run has handled this failure.
+        Conclusion::Failure if failure.is_none() && run.inherited_failure().is_some() => (false, None),
         Conclusion::Failure if is_retried() => (true, None),
         Conclusion::Failure | Conclusion::TimedOut => (true, handlers.on_failure.map(|_| Job::OnFailure)),
         Conclusion::Cancelled => (true, handlers.on_cancel.map(|_| Job::OnCancel)),
@@ -254,6 +256,26 @@ pub(super) fn end_event(run: &Run, conclusion: Conclusion, outputs: Json, failur
 }
 
 impl Run {
+    /// The output of a block or an item that did not complete. It exists only to pass on artifacts.
+    pub(crate) fn partial_output(&self, definition: &Definition) -> Option<Json> {
+        let has_files = |(_, step): &(StepIx, &Step)| {
+            step.output.iter().any(|output| child::has_artifacts(definition, output))
+        };
+        let places: Vec<StepIx> = (0..).zip(&self.steps).filter(has_files).map(|(place, _)| place).collect();
+        if places.is_empty() {
+            return None;
+        }
+        let mut outputs = outputs_by_id(self, definition.block(self.block), &places);
+        truncate::shorten_printed(&mut [&mut outputs], 0);
+        Some(Json::from(format!("{{\"partial\":{}}}", outputs.as_str())))
+    }
+
+    /// Whether the partial outputs of a `foreach` are within the limit of its output.
+    pub(crate) fn has_room_for_partial_item(&self, step: StepIx) -> bool {
+        let outputs = self.partial_items(step).into_iter().flatten();
+        outputs.map(|(_, output)| output.as_str().len()).sum::<usize>() <= child::OUTPUT_BYTES_MAX
+    }
+
     /// The output of a block that declares no `outputs`. This run must be a child run of `block`.
     pub fn block_output(&self, definition: &Definition, block: &Block) -> Json {
         let steps = definition.block(self.block);

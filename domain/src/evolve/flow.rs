@@ -79,15 +79,29 @@ pub(super) fn change_block(
 /// Copies the results that the parent still needs out of an ended child run, before that run is archived.
 pub(super) fn round_ended(state: &mut State, id: RunId, parent: RunId, place: StepIx) {
     let Some(run) = state.runs.get(&id).filter(|run| !run.undoes()) else { return };
-    if run.status == RunStatus::Failed && is_wrapper(state, parent, place) {
-        let output = run.steps.last().and_then(|step| step.output.clone());
+    if run.status != RunStatus::Completed {
+        let wrapped =
+            run.steps.last().filter(|_| run.status == RunStatus::Failed && is_wrapper(state, parent, place));
+        let output = wrapped.and_then(|step| step.output.clone()).or_else(|| partial_output(state, run));
         state.change_step(parent, place, |step| step.output = output);
-    } else if run.status == RunStatus::Completed
-        && (0..).zip(&run.steps).any(|(inner, step)| step_def(state, run, inner).compensations(step) > 0)
-    {
+    } else if (0..).zip(&run.steps).any(|(inner, step)| step_def(state, run, inner).compensations(step) > 0) {
         let steps = run.steps.clone();
         change_block(state, parent, place, |block| block.to_undo = steps);
     }
+}
+
+/// Keeps the artifacts of an item that did not complete.
+pub(super) fn item_failed(state: &mut State, id: RunId, parent: RunId, place: StepIx, index: u32) {
+    let Some(output) = state.runs.get(&id).and_then(|run| partial_output(state, run)) else { return };
+    state.change_run(parent, |run| {
+        if run.has_room_for_partial_item(place) {
+            run.flow_mut().partial_items.entry(place).or_default().insert(index, output);
+        }
+    });
+}
+
+fn partial_output(state: &State, run: &Run) -> Option<Json> {
+    run.partial_output(state.definitions.get(&run.definition)?)
 }
 
 /// Marks a run as stopped. A paused or suspended run becomes active again, so that it can end without delay.

@@ -156,6 +156,11 @@ pub(super) fn ended(state: &mut State, event: &Event) {
     if let Some(Parent { run: parent, role: Role::Round { step, .. }, .. }) = parent.as_deref() {
         flow::round_ended(state, *id, *parent, *step);
     }
+    if let Some(Parent { run: parent, role: Role::Item { step, index }, .. }) = parent.as_deref()
+        && *status != RunStatus::Completed
+    {
+        flow::item_failed(state, *id, *parent, *step, *index);
+    }
     crate::evolve::schedule::run_ended(state, *id);
     state.archive_run(*id);
 }
@@ -286,6 +291,9 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
         }
         run.gated |= gates && step.is_false() && matches!(outcome, StepOutcome::Completed(_));
         run.open_steps -= 1;
+        if let Some(flow) = &mut run.extension.flow {
+            flow.partial_items.remove(&place);
+        }
         if let Some(failure) = outcome.failure().filter(|_| !forgiven && run.error.is_none()) {
             run.error = Some(failure.clone());
         }

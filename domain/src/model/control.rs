@@ -8,7 +8,7 @@ use crate::model::{
     flow::StopAs,
     ids::{Json, RunId, StepIx, Text, Timestamp},
     round::Round,
-    run::{Group, Run},
+    run::{Failure, Group, Run},
     step::{Step, StepStatus},
 };
 
@@ -23,6 +23,10 @@ pub struct RunFlow {
     pub vars: BTreeMap<Text, Json>,
     /// True once a manual step was offered.
     pub has_offered: bool,
+    /// Set if the run executes a manual step of a run that did not complete. This run then fails too.
+    pub inherited_failure: Option<Failure>,
+    /// The partial outputs of unsuccessful items, until their `foreach` ends.
+    pub partial_items: BTreeMap<StepIx, BTreeMap<u32, Json>>,
 }
 
 /// How a `stop` step ended a run.
@@ -115,6 +119,15 @@ impl FlowEvent {
 impl Run {
     pub fn stopped(&self) -> Option<&Stopped> {
         self.extension.flow.as_ref()?.stopped.as_ref()
+    }
+
+    /// See [`RunFlow::inherited_failure`].
+    pub fn inherited_failure(&self) -> Option<&Failure> {
+        self.extension.flow.as_ref()?.inherited_failure.as_ref()
+    }
+
+    pub(crate) fn partial_items(&self, step: StepIx) -> Option<&BTreeMap<u32, Json>> {
+        self.extension.flow.as_ref()?.partial_items.get(&step)
     }
 
     /// See [`RunFlow::undoes`].

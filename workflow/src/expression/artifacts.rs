@@ -29,7 +29,7 @@ pub(super) fn find<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
             open.extend(list.inner().iter().rev().map(|item| (item.as_ref(), is_wanted)));
         } else if is_wanted {
             let id = field(value, "id").and_then(|id| id.downcast_ref::<CelString>());
-            if id.is_some_and(|id| ids.insert(id.inner())) {
+            if id.is_none_or(|id| ids.insert(id.inner())) {
                 found.push(value.clone_as_boxed());
             }
         } else if let Some(wanted) = field(value, "artifacts").and_then(|all| field(all, name.inner())) {

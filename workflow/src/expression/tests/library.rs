@@ -99,7 +99,7 @@ fn artifacts_are_found_at_any_depth_and_listed_once() {
     let nested = "[null, {'b': {'artifacts': {'d': [[{'id': '2'}, null], {'id': '1'}]} }, \
                   'a': {'artifacts': {'d': {'id': '1'}, 'other': {'id': '3'} } } }]";
     check_values(&[
-        (&format!("findArtifacts({nested}, 'd').map(found, found.id)"), r#"["1","2"]"#),
+        (&format!("findArtifacts({nested}, 'd')"), r#"[{"id":"1"},{"id":"2"},null]"#),
         ("findArtifacts(steps.train.outputs, 'd')", "[]"),
     ]);
     assert!(value_of("findArtifacts([], 1)").contains("the name of an artifact"));
