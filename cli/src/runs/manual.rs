@@ -15,7 +15,7 @@ use crate::{
 pub struct PlayArgs {
     /// Run id, a unique prefix of one, or @last
     id: String,
-    /// The manual step; a step inside a block has a path such as `release.deploy`
+    /// The id of the manual step
     step: String,
 }
 

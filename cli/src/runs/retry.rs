@@ -3,7 +3,7 @@
 use clap::Args;
 use orc_client::{
     Client, RunHandle,
-    wire::{RerunRun, RetryRun, RunStarted},
+    wire::{RerunRun, RetryRun, RunStarted, StepStatus},
 };
 use serde_json::{Map, Value};
 
@@ -74,7 +74,24 @@ pub(super) async fn rerun(
     };
     let started = run.rerun(&request).await?;
     ids::remember(client, &started.run_id);
+    if let Some(from) =
+        request.from_step.as_deref().filter(|_| out.is_human_readable() && !started.deduplicated)
+        && let Some(steps) = repeated_before(client, run, &started.run_id, from).await
+    {
+        out.hint(&format!("note: these completed steps run again too: {steps}"));
+    }
     print_started(out, &started)
+}
+
+/// Lists the completed steps above `from` that a rerun does not reuse, usually because their files are gone.
+async fn repeated_before(client: &Client, earlier: &RunHandle, rerun: &str, from: &str) -> Option<String> {
+    let new = client.runs().report(rerun).await.ok().filter(|report| report.pipeline.is_some())?.run;
+    let (old, from) = (earlier.get().await.ok()?, from.split('[').next()?);
+    let above = old.steps.iter().zip(&new.steps).take_while(|(old, _)| old.id != from);
+    let repeated =
+        above.filter(|(old, new)| old.status == StepStatus::Completed && old.ended_at != new.ended_at);
+    let ids: Vec<&str> = repeated.map(|(old, _)| old.id.as_str()).collect();
+    (!ids.is_empty()).then(|| ids.join(", "))
 }
 
 fn print_started(out: &Out, started: &RunStarted) -> Result<(), Failure> {

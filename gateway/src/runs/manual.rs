@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use orc_api::{Raw, RunStarted, codes};
 use orc_domain::{
-    Answer, Command, CreateRun, Definition, Job, Manual, Rejection, Repeat, Run, RunId, Skip, Step, StepDef,
-    StepIx, StepStatus, Text,
+    Answer, Command, CreateRun, Definition, Failure, Job, Manual, Rejection, Repeat, Run, RunId, Skip, Step,
+    StepDef, StepIx, StepStatus, Text,
 };
 use orc_workflow::definition::suggest::did_you_mean;
 
@@ -18,7 +18,7 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
-    runs::{files, progress::Progress, repeat::again, reuse, start::created, within},
+    runs::{files, progress::Progress, relatives, repeat::again, reuse, start::created, within},
 };
 
 /// `POST /runs/{id}/steps/{step}/play`
@@ -80,10 +80,18 @@ fn not_playable(run: &Run, step: StepIx, path: &str) -> Refusal {
         None if run.started_at.is_none() => {
             ("the run has not started", format!("GET /api/v1/runs/{id}/explain says why"))
         }
+        None if run.is_winding_down() => (
+            if run.stopped().is_some() {
+                "a `stop` step ended the run before it"
+            } else {
+                "the run was interrupted before it"
+            },
+            format!("`orc runs explain {id}` says why"),
+        ),
         None => ("its `needs` or its `if` are not met", format!("GET /api/v1/runs/{id}/explain says why")),
         Some(Manual::Offered) if run.parent.is_some() => (
-            "its block or called workflow has ended",
-            "to start a step after the end, put it at the top level of the workflow".to_owned(),
+            "its called workflow has ended",
+            "to start a step after the end, put it into the calling workflow".to_owned(),
         ),
         Some(Manual::Offered) if was_undone(run) => {
             ("the run has undone its steps", format!("repeat them: POST /api/v1/runs/{id}/retry"))
@@ -97,6 +105,19 @@ fn not_playable(run: &Run, step: StepIx, path: &str) -> Refusal {
 
 fn conflict(detail: String) -> Refusal {
     Refusal::new(codes::INVALID_TRANSITION, detail)
+}
+
+/// Whether a manual step of an ended run needs a workspace that a new run cannot take over.
+pub fn lacks_workspace(gone: &files::Gone, run: &Run, definition: &Definition, step: StepIx) -> bool {
+    !gone.steps_to_repeat(definition, &results_around(run, &definition.steps, step)).is_empty()
+}
+
+/// A manual step does not turn an unsuccessful run into a success.
+fn failure_to_inherit(run: &Run) -> Option<Failure> {
+    run.inherited_failure().cloned().or_else(|| {
+        let Failure { code, message } = run.error.as_ref()?;
+        Some(Failure::new(code, format!("the earlier run {} did not complete: {message}", run.id)))
+    })
 }
 
 /// Keeps every result of an ended run, except for the manual step and the steps that waited for it.
@@ -137,22 +158,76 @@ impl Gateway {
         if !is_playable(run, &run.steps[usize::from(step)]) {
             return Err(not_playable(run, step, path));
         }
+        self.check_compensations(run, definition, path).await?;
+        if lacks_workspace(&files::Gone::of(&self.cluster, run, definition).await?, run, definition, step) {
+            return Err(self.explain_missing_workspace(run, step, path).await?);
+        }
         let mut progress =
             Progress { carried: results_around(run, &definition.steps, step), kept: Vec::new() };
-        let gone = files::Gone::of(&self.cluster, run, definition).await?;
-        if !gone.steps_to_repeat(definition, &progress.carried).is_empty() {
-            let detail = format!(
-                "step `{path}` needs a workspace that has expired, is lost or belongs to a later run"
-            );
-            let hint =
-                format!("`orc runs rerun {} --from-step {path}` repeats the earlier steps first", run.id);
-            return Err(conflict(detail).hint(hint));
-        }
         progress.fit()?;
         let mut create = CreateRun { carried: progress.carried, dedupe: None, ..again(run, Repeat::Rerun) };
         create.extension.flow = run.flow_for_retry();
         create.extension.inbox = run.extension.inbox.clone();
+        if let Some(failure) = failure_to_inherit(run) {
+            create.extension.flow.get_or_insert_default().inherited_failure = Some(failure);
+        }
         Ok(create)
+    }
+
+    /// Refuses to reuse steps that another run has compensated, or may still compensate.
+    async fn check_compensations(
+        &self,
+        run: &Run,
+        definition: &Definition,
+        path: &str,
+    ) -> Result<(), Refusal> {
+        let can_be_undone = |place: &usize| {
+            let step = &run.steps[*place];
+            let has_inner = step.block_progress().is_some_and(|block| !block.to_undo.is_empty());
+            step.status == StepStatus::Completed
+                && (definition.steps[*place].compensate.is_some() || has_inner)
+        };
+        let places: Vec<usize> = (0..run.steps.len()).filter(can_be_undone).collect();
+        if places.is_empty() {
+            return Ok(());
+        }
+        for other in relatives::of(&self.cluster, run).await? {
+            let is_shared = |place: &usize| {
+                other.steps.get(*place).is_some_and(|step| step.ended_at == run.steps[*place].ended_at)
+            };
+            let id = other.id;
+            let (why, hint) = match other.status.is_terminal() {
+                _ if !places.iter().any(is_shared) => continue,
+                false => ("may still undo", format!("wait for its end: `orc runs watch {id}`")),
+                true if was_undone(&other) => ("has undone", format!("`orc runs retry {id}` repeats them")),
+                true => continue,
+            };
+            return Err(conflict(format!(
+                "step `{path}` cannot be started: run {id} {why} the earlier steps"
+            ))
+            .hint(hint));
+        }
+        Ok(())
+    }
+
+    async fn explain_missing_workspace(
+        &self,
+        run: &Run,
+        step: StepIx,
+        path: &str,
+    ) -> Result<Refusal, Refusal> {
+        for other in relatives::of(&self.cluster, run).await?.iter().rev() {
+            let id = other.id;
+            let offers = other.steps.get(usize::from(step)).is_some_and(|step| is_playable(other, step));
+            if offers && other.inputs == run.inputs && !self.cluster.workspaces_of(id).await?.is_empty() {
+                let detail = format!("step `{path}` needs a workspace that now belongs to run {id}");
+                return Ok(conflict(detail).hint(format!("start it there: `orc runs play {id} {path}`")));
+            }
+        }
+        let detail =
+            format!("step `{path}` needs a workspace that has expired, is lost or belongs to a later run");
+        let hint = format!("`orc runs rerun {} --from-step {path}` repeats the earlier steps first", run.id);
+        Ok(conflict(detail).hint(hint))
     }
 
     /// Accepts only declared variables. This also keeps the command away from clusters with older rules.

@@ -15,6 +15,7 @@ pub mod paths;
 pub mod pipeline_view;
 pub mod placement_view;
 pub mod progress;
+pub mod relatives;
 pub mod repeat;
 pub mod report;
 pub mod reuse;

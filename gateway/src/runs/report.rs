@@ -9,7 +9,7 @@ use orc_domain::{Definition, Rules, Run, RunId, RunStatus, Step, StepIx};
 use crate::{
     Gateway,
     http::problem::Refusal,
-    runs::{files, paths::last_round, pipeline_view, view::RunDetails, waiting_view::WaitContext},
+    runs::{files, manual, paths::last_round, pipeline_view, view::RunDetails, waiting_view::WaitContext},
 };
 
 /// Once an answer has this many inner steps, or this many bytes of their outputs, it leaves out further blocks.
@@ -127,6 +127,16 @@ impl Gateway {
             let rows = self.cluster.workspaces_of(run.id).await?;
             pipeline.workspaces =
                 rows.iter().map(|(row, status)| crate::tasks::workspaces::view(row, *status)).collect();
+            if run.status.is_terminal() && pipeline.details.values().any(|details| details.playable) {
+                let gone = files::Gone::of(&self.cluster, run, definition).await?;
+                for (place, step) in (0..).zip(&definition.steps) {
+                    if let Some(details) =
+                        pipeline.details.get_mut(&*step.id).filter(|details| details.playable)
+                    {
+                        details.playable = !manual::lacks_workspace(&gone, run, definition, place);
+                    }
+                }
+            }
         }
         Ok(())
     }

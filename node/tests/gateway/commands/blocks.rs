@@ -64,6 +64,7 @@ steps:
   - { id: outer, steps: [{ id: first, run: mark first }, { id: gate, uses: gate }] }";
     let run = test.start(workflow).await;
     test.waits(&run, "outer", "signal").await;
+    assert_contains(&test.runs(&["get", &run]).await, &[": it awaits the signal"]);
     assert_contains(&test.runs(&["explain", &run]).await, &["\n      outer.gate.go", "template `gate`"]);
     test.runs(&["signal", &run, "go"]).await;
     test.waits(&run, "outer.gate.ask", "approval").await;
@@ -209,13 +210,91 @@ async fn a_manual_step_of_an_ended_run_starts_a_new_run() {
 }
 
 #[tokio::test]
-async fn a_manual_step_of_a_failed_run_does_not_repeat_the_failed_step() {
+async fn a_manual_step_does_not_turn_a_failed_run_into_a_success() {
+    let test = Pipelines::new().await;
+    let workflow = "
+steps: [{ id: undo, manual: true, run: mark undo, compensate: { run: mark never } }, { id: ship, run: once ship }]
+onFailure: [{ run: mark page }]
+finally: [{ run: mark $AS, env: { AS: '${{ run.conclusion }}' } }]";
+    let run = test.start(workflow).await;
+    test.ends(&run, "failed", "ship page failure").await;
+    let played = test.runs(&["play", &run, "undo", "-q"]).await;
+    let view = test.ends(&played, "failed", "ship page failure undo failure").await;
+    assert_contains(&view["error"].to_string(), &[&run]);
+    let retry = test.runs(&["retry", &played, "-q"]).await;
+    test.ends(&retry, "completed", "ship page failure undo failure ship success").await;
+}
+
+#[tokio::test]
+async fn manual_steps_do_not_compensate_a_step_twice() {
+    let test = Pipelines::new().await;
+    let workflow = "
+steps:
+  - { id: ship, run: mark ship, compensate: { run: mark undo } }
+  - { id: note, manual: true, run: mark note }
+  - { id: check, manual: true, approval: { prompt: Good? } }";
+    let (node, run) = (&test.0.client, test.start(workflow).await);
+    test.ends(&run, "completed", "ship").await;
+    let noted = test.runs(&["play", &run, "note", "-q"]).await;
+    test.ends(&noted, "completed", "ship note").await;
+    let checked = test.runs(&["play", &run, "check", "-q"]).await;
+    test.waits(&checked, "check", "approval").await;
+    assert_contains(&refused(node, 6, &["runs", "play", &run, "check"]).await, &["may still undo"]);
+    test.runs(&["reject", &checked]).await;
+    test.ends(&checked, "failed", "ship note undo").await;
+    for run in [&run, &noted] {
+        assert_contains(&refused(node, 6, &["runs", "play", run, "check"]).await, &[&checked, "has undone"]);
+    }
+}
+
+#[tokio::test]
+async fn refusals_after_a_stop_say_what_happened() {
     let test = Pipelines::new().await;
     let run = test
-        .start("\nsteps: [{ id: undo, manual: true, run: mark undo }, { id: ship, run: once ship }]")
+        .start("\nsteps: [{ stop: { as: completed } }, { id: late, manual: true, run: mark late }]")
         .await;
-    test.ends(&run, "failed", "ship").await;
-    test.ends(&test.runs(&["play", &run, "undo", "-q"]).await, "completed", "ship undo").await;
+    test.ends(&run, "completed", "").await;
+    assert_contains(&refused(&test.0.client, 6, &["runs", "play", &run, "late"]).await, &["a `stop` step"]);
+    assert_contains(&refused(&test.0.client, 6, &["runs", "cancel", &run]).await, &["orc runs get"]);
+}
+
+#[tokio::test]
+async fn approvals_in_items_are_explained_and_decided_through_the_run() {
+    let test = Pipelines::new().await;
+    let workflow = "
+steps:
+  - { id: one, foreach: { items: [a] }, approval: { prompt: Go? } }
+  - { id: two, foreach: { items: [a, b] }, steps: [{ id: ask, approval: { prompt: Go? } }] }";
+    let run = test.start(workflow).await;
+    test.waits(&run, "one[0].one", "approval").await;
+    assert_contains(&test.runs(&["approve", &run, "one"]).await, &[&run]);
+    test.waits(&run, "two[0].ask", "approval").await;
+    test.waits(&run, "two[1].ask", "approval").await;
+    assert_contains(&test.runs(&["explain", &run]).await, &["waits: a person has to", "orc approval list"]);
+    assert_contains(
+        &refused(&test.0.client, 2, &["runs", "approve", &run]).await,
+        &["two[0].ask, two[1].ask"],
+    );
+    test.runs(&["approve", &run, "two[1].ask"]).await;
+    test.runs(&["approve", &run]).await;
+    test.ends(&run, "completed", "").await;
+}
+
+#[tokio::test]
+async fn later_steps_get_the_artifacts_of_failed_items_and_blocks() {
+    let test = Pipelines::new().await;
+    let workflow = "
+templates:
+  test:
+    inputs: { code: number }
+    steps:
+      - { run: touch r$N; exit $N, env: { N: '${{ inputs.code }}' }, artifacts: { report: { paths: 'r*', when: always } } }
+steps:
+  - { id: fast, foreach: { items: [0, 1, 9], maxParallel: 1 }, uses: test, with: { code: '${{ item }}' } }
+  - { id: all, if: always(), foreach: { items: [2, 3], failFast: false }, uses: test, with: { code: '${{ item }}' } }
+  - { id: block, if: always(), steps: [{ run: touch r4, artifacts: { report: r4 } }, { run: exit 1 }] }
+  - { if: always(), files: [fast.report, all.report, block.report], run: 'for f in r?; do mark $f; done' }";
+    test.ends(&test.start(workflow).await, "failed", "r0 r1 r2 r3 r4").await;
 }
 
 #[tokio::test]

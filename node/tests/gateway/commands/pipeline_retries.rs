@@ -1,6 +1,6 @@
 //! Tests retries and reruns of runs with blocks, joins, stops, variables, workspaces and artifacts.
 
-use super::{assert_contains, blocks::Pipelines, refused};
+use super::{assert_contains, blocks::Pipelines, refused, run_with_stdin, text};
 use crate::node::until;
 
 /// Runs a workflow that fails, and retries it until it completes. `marks` lists the marks that each run adds.
@@ -135,4 +135,49 @@ steps: [{ run: mark clone }, { id: hold, wait: { signal: go } }, { id: test, run
     test.0.kill_worker("ann");
     test.runs(&["signal", &run, "go"]).await;
     assert_eq!(test.waits(&run, "test", "workspace").await["on"][0], "ann");
+}
+
+#[tokio::test]
+async fn play_and_rerun_say_that_a_later_run_has_the_workspace() {
+    let test = Pipelines::new().await;
+    let workflow = "
+workspace: true
+steps:
+  - { id: build, run: mark build }
+  - { id: stage, manual: true, run: mark stage }
+  - { id: prod, manual: true, run: mark prod }";
+    let (node, run) = (&test.0.client, test.start(workflow).await);
+    test.ends(&run, "completed", "build").await;
+    let staged = test.runs(&["play", &run, "stage", "-q"]).await;
+    test.ends(&staged, "completed", "build stage").await;
+    assert!(!test.runs(&["get", &run]).await.contains("orc runs play"));
+    let advice = format!("orc runs play {staged} prod");
+    assert_contains(&refused(node, 6, &["runs", "play", &run, "prod"]).await, &[&advice]);
+    assert_contains(&test.runs(&["get", &staged]).await, &[&advice]);
+    let output = run_with_stdin(node, "", &["runs", "rerun", &run, "--from-step", "prod"]).await;
+    assert_contains(&text(&output.stderr), &["run again too: build"]);
+}
+
+#[tokio::test]
+async fn repeated_waits_receive_their_events_again() {
+    let cases: [(&str, &[&str]); 4] = [
+        ("repeat: { max: 2 }, retry: { limit: 2, delay: 1ms }, uses: take", &["1 1 2 2 3"]),
+        ("repeat: { max: 2 }, uses: take", &["1", "1 2", "1 2 3"]),
+        ("steps: [{ id: a, uses: take }, { id: b, uses: take }]", &["1", "1 2", "2 3"]),
+        ("foreach: { items: [a, b], maxParallel: 1 }, uses: take", &["1", "1 2", "2 3"]),
+    ];
+    for (form, marks) in cases {
+        let workflow = "
+templates:
+  take:
+    steps:
+      - { id: got, wait: { event: number.sent, since: run } }
+      - { run: once $N, env: { N: '${{ steps.got.outputs.data.data.n }}' } }
+steps:
+  - { id: send, foreach: { items: [1, 2, 3], maxParallel: 1 }, emit: { type: number.sent, data: { n: '${{ item }}' } } }
+  - { id: work, FORM }
+  - { id: last, wait: { event: number.sent, since: run } }
+  - { run: mark $N, env: { N: '${{ steps.last.outputs.data.data.n }}' } }";
+        check(&workflow.replace("FORM", form), marks).await;
+    }
 }
