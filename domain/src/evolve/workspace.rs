@@ -8,7 +8,7 @@ use crate::{
     evolve::scheduling::refuse,
     model::{
         child::{Repeat, Role},
-        component::{ANY_DISK, CONTAINER_LABEL, DISK_LABEL, HOST_LABEL, needs_host},
+        component::{ACTION_PREFIX, ANY_DISK, CONTAINER_LABEL, DISK_LABEL, HOST_LABEL, needs_host},
         definition::{Definition, StepDef, StepKind},
         ids::{BlockIx, ComponentId, Labels, RunId, StepIx, TaskId, Text},
         run::{Failure, Run, RunStatus},
@@ -68,21 +68,29 @@ fn enclosing_blocks(state: &State, run: &Run, holder: RunId) -> Vec<(BlockIx, St
     blocks
 }
 
-/// The first step chooses the worker for all steps. It therefore demands their fixed labels too, provided that
-/// a connected worker has them.
+/// The first step chooses the worker for all steps. It therefore demands their fixed labels and their actions
+/// too, provided that a connected worker has them.
 fn labels_of_all_steps(state: &State, definition: &Definition, key: &WorkspaceKey) -> Labels {
-    let (mut labels, mut has_script) = (Labels::new(), false);
+    let (mut labels, mut actions, mut has_script) = (Labels::new(), BTreeSet::new(), false);
     let steps = definition.steps.iter().chain(definition.blocks.iter().flatten());
     for step in steps.filter(|step| key_of(step, key.run).as_ref() == Some(key)) {
         labels.extend(step.labels.clone());
-        has_script |= matches!(&step.kind, StepKind::Task { action, .. } if needs_host(action, &step.labels));
+        if let StepKind::Task { action, .. } = &step.kind {
+            has_script |= needs_host(action, &step.labels);
+            actions.insert(action);
+        }
     }
     if has_script && labels.contains_key(CONTAINER_LABEL) {
         labels.insert(HOST_LABEL.into(), "true".into());
     }
     let workers = state.indexes.scheduler.disks.workers.values().flatten();
-    let mut workers = workers.filter_map(|id| state.components.get(id));
-    if workers.any(|worker| !worker.draining && worker.satisfies(&labels)) { labels } else { Labels::new() }
+    let workers = workers.filter_map(|id| state.components.get(id)).filter(|worker| !worker.draining);
+    let with_actions = (actions.len() > 1).then(|| {
+        let demands = actions.iter().map(|action| (format!("{ACTION_PREFIX}{action}").into(), "true".into()));
+        demands.chain(labels.clone()).collect::<Labels>()
+    });
+    let is_met = |labels: &Labels| workers.clone().any(|worker| worker.satisfies(labels));
+    with_actions.into_iter().chain([labels]).find(is_met).unwrap_or_default()
 }
 
 fn key_of(step: &StepDef, run: RunId) -> Option<WorkspaceKey> {

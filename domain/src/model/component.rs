@@ -17,8 +17,8 @@ pub(crate) const ANY_DISK: &str = "*";
 pub(crate) const CONTAINER_LABEL: &str = "orc.container";
 /// `false` on a worker that runs scripts only in containers.
 pub(crate) const HOST_LABEL: &str = "orc.host";
-/// Marks an `orc worker` that lists all its abilities as labels.
-const SETUP_LABEL: &str = "orc.setup";
+/// Followed by an action, this demands a worker that also offers that action.
+pub(crate) const ACTION_PREFIX: &str = "orc.action.";
 const PROVIDER_PREFIX: &str = "orc.provider.";
 
 /// The name of the label by which a worker offers a provider of agents.
@@ -142,15 +142,17 @@ impl Component {
     }
 
     /// Like [`Component::has_labels`], with the meanings that [`Rules::V3`](crate::Rules::V3) gives to the
-    /// built-in labels. A worker of an older release lists no providers, so it may have any of them.
+    /// built-in labels. A worker that offers `agent` and lists no providers may have any of them.
     pub fn satisfies(&self, demanded: &Labels) -> bool {
+        let offers = |action: &str| self.capabilities.iter().any(|own| **own == *action);
         let is_provider = |name: &Text| name.starts_with(PROVIDER_PREFIX);
         demanded.iter().all(|(name, value)| match self.labels.get(name) {
             Some(own) => own == value || (&**name, &**value) == (DISK_LABEL, ANY_DISK),
-            None if is_provider(name) => {
-                !self.labels.contains_key(SETUP_LABEL) && !self.labels.keys().any(is_provider)
+            None if is_provider(name) => offers("agent") && !self.labels.keys().any(is_provider),
+            None => {
+                &**value == "true"
+                    && (&**name == HOST_LABEL || name.strip_prefix(ACTION_PREFIX).is_some_and(offers))
             }
-            None => (&**name, &**value) == (HOST_LABEL, "true"),
         })
     }
 

@@ -14,8 +14,13 @@ fn labels(pairs: &[(&str, &str)]) -> Labels {
 }
 
 fn join(cluster: &mut Cluster, name: &str, slots: u32, pairs: &[(&str, &str)]) {
+    join_offering(cluster, name, slots, pairs, "b");
+}
+
+fn join_offering(cluster: &mut Cluster, name: &str, slots: u32, pairs: &[(&str, &str)], action: &str) {
     let Command::RegisterComponent(mut info) = registration(name, slots) else { unreachable!() };
     info.labels = labels(pairs);
+    info.capabilities = vec!["a".into(), action.into()];
     let (component, session) = (info.id.clone(), SessionId(Uuid::from_u128(cluster.rev.into())));
     cluster.ok(Command::RegisterComponent(info));
     cluster.ok(Command::ConnectComponent { component, session, node: NodeId(1), held: vec![] });
@@ -132,17 +137,29 @@ fn only_one_retry_takes_the_folder_over_and_a_rerun_leaves_it() {
 }
 
 #[test]
-fn only_a_worker_of_an_older_release_may_have_an_unlisted_provider() {
+fn a_workspace_goes_to_a_worker_with_the_actions_of_all_its_steps() {
+    for (action, expected) in [("build", ANN), ("deploy", BOB), ("unknown", ANN)] {
+        let mut cluster = Cluster::new();
+        join_offering(&mut cluster, ANN, 9, &[("orc.disk", ANN)], "build");
+        join_offering(&mut cluster, BOB, 1, &[("orc.disk", BOB)], "deploy");
+        cluster.start_run(1, vec![shared(&[]), StepDef { kind: does(action), ..shared(&[0]) }]);
+        assert_eq!(placed(&cluster, 1, 0), Some((expected, false)), "{action}");
+    }
+}
+
+#[test]
+fn an_agent_worker_that_lists_no_provider_may_have_any() {
     let (wanted, other) = (("orc.provider.x", "true"), ("orc.provider.y", "true"));
-    for (rules, label, count) in [
-        (Rules::V3, wanted, 1),
-        (Rules::V3, other, 0),
-        (Rules::V3, ("orc.setup", "1"), 0),
-        (Rules::V3, ("os", "x"), 1),
-        (Rules::V2, ("os", "x"), 0),
+    for (rules, label, action, count) in [
+        (Rules::V3, wanted, "agent", 1),
+        (Rules::V3, other, "agent", 0),
+        (Rules::V3, ("orc.provider.x", "false"), "agent", 0),
+        (Rules::V3, ("orc.setup", "1"), "agent", 1),
+        (Rules::V3, ("orc.setup", "1"), "run", 0),
+        (Rules::V2, ("os", "x"), "agent", 0),
     ] {
         let mut cluster = Cluster::under(rules);
-        join(&mut cluster, ANN, 1, &[label]);
+        join_offering(&mut cluster, ANN, 1, &[label], action);
         cluster.start_run(1, vec![StepDef { labels: labels(&[wanted]), ..step("s", &[], does("a")) }]);
         assert_eq!(running(&cluster).len(), count, "{rules:?} {label:?}");
     }

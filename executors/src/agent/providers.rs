@@ -44,17 +44,10 @@ impl Agents {
         self
     }
 
-    /// The providers for which the worker asks for tasks. Beside other providers, the built-in one counts only
-    /// if its program is installed.
+    /// The providers for which the worker asks for tasks. A program that is missing now may still be found
+    /// later, because a step can install it or set `PATH`.
     pub(super) fn offered(&self) -> impl Iterator<Item = &String> {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let has_claude = self.providers.len() == 1
-            || std::env::split_paths(&path).any(|folder| folder.join("claude").is_file());
-        let needs_claude = |provider: &Provider| matches!(provider.0.first(), Some(Argument::Text(program)) if program == "claude");
-        self.providers
-            .iter()
-            .filter(move |(_, provider)| has_claude || !needs_claude(provider))
-            .map(|(name, _)| name)
+        self.providers.keys()
     }
 
     pub(super) fn find(&self, name: &str) -> Result<&Provider, TaskError> {
