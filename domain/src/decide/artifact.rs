@@ -35,6 +35,11 @@ pub(super) fn decide(state: &State, command: &ArtifactCommand) -> super::Decided
             deleted(state.artifacts.get(id).filter(|file| file.content.is_none()), ArtifactDeletion::Aborted)
         }
         ArtifactCommand::Move { id, add, remove } => moved(state, *id, *add, remove),
+        ArtifactCommand::MarkMissing(id) => {
+            let stored = state.artifacts.get(id).filter(|file| file.content.is_some() && !file.is_lost());
+            let object = stored.filter(|file| file.nodes().is_none());
+            Vec::from_iter(object.map(|_| ArtifactEvent::Moved { id: *id, nodes: Vec::new() }))
+        }
         ArtifactCommand::Collect(ids) => {
             let files = ids.iter().filter_map(|id| state.artifacts.get(id));
             deleted(files.filter(|file| !state.wants_artifact(file)), ArtifactDeletion::Unused)

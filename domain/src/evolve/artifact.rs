@@ -23,8 +23,10 @@ pub(super) fn changed(state: &mut State, event: &ArtifactEvent) {
         }
         ArtifactEvent::Moved { id, nodes } => {
             state.artifacts.update(id, |file| {
-                if let Some(content) = &mut file.content {
-                    content.place = ArtifactPlace::Nodes(nodes.clone());
+                match file.content.as_mut().map(|content| &mut content.place) {
+                    Some(ArtifactPlace::Nodes(listed)) => listed.clone_from(nodes),
+                    Some(ArtifactPlace::Bucket { is_missing, .. }) => *is_missing = true,
+                    None => {}
                 }
             });
         }

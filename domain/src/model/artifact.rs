@@ -74,7 +74,10 @@ impl Artifact {
 
     /// Whether all copies of the file are known to be gone.
     pub fn is_lost(&self) -> bool {
-        self.nodes().is_some_and(<[NodeId]>::is_empty)
+        self.content.as_ref().is_some_and(|content| match &content.place {
+            ArtifactPlace::Nodes(nodes) => nodes.is_empty(),
+            ArtifactPlace::Bucket { is_missing, .. } => *is_missing,
+        })
     }
 }
 
@@ -111,7 +114,11 @@ pub enum ArtifactPlace {
     /// Each of these nodes has a copy on its disk.
     Nodes(Vec<NodeId>),
     /// The file is in the object store, in the folder of the cluster that wrote it.
-    Bucket { cluster: Uuid },
+    Bucket {
+        cluster: Uuid,
+        /// A download did not find the object. Later downloads still try, because a setting may be wrong.
+        is_missing: bool,
+    },
 }
 
 /// The top-level runs whose artifacts one run keeps alive, oldest first.
@@ -151,6 +158,8 @@ pub enum ArtifactCommand {
     /// Deletes those of the files that are no longer wanted.
     Collect(Vec<ArtifactId>),
     DeleteCache(ArtifactId),
+    /// Records that the object store does not have the file.
+    MarkMissing(ArtifactId),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

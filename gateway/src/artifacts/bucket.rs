@@ -9,8 +9,8 @@ use futures::{
     stream::{self, BoxStream},
 };
 use object_store::{
-    GetOptions, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig,
-    aws::{AmazonS3, AmazonS3Builder},
+    ClientConfigKey, GetOptions, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig,
+    aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey},
     path::Path,
 };
 use orc_domain::ArtifactId;
@@ -23,6 +23,8 @@ use crate::http::problem::Refusal;
 /// The number of blocks in one part of a multipart upload. S3 accepts up to 10,000 parts of 5 MiB or more.
 const PART_BLOCKS: usize = 32;
 const PARTS_IN_FLIGHT: usize = 2;
+/// The time limit of a whole request.
+const REQUEST_TIMEOUT: &str = "24h";
 /// An upload buffers as much memory as this many transfers between nodes.
 pub(super) const UPLOAD_WEIGHT: u32 = 12;
 
@@ -63,6 +65,12 @@ impl Bucket {
         let retry =
             RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(20), ..Default::default() };
         let mut builder = AmazonS3Builder::from_env().with_bucket_name(&address.bucket).with_retry(retry);
+        // A download lasts as long as its reader needs, so the usual time limit applies only to silence.
+        let [total, silence] =
+            [ClientConfigKey::Timeout, ClientConfigKey::ReadTimeout].map(AmazonS3ConfigKey::Client);
+        if let Some(limit) = builder.get_config_value(&silence).or_else(|| builder.get_config_value(&total)) {
+            builder = builder.with_config(silence, limit).with_config(total, REQUEST_TIMEOUT);
+        }
         if let Some(endpoint) = &address.endpoint {
             builder = builder.with_endpoint(endpoint).with_allow_http(endpoint.starts_with("http://"));
         }

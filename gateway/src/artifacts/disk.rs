@@ -66,6 +66,8 @@ struct Files {
     parts: BTreeMap<ArtifactId, Part>,
     /// The complete copies that could not be read.
     damaged: BTreeSet<ArtifactId>,
+    /// The complete copies that could not be repaired. They take space, but are no longer read.
+    set_aside: BTreeSet<ArtifactId>,
 }
 
 struct Part {
@@ -89,6 +91,7 @@ impl Files {
     fn forget(&mut self, id: ArtifactId) {
         self.whole_bytes -= self.whole.remove(&id).unwrap_or(0);
         self.damaged.remove(&id);
+        self.set_aside.remove(&id);
     }
 }
 
@@ -104,9 +107,11 @@ impl Disk {
         for entry in entries.into_iter().flatten() {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
-            if let Ok(id) = name.parse() {
+            let damaged = name.strip_suffix(".damaged").filter(|id| !folder.join(id).exists());
+            if let Ok(id) = damaged.unwrap_or(&name).parse() {
                 let length = entry.metadata()?.len();
                 files.add(id, length.saturating_sub(length.div_ceil(STRIDE) * CHECKSUM as u64));
+                files.set_aside.extend(damaged.map(|_| id));
             } else if name.strip_suffix(".part").is_some_and(|id| id.parse::<ArtifactId>().is_ok()) {
                 fs::remove_file(entry.path())?;
             }
@@ -171,7 +176,8 @@ impl Disk {
             files.parts.remove(&id);
             files.add(id, bytes);
         }
-        Ok(File::open(&self.folder)?.sync_all()?)
+        File::open(&self.folder)?.sync_all()?;
+        unlink(self.damaged_path(id))
     }
 
     /// Reads and verifies a block that has `length` bytes of content.
@@ -200,13 +206,28 @@ impl Disk {
     pub(super) fn remove(&self, id: ArtifactId) -> Result<(), CopyError> {
         self.discard(id)?;
         unlink(self.path(id))?;
+        unlink(self.damaged_path(id))?;
         self.files.lock().forget(id);
         Ok(())
     }
 
-    /// Whether there is a complete copy, damaged or not.
+    /// Keeps a copy that cannot be repaired under another name, so that an operator can rescue its content.
+    pub(super) fn set_aside(&self, id: ArtifactId) -> Result<(), CopyError> {
+        if !self.has(id) {
+            return Ok(());
+        }
+        match fs::rename(self.path(id), self.damaged_path(id)) {
+            Ok(()) => self.files.lock().set_aside.extend([id]),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => self.files.lock().forget(id),
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
+    }
+
+    /// Whether a complete copy is in use, damaged or not.
     pub(super) fn has(&self, id: ArtifactId) -> bool {
-        self.files.lock().whole.contains_key(&id)
+        let files = self.files.lock();
+        files.whole.contains_key(&id) && !files.set_aside.contains(&id)
     }
 
     pub(super) fn is_intact(&self, id: ArtifactId) -> bool {
@@ -240,6 +261,10 @@ impl Disk {
 
     fn path(&self, id: ArtifactId) -> PathBuf {
         self.folder.join(id.to_string())
+    }
+
+    fn damaged_path(&self, id: ArtifactId) -> PathBuf {
+        self.folder.join(format!("{id}.damaged"))
     }
 
     fn part_path(&self, id: ArtifactId) -> PathBuf {
@@ -279,5 +304,9 @@ mod tests {
         assert_eq!(disk.write(two, 0, &block), Err(CopyError::DiskLow));
         assert_eq!(disk.create(three, 0), Err(CopyError::DiskLow));
         assert_eq!(disk.read(one, 0, 4), Ok(block));
+
+        disk.set_aside(one).unwrap();
+        let disk = open();
+        assert_eq!((disk.has(one), disk.used(), disk.copies(Bound::Unbounded, 9)), (false, 4, vec![one]));
     }
 }

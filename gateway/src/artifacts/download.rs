@@ -7,7 +7,8 @@ use futures::{
     StreamExt, TryStreamExt,
     stream::{self, BoxStream},
 };
-use orc_domain::{Artifact, ArtifactPlace};
+use orc_api::codes;
+use orc_domain::{Artifact, ArtifactCommand, ArtifactPlace};
 use warp::{
     Reply as _,
     http::{StatusCode, header},
@@ -17,7 +18,7 @@ use super::{
     copies::{Reader, WINDOW},
     disk::{self, BLOCK},
     error::unavailable,
-    id_of, view,
+    id_of, propose, view,
 };
 use crate::{
     Gateway,
@@ -84,12 +85,17 @@ async fn read(gateway: &Arc<Gateway>, file: &Artifact, range: Range<u64>) -> Res
     if range.is_empty() {
         return Ok(stream::empty().boxed());
     }
-    if let Some(ArtifactPlace::Bucket { cluster }) = file.content.as_ref().map(|content| &content.place) {
+    if let Some(ArtifactPlace::Bucket { cluster, .. }) = file.content.as_ref().map(|content| &content.place) {
         let bucket = gateway.artifacts.bucket.as_ref().ok_or_else(|| {
             unavailable(format!("{} is in an object store, but this node has none", file.id()))
                 .hint("give all nodes the same artifacts.store")
         })?;
-        return bucket.read(*cluster, file.id(), range).await;
+        let pieces = bucket.read(*cluster, file.id(), range).await;
+        if !file.is_lost() && pieces.as_ref().is_err_and(|refusal| refusal.code() == codes::ARTIFACT_LOST) {
+            // A retry of the run then makes the artifact again.
+            propose(gateway, ArtifactCommand::MarkMissing(file.id())).await?;
+        }
+        return pieces;
     }
     let (Range { start, end }, size) = (range, BLOCK as u64);
     let (reader, gateway) = (Arc::new(Reader::new(gateway, file)), gateway.clone());

@@ -234,7 +234,9 @@ pub(super) async fn fetch(gateway: &Gateway, id: ArtifactId, absent: Vec<NodeId>
         let is_lost = refusal.code() == codes::ARTIFACT_LOST;
         if is_lost {
             warn!(%id, reason = refusal.detail(), "an artifact cannot be repaired");
-            remove_copy(gateway, id).await;
+            if let Err(error) = peer::on_disk(gateway, move |disk| disk.set_aside(id)).await {
+                warn!(%id, %error, "a damaged copy of an artifact cannot be renamed");
+            }
         }
         // Once the row no longer lists this node, the leader looks for another node.
         if !gateway.artifacts.disk.has(id) && file.nodes().is_some_and(|nodes| nodes.contains(&me)) {

@@ -141,7 +141,7 @@ async fn write(
     if let Some(bucket) = &gateway.artifacts.bucket {
         let cluster = gateway.cluster.replica().cluster();
         bucket.write(cluster, id, incoming.blocks(gateway)).await?;
-        return Ok(ArtifactPlace::Bucket { cluster });
+        return Ok(ArtifactPlace::Bucket { cluster, is_missing: false });
     }
     let mut nodes = candidates(gateway, id);
     nodes.sort_by_key(|node| *node != gateway.cluster.node());

@@ -14,7 +14,7 @@ pub(super) fn artifact(file: &Artifact) -> orc_api::Artifact {
     view.workflow = file.workflow.to_string();
     view.run_id = file.run.to_string();
     view.step = file.upload.step.to_string();
-    view.nodes = file.nodes().map(numbers);
+    view.nodes = if file.is_lost() { Some(Vec::new()) } else { file.nodes().map(numbers) };
     view
 }
 
@@ -26,7 +26,7 @@ fn numbers(nodes: &[NodeId]) -> Vec<u64> {
     nodes.iter().map(|node| node.0).collect()
 }
 
-/// Returns the path of a live task's step, such as `matrix[2].build`.
+/// Returns the path of a live task's step, such as `matrix[2].build`. All rounds of a block have one path.
 pub(super) fn step_path(cluster: &Cluster, task: TaskId) -> String {
     let name = |run: RunId, step: StepIx| {
         let found = cluster.run(&run).and_then(|run| {
@@ -39,10 +39,8 @@ pub(super) fn step_path(cluster: &Cluster, task: TaskId) -> String {
     while let Some(parent) = cluster.run(&run).and_then(|run| run.parent.clone()) {
         run = parent.run;
         let (outer, index) = match parent.role {
-            Role::Step(step) | Role::Round { step, index: 0 } => (name(run, step), String::new()),
-            Role::Item { step, index } | Role::Round { step, index } => {
-                (name(run, step), format!("[{index}]"))
-            }
+            Role::Step(step) | Role::Round { step, .. } => (name(run, step), String::new()),
+            Role::Item { step, index } => (name(run, step), format!("[{index}]")),
             Role::Handler(job) => (job.name().to_owned(), String::new()),
         };
         // A step with `foreach` or `repeat` is wrapped in a step with the same id.

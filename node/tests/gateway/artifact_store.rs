@@ -2,10 +2,12 @@
 
 use std::{
     fs,
+    io::{BufRead, BufReader, Write},
     net::TcpListener,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     process::{Command, Stdio},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -37,7 +39,12 @@ async fn node(folder: &Path, id: u64, arguments: &[&str]) -> Node {
         .envs(coverage())
         .env("AWS_ACCESS_KEY_ID", "key")
         .env("AWS_SECRET_ACCESS_KEY", "secret");
-    command.args(arguments);
+    for argument in arguments {
+        match argument.strip_prefix("AWS_TIMEOUT=") {
+            Some(limit) => command.env("AWS_TIMEOUT", limit),
+            None => command.arg(argument),
+        };
+    }
     start(command).await
 }
 
@@ -196,6 +203,10 @@ async fn a_damaged_copy_is_bypassed_and_repaired() {
     copies.iter().for_each(|copy| damage(copy, 600_000));
     assert_eq!(fixture.get(&file).await.unwrap_err().code(), "ARTIFACT_LOST");
     fixture.until_on(&file, &[]).await;
+    let kept = || copies.iter().filter(|copy| copy.with_extension("damaged").exists()).count();
+    assert_eq!(kept(), 2);
+    fixture.delete_run().await;
+    until(|| async { (kept() == 0).then_some(()) }).await;
 }
 
 #[tokio::test]
@@ -341,7 +352,7 @@ async fn an_object_store_keeps_the_files_instead_of_the_disks() {
     let Some((_server, s3)) = seaweed(folder.path()).await else {
         // Unlike `eprintln!`, a direct write is not captured by `cargo test`.
         let warning = b"\nNOT TESTED: artifacts in S3, because `weed` (SeaweedFS) is not on PATH\n";
-        return std::io::Write::write_all(&mut std::io::stderr(), warning).unwrap();
+        return std::io::stderr().write_all(warning).unwrap();
     };
     let endpoint = format!("--set=artifacts.endpoint={}", s3.base);
     let settings = ["--set=artifacts.store=s3://files/ci", "--set=artifacts.bytes-per-file=9MiB", &endpoint];
@@ -356,4 +367,42 @@ async fn an_object_store_keeps_the_files_instead_of_the_disks() {
     assert!(!listing("uploads").await.contains("art_"), "the parts of a failed upload are removed");
     fixture.delete_run().await;
     until(|| async { (!listing("list-type=2").await.contains("art_")).then_some(()) }).await;
+}
+
+/// Imitates S3. It answers the first download with 404, and later ones with 30 bytes in three seconds.
+#[expect(clippy::disallowed_methods, reason = "the store has its own thread, which may sleep")]
+fn unreliable_store(listener: &TcpListener) -> std::io::Result<()> {
+    let mut is_missing = true;
+    loop {
+        let (mut socket, _) = listener.accept()?;
+        let mut lines = BufReader::new(socket.try_clone()?).lines().map_while(Result::ok);
+        let head: String = lines.by_ref().take_while(|line| !line.is_empty()).collect();
+        let (status, length) = if head.starts_with("PUT") {
+            ("200 OK", 0)
+        } else if !head.contains("/art_") || std::mem::take(&mut is_missing) {
+            ("404 Not Found", 0)
+        } else {
+            ("206 Partial Content\r\ncontent-range: bytes 0-29/30", 30)
+        };
+        write!(socket, "HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n")?;
+        write!(socket, "etag: \"1\"\r\nlast-modified: Sat, 03 Feb 2001 00:00:00 GMT\r\n\r\n")?;
+        for _ in 0..length {
+            std::thread::sleep(Duration::from_millis(100));
+            socket.write_all(b"x")?;
+        }
+        lines.for_each(drop);
+    }
+}
+
+#[tokio::test]
+async fn a_missing_object_is_marked_as_lost_and_a_slow_one_arrives() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("--set=artifacts.endpoint=http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || unreliable_store(&listener));
+    let fixture = Fixture::new(1, &["--set=artifacts.store=s3://files", &endpoint, "AWS_TIMEOUT=2s"]).await;
+    let content = Bytes::from("x".repeat(30));
+    let file = fixture.put("dist", &content).await;
+    assert_eq!(fixture.get(&file).await.unwrap_err().code(), "ARTIFACT_LOST");
+    fixture.until_on(&file, &[]).await;
+    assert_eq!(fixture.range(&file, "bytes=0-").await, (206, content));
 }
