@@ -37,12 +37,15 @@ pub struct WorkspaceOrder {
     /// Whether the worker may create the folder. Otherwise, a missing folder means that the files are lost.
     #[serde(default)]
     pub create: bool,
+    /// The cluster that owns the folder.
+    #[serde(default, rename = "clusterId")]
+    pub cluster_id: String,
 }
 
 impl WorkspaceOrder {
     /// Creates the order from its parts.
     pub fn new(id: impl Into<String>, create: bool) -> Self {
-        Self { id: id.into(), create }
+        Self { id: id.into(), create, cluster_id: String::new() }
     }
 }
 

@@ -25,6 +25,20 @@ pub struct WorkspaceView {
     pub expires_at: Option<Timestamp>,
 }
 
+/// The answer to `GET /workspaces`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct WorkspacePage {
+    /// The cluster that answered. The answer says nothing about the folders of other clusters.
+    pub cluster_id: String,
+    /// The workspaces whose folders are still needed.
+    pub items: Vec<WorkspaceView>,
+    /// The cursor of the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
+}
+
 /// The query of `GET /workspaces`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -1,7 +1,7 @@
 //! API methods that list workspaces.
 
 use crate::http::Call;
-use crate::wire::{Page, WorkspaceView, WorkspacesQuery, paths};
+use crate::wire::{WorkspacePage, WorkspacesQuery, paths};
 use crate::{Client, Error};
 
 /// API methods that list workspaces. See [`Client::workspaces`].
@@ -23,25 +23,28 @@ impl Workspaces {
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
-    pub async fn list(&self, query: &WorkspacesQuery) -> Result<Page<WorkspaceView>, Error> {
+    pub async fn list(&self, query: &WorkspacesQuery) -> Result<WorkspacePage, Error> {
         self.client.call(Call::get(paths::WORKSPACES).query(query)).await
     }
 
-    /// Returns all workspaces that are still needed on a disk. Any other folder that existed before the call
-    /// may be deleted.
+    /// Returns all workspaces that are still needed on a disk, as one page. Any other folder of that cluster
+    /// may be deleted if it existed before the call.
     ///
     /// # Errors
-    /// Returns an [`Error`] if a call fails.
-    pub async fn on_disk(&self, disk: &str) -> Result<Vec<WorkspaceView>, Error> {
-        let (mut query, mut all) = (WorkspacesQuery::default(), Vec::new());
+    /// Returns an [`Error`] if a call fails, or if the pages come from different clusters.
+    pub async fn on_disk(&self, disk: &str) -> Result<WorkspacePage, Error> {
+        let mut query = WorkspacesQuery::default();
         (query.disk, query.limit) = (Some(disk.to_owned()), Some(500));
-        loop {
+        let mut all = self.list(&query).await?;
+        while let Some(cursor) = all.next_cursor.take() {
+            query.cursor = Some(cursor);
             let page = self.list(&query).await?;
-            all.extend(page.items);
-            query.cursor = page.next_cursor;
-            if query.cursor.is_none() {
-                return Ok(all);
+            if page.cluster_id != all.cluster_id {
+                return Err(Error::Usage("two clusters answered: give the addresses of only one".to_owned()));
             }
+            all.items.extend(page.items);
+            all.next_cursor = page.next_cursor;
         }
+        Ok(all)
     }
 }

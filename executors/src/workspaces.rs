@@ -20,6 +20,12 @@ use crate::files::{about, remove_tree};
 
 /// The file that identifies a root.
 const DISK_FILE: &str = "disk.json";
+/// The file beside `work` that names the workspace's cluster. Another cluster may appear at the same address.
+const OWNER_FILE: &str = "cluster";
+/// How often [`OWNER_FILE`] is written again while the cluster needs the workspace.
+const OWNER_REFRESH: Duration = Duration::from_hours(1);
+/// How long the workspace of another cluster is kept. This exceeds the longest `keep`.
+const FOREIGN_RETENTION: Duration = Duration::from_hours(31 * 24);
 /// The maximum number of roots in one base folder.
 const ROOTS_MAX: usize = 10_000;
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
@@ -108,6 +114,7 @@ impl Workspaces {
             fs::create_dir_all(&path)?;
             let lock = File::open(&folder)?;
             lock.try_lock_shared()?;
+            fs::write(folder.join(OWNER_FILE), &order.cluster_id)?;
             Ok(lock)
         };
         let lock = lock().map_err(|error| {
@@ -214,19 +221,41 @@ async fn clean_up(claim: Weak<Claim>, client: Client) {
             // A worker with many folders gets long answers, so it asks less often.
             pause += Duration::from_millis(folders.len() as u64);
             let Ok(wanted) = client.workspaces().on_disk(&root.disk.id).await else { continue };
-            for name in folders.difference(&wanted.into_iter().map(|workspace| workspace.id).collect()) {
-                let folder = root.path.join(name);
-                let path = folder.clone();
-                if let Ok(Err(error)) = spawn_blocking(move || remove_unless_used(&path)).await {
-                    if !reported.contains(&folder) {
-                        tracing::warn!(folder = %folder.display(), %error, "an expired workspace cannot be removed");
-                    }
-                    stuck.insert(folder);
+            let tidy_all = move || {
+                let ids: BTreeSet<&String> = wanted.items.iter().map(|workspace| &workspace.id).collect();
+                let failure = |name| {
+                    let folder = root.path.join(name);
+                    tidy(&folder, &wanted.cluster_id, ids.contains(name)).err().map(|error| (folder, error))
+                };
+                folders.iter().filter_map(failure).collect::<Vec<_>>()
+            };
+            for (folder, error) in spawn_blocking(tidy_all).await.unwrap_or_default() {
+                if !reported.contains(&folder) {
+                    tracing::warn!(folder = %folder.display(), %error, "the cleanup of a workspace failed");
                 }
+                stuck.insert(folder);
             }
         }
         reported = stuck;
         tokio::time::sleep(pause).await;
+    }
+}
+
+/// Applies a cluster's answer to one folder. A restored cluster has a new id, and adopts the folders it needs.
+fn tidy(folder: &Path, cluster: &str, is_wanted: bool) -> io::Result<()> {
+    let file = folder.join(OWNER_FILE);
+    let (is_own, age) = match fs::read(&file) {
+        Ok(owner) => {
+            (owner == cluster.as_bytes(), file.metadata()?.modified()?.elapsed().unwrap_or_default())
+        }
+        // The creation or the removal of the folder was interrupted.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => (false, Duration::MAX),
+        Err(error) => return Err(error),
+    };
+    match is_wanted {
+        true if !is_own || age > OWNER_REFRESH => fs::write(file, cluster),
+        false if is_own || age > FOREIGN_RETENTION => remove_unless_used(folder),
+        true | false => Ok(()),
     }
 }
 
@@ -279,5 +308,24 @@ mod tests {
         remove_unless_used(folder).unwrap();
         assert_eq!(enter("w", false).unwrap_err().code, "WORKSPACE_LOST");
         assert_eq!(enter("../w", true).unwrap_err().code, "NO_FOLDER");
+    }
+
+    #[test]
+    fn another_cluster_removes_only_adopted_or_very_old_workspaces() {
+        let base = tempfile::tempdir().unwrap();
+        let workspaces = open(base.path(), None, "a");
+        let folders @ [_, _, adopted, old] = &["own", "foreign", "adopted", "old"].map(|id| {
+            let mut order = WorkspaceOrder::new(id, true);
+            order.cluster_id = if id == "own" { "second" } else { "first" }.to_owned();
+            let workspace = workspaces.enter(&order).unwrap();
+            workspace._lock.unlock().unwrap();
+            workspace.path().parent().unwrap().to_owned()
+        });
+        tidy(adopted, "second", true).unwrap();
+        File::open(old.join(OWNER_FILE)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        for folder in folders {
+            tidy(folder, "second", false).unwrap();
+        }
+        assert_eq!(folders.each_ref().map(|folder| folder.exists()), [false, true, false, false]);
     }
 }

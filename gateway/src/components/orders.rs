@@ -9,7 +9,9 @@ use orc_api::{
     session::{CancelOrder, DurableOrder, MessageOrder, TaskOrder},
     setup::{Setup, WithSetup, WorkspaceOrder},
 };
-use orc_domain::{Command, Failure, QueuedMessage, Repeat, Role, Run, StepDef, StepKind, TaskId, Token};
+use orc_domain::{
+    Command, Failure, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus, TaskId, Token,
+};
 use orc_workflow::expression::fill_secrets;
 use serde_json::{Map, Value};
 
@@ -50,12 +52,13 @@ impl Gateway {
         }
         let mut setup = Setup::default();
         if let Some((_, run, _)) = &place {
-            self.add_related_runs(&mut setup, run);
+            self.add_related_runs(&mut setup, run, false);
         }
-        setup.workspace = delivery
-            .task
-            .workspace()
-            .map(|workspace| WorkspaceOrder::new(&*workspace.id, !workspace.must_exist));
+        setup.workspace = delivery.task.workspace().map(|workspace| {
+            let mut order = WorkspaceOrder::new(&*workspace.id, !workspace.must_exist);
+            order.cluster_id = self.cluster.replica().cluster().to_string();
+            order
+        });
         if delivery.task.has_setup() {
             let Some(split) = split_setup(&order.payload) else {
                 let failure =
@@ -68,14 +71,16 @@ impl Gateway {
         Some(WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup))))
     }
 
-    /// Names the runs whose files a worker with one folder per run should reuse.
-    fn add_related_runs(&self, setup: &mut Setup, run: &Run) {
+    /// Names the runs whose files a worker with one folder per run should reuse. A retry that reuses no result
+    /// starts in an empty folder.
+    fn add_related_runs(&self, setup: &mut Setup, run: &Run, block_reuses: bool) {
+        let reuses = block_reuses || reuses_results(run);
         let block = run.parent.as_ref().filter(|parent| matches!(parent.role, Role::Round { .. }));
         if let Some(outer) = block.and_then(|parent| self.cluster.run(&parent.run)) {
             setup.outer_run_id = Some(outer.id.to_string());
-            return self.add_related_runs(setup, &outer);
+            return self.add_related_runs(setup, &outer, reuses);
         }
-        let earlier = run.earlier.as_ref().filter(|earlier| earlier.how == Repeat::Retry);
+        let earlier = run.earlier.as_ref().filter(|earlier| reuses && earlier.how == Repeat::Retry);
         setup.retry_of = earlier.map(|earlier| earlier.run.to_string());
     }
 
@@ -96,6 +101,13 @@ impl Gateway {
         let command = Command::FailTask { task, token, failure, retryable: true, retry_after: None };
         tokio::spawn(async move { proposer.decide(command, || true).await });
     }
+}
+
+fn reuses_results(run: &Run) -> bool {
+    let is_reused = |step: &Step| {
+        step.status == StepStatus::Completed && step.ended_at.is_some_and(|at| at < run.created_at)
+    };
+    run.earlier.is_some() && (!run.kept.is_empty() || run.steps.iter().any(is_reused))
 }
 
 /// Separates the handler's payload from the setup that the compiler has added to it.

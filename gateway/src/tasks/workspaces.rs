@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_api::{WorkspaceView, WorkspacesQuery};
+use orc_api::{WorkspacePage, WorkspaceView, WorkspacesQuery};
 use orc_domain::{Text, Workspace, WorkspaceStatus};
 
 use crate::{
@@ -24,8 +24,11 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.cluster.read_barrier().await?;
     let rows = gateway.cluster.workspace_folders(query.disk, after, limit).await?;
     let last = rows.last().filter(|_| rows.len() == limit);
-    let next = last.and_then(|(last, _)| Some(format!("{}.{}", last.id, last.disk.as_ref()?)));
-    Ok(Reply::json(&paging::page(&rows, next, |(workspace, status)| view(workspace, *status))))
+    let mut page = WorkspacePage::default();
+    page.cluster_id = gateway.cluster.replica().cluster().to_string();
+    page.items = rows.iter().map(|(workspace, status)| view(workspace, *status)).collect();
+    page.next_cursor = last.and_then(|(last, _)| Some(format!("{}.{}", last.id, last.disk.as_ref()?)));
+    Ok(Reply::json(&page))
 }
 
 /// Returns the disk and the id in a cursor.
