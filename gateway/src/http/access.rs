@@ -92,6 +92,7 @@ impl Gateway {
             Rejection::RunNotLive { run } => match self.ended_run(run, rev).await {
                 Ok(Some(ended)) => {
                     too_late(format!("run {run} is {}, nothing changes any more", ended.status.name()))
+                        .hint(format!("`orc runs get {run}` shows how it ended"))
                 }
                 Ok(None) => Rejection::RunNotLive { run }.into(),
                 Err(refusal) => refusal,
@@ -99,6 +100,7 @@ impl Gateway {
             Rejection::TaskNotLive { task } => match self.ended_task(task, rev).await {
                 Ok(Some(ended)) => {
                     too_late(format!("task {task} is {}, nothing changes any more", ended.status.name()))
+                        .hint(format!("`orc task get {task}` shows how it ended"))
                 }
                 Ok(None) => Rejection::TaskNotLive { task }.into(),
                 Err(refusal) => refusal,
@@ -120,7 +122,7 @@ impl Gateway {
 }
 
 fn too_late(detail: String) -> Refusal {
-    Refusal::new(codes::INVALID_TRANSITION, detail).hint("GET it to see how it ended")
+    Refusal::new(codes::INVALID_TRANSITION, detail)
 }
 
 /// Builds the internal error that is returned when the state machine gives the wrong kind of answer to a
