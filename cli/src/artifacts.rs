@@ -1,6 +1,9 @@
 //! `orc runs artifacts` lists and downloads the artifacts of a run. `orc cache` lists and deletes caches.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
@@ -61,7 +64,7 @@ const ARTIFACT_COLUMNS: [Column<Artifact>; 6] = [
 
 const CACHE_COLUMNS: [Column<Artifact>; 6] = [
     column("WORKFLOW", |file, _| file.workflow.clone()),
-    column("KEY", |file, _| file.name.clone()),
+    column("KEY", |file, _| cache_key(file).to_owned()),
     column("SIZE", |file, _| HumanBytes(file.bytes).to_string()),
     column("STORED", |file, out| values::time(Some(file.created_at), out)),
     wide("COPIES", |file, _| copies(file)),
@@ -79,6 +82,11 @@ pub(crate) async fn run(args: ArtifactsArgs, client: &Client, out: &Out) -> Resu
                 format!("orc runs artifacts {run}"),
             ));
         }
+    }
+    if args.tar || args.download.is_some() {
+        // The rounds and attempts of a block share their labels. The list begins with the oldest.
+        let newest: BTreeMap<_, _> = files.iter().map(|file| (label(file), file.id.clone())).collect();
+        files.retain(|file| newest[&label(file)] == file.id);
     }
     if args.tar {
         return print_archive(client, &files).await;
@@ -124,7 +132,9 @@ pub(crate) async fn cache(global: &Global, out: &Out, command: CacheCommand) -> 
     };
     let mut caches = with_timeout(global, async { Ok(store.caches(Some(workflow)).await?) }).await?;
     if let CacheCommand::Delete { key, .. } = &command {
-        caches.retain(|file| key.as_ref().is_none_or(|key| [&file.name, &file.id].contains(&key)));
+        caches.retain(|file| {
+            key.as_ref().is_none_or(|key| [cache_key(file), &file.name, &file.id].contains(&key.as_str()))
+        });
         if caches.is_empty() {
             return Err(not_found(format!("`{workflow}` has no such cache"), "orc cache list".to_owned()));
         }
@@ -136,6 +146,14 @@ pub(crate) async fn cache(global: &Global, out: &Out, command: CacheCommand) -> 
         out.hint(&format!("deleted {counted}"));
     }
     out.all(caches, &CACHE_COLUMNS, |file| file.id.clone())
+}
+
+/// The key in the workflow file. Workers put a hash of the cache's paths before it.
+fn cache_key(file: &Artifact) -> &str {
+    match file.name.split_once(':') {
+        Some((hash, key)) if hash.len() == 8 && u32::from_str_radix(hash, 16).is_ok() => key,
+        _ => &file.name,
+    }
 }
 
 fn label(file: &Artifact) -> String {

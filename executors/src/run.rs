@@ -164,7 +164,14 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     };
     let ended = match scripts.engine.as_ref().zip(setup.container.as_ref()) {
         Some((engine, container)) => {
-            let job = container::Job { engine, container, services: &setup.services, root: &dir.root };
+            let is_root_fixed = scripts.workdir.is_fixed(&dir);
+            let job = container::Job {
+                engine,
+                container,
+                services: &setup.services,
+                root: &dir.root,
+                is_root_fixed,
+            };
             Box::pin(container::run(job, program, &ctx, &folder)).await
         }
         None => process::run(program, &ctx, &folder).await,

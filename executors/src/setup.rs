@@ -1,7 +1,7 @@
 //! Carries out the setup of a script or an agent. Before the program starts, the worker restores the cache
 //! and downloads `files`. Afterwards, it uploads the artifacts and saves the cache.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -15,11 +15,13 @@ use orc_client::wire::{ArtifactRef, LogStream, codes};
 use orc_client::{Client, Problem, TaskCtx, TaskError, Upload};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::files::{self, Selection, UnpackError};
 use crate::workdir::AttemptDir;
 
+const FILES_FAILED: &str = "FILES_FAILED";
 /// The time between two log lines about a long transfer.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -68,15 +70,27 @@ struct CacheSetup {
     paths: Vec<String>,
 }
 
-/// Deserializes a list of strings, in which expressions may have produced numbers or nested lists.
-fn text_list<'de, D: serde::Deserializer<'de>>(list: D) -> Result<Vec<String>, D::Error> {
-    Ok(leaves(&Value::deserialize(list)?).into_iter().cloned().map(crate::text).collect())
+impl CacheSetup {
+    /// The name of a key in the store. It begins with a hash of the paths, so other paths never match.
+    fn stored_name(&self, key: &str) -> String {
+        let hash = Sha256::digest(json!(BTreeSet::from_iter(&self.paths)).to_string());
+        format!("{:08x}:{key}", u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
+    }
 }
 
-/// Flattens nested lists and drops nulls.
+/// Deserializes a list of strings, in which expressions may have produced numbers or nested lists.
+fn text_list<'de, D: serde::Deserializer<'de>>(list: D) -> Result<Vec<String>, D::Error> {
+    Ok(leaves(&Value::deserialize(list)?)
+        .into_iter()
+        .filter(|value| !value.is_null())
+        .cloned()
+        .map(crate::text)
+        .collect())
+}
+
+/// Flattens nested lists.
 fn leaves(value: &Value) -> Vec<&Value> {
     match value {
-        Value::Null => Vec::new(),
         Value::Array(values) => values.iter().flat_map(leaves).collect(),
         other => vec![other],
     }
@@ -96,7 +110,7 @@ impl StepSetup {
         ctx: &'a TaskCtx,
         dir: &'a AttemptDir,
     ) -> Result<Prepared<'a>, TaskError> {
-        let mut prepared = Prepared { setup: self, ctx, dir, cache_hit: false };
+        let mut prepared = Prepared { setup: self, ctx, dir, cache_hit: false, saves_cache: false };
         ctx.alive_while(Box::pin(prepared.fetch())).await?;
         Ok(prepared)
     }
@@ -109,14 +123,19 @@ pub(crate) struct Prepared<'a> {
     dir: &'a AttemptDir,
     /// Whether a cache with the exact key was restored.
     cache_hit: bool,
+    saves_cache: bool,
 }
 
 impl Prepared<'_> {
     async fn fetch(&mut self) -> Result<(), TaskError> {
         if let Some(cache) = &self.setup.cache {
-            match self.restore(cache).await {
-                Ok(hit) => self.cache_hit = hit,
-                Err(error) => self.log(format!("Warning: the cache was not restored: {}", error.message)),
+            let restored = self.restore(cache).await;
+            self.cache_hit = restored == Ok(true);
+            // After a failure to unpack, the folder may hold less than the stored cache.
+            self.saves_cache = restored.as_ref().map_or_else(|error| error.code != FILES_FAILED, |hit| !hit);
+            if let Err(error) = restored {
+                let rest = if self.saves_cache { "" } else { " and will not be saved" };
+                self.log(format!("Warning: the cache was not restored{rest}: {}", error.message));
             }
         }
         for files in &self.setup.files {
@@ -128,21 +147,24 @@ impl Prepared<'_> {
 
     async fn restore(&self, cache: &CacheSetup) -> Result<bool, TaskError> {
         let (key, store) = (crate::text(cache.key.clone()), self.client()?.artifacts());
-        let found = store.find_cache(self.ctx.task_id(), &key, &cache.restore_keys);
+        let name = cache.stored_name(&key);
+        let prefixes: Vec<String> = cache.restore_keys.iter().map(|key| cache.stored_name(key)).collect();
+        let found = store.find_cache(self.ctx.task_id(), &name, &prefixes);
         let Some(found) = self.unless_cancelled(found).await?.map_err(transfer_failed)? else {
             self.log(format!("There is no cache for the key {key}"));
             return Ok(false);
         };
-        self.download(&format!("cache {}", found.name), &found.reference(), "", true).await?;
-        Ok(found.name == key)
+        let found_key = found.name.split_once(':').map_or("", |(_, key)| key);
+        self.download(&format!("cache {found_key}"), &found.reference(), "", true).await?;
+        Ok(found.name == name)
     }
 
     async fn fetch_files(&self, files: &FilesSetup) -> Result<(), TaskError> {
         let references = leaves(&files.from);
-        if references.is_empty() {
+        if references.iter().all(|reference| reference.is_null()) {
             self.log(format!("There are no files from {}", files.name));
         }
-        for (index, reference) in references.into_iter().enumerate() {
+        for (index, reference) in references.into_iter().enumerate().filter(|(_, value)| !value.is_null()) {
             let reference = ArtifactRef::deserialize(reference).map_err(|_| {
                 let message =
                     "`from` is not an artifact: use a value such as steps.build.outputs.artifacts.dist";
@@ -202,7 +224,7 @@ impl Prepared<'_> {
         }
         if let Some(cache) = &self.setup.cache {
             output.insert("cacheHit".to_owned(), self.cache_hit.into());
-            if failure.is_none() && !self.cache_hit {
+            if failure.is_none() && self.saves_cache {
                 Box::pin(self.save(cache)).await;
             }
         }
@@ -228,8 +250,13 @@ impl Prepared<'_> {
 
     async fn save(&self, cache: &CacheSetup) {
         let key = crate::text(cache.key.clone());
-        let (name, upload) =
-            (format!("cache {key}"), Upload::cache(self.ctx.task_id(), self.ctx.token(), &key));
+        if key.is_empty() {
+            return self.log("Warning: the cache was not saved: its key is empty".to_owned());
+        }
+        let (name, upload) = (
+            format!("cache {key}"),
+            Upload::cache(self.ctx.task_id(), self.ctx.token(), &cache.stored_name(&key)),
+        );
         // A slow upload must not make a successful step exceed its time limit.
         let limit = self.ctx.time_left().map_or(Duration::MAX, |left| left / 5 * 4);
         let reason = match tokio::time::timeout(limit, self.upload(&name, upload, &cache.paths)).await {
@@ -241,7 +268,7 @@ impl Prepared<'_> {
         self.log(format!("Warning: the cache was not saved: {reason}"));
     }
 
-    /// Returns `None` if nothing matches the paths.
+    /// Returns `None` if no file matches the paths.
     async fn upload(
         &self,
         name: &str,
@@ -250,17 +277,25 @@ impl Prepared<'_> {
     ) -> Result<Option<ArtifactRef>, TaskError> {
         let selection = self.open("", false).and_then(|folder| Selection::new(folder, paths));
         let (selection, began) = (Arc::new(selection.map_err(files_failed)?), Instant::now());
-        let size = self.unless_cancelled(files::measure(selection.clone())).await?.map_err(files_failed)?;
-        if size.entries == 0 {
+        let survey = self.unless_cancelled(files::measure(selection.clone())).await?.map_err(files_failed)?;
+        for (pattern, link) in &survey.unmatched {
+            let warning = format!("Warning: nothing matches `{pattern}` for the {name}");
+            match link {
+                Some(link) => self.log(format!("{warning}: the link {} is not followed", link.display())),
+                None if survey.has_files => self.log(warning),
+                None => {}
+            }
+        }
+        if !survey.has_files {
             return Ok(None);
         }
-        let (store, upload) = (self.client()?.artifacts(), upload.at_least(size.bytes));
+        let (store, upload) = (self.client()?.artifacts(), upload.at_least(survey.bytes));
         let progress = Arc::new(AtomicU64::new(0));
         let work = store.upload(&upload, || files::packed(selection.clone(), progress.clone()));
         let work = self.unless_cancelled(work);
-        let stored = self.with_progress(&format!("Uploading {name}"), size.bytes, &progress, work).await?;
+        let stored = self.with_progress(&format!("Uploading {name}"), survey.bytes, &progress, work).await?;
         let reference = stored.map_err(transfer_failed)?.reference();
-        self.log(format!("Uploaded {name}: {}", summary(size.entries, began)));
+        self.log(format!("Uploaded {name}: {}", summary(survey.entries, began)));
         Ok(Some(reference))
     }
 
@@ -304,11 +339,11 @@ impl Prepared<'_> {
     }
 
     fn client(&self) -> Result<&Client, TaskError> {
-        self.ctx.client().ok_or_else(|| TaskError::permanent("FILES_FAILED", "the attempt has no cluster"))
+        self.ctx.client().ok_or_else(|| TaskError::permanent(FILES_FAILED, "the attempt has no cluster"))
     }
 
     fn no_match(&self, paths: &[String]) -> String {
-        format!("nothing in {} matches `{}`", self.dir.path.display(), paths.join("`, `"))
+        format!("no file in {} matches `{}`", self.dir.path.display(), paths.join("`, `"))
     }
 
     fn log(&self, line: String) {
@@ -338,7 +373,7 @@ fn during(action: String) -> impl FnOnce(TaskError) -> TaskError {
 
 fn files_failed(error: io::Error) -> TaskError {
     let retryable = error.kind() != ErrorKind::InvalidInput;
-    TaskError { retryable, ..TaskError::new("FILES_FAILED", error.to_string()) }
+    TaskError { retryable, ..TaskError::new(FILES_FAILED, error.to_string()) }
 }
 
 fn transfer_failed(error: orc_client::Error) -> TaskError {
@@ -349,7 +384,7 @@ fn transfer_failed(error: orc_client::Error) -> TaskError {
     };
     match error {
         // The client reports an error of the packed stream in this way.
-        orc_client::Error::Usage(_) => TaskError::new("FILES_FAILED", message),
+        orc_client::Error::Usage(_) => TaskError::new(FILES_FAILED, message),
         _ => TaskError { retryable: error.is_retryable(), ..TaskError::new(error.code(), message) },
     }
 }

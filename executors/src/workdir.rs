@@ -104,6 +104,11 @@ impl Workdir {
         Self { workspaces: Some(workspaces), ..self }
     }
 
+    /// Whether an attempt works in a folder of the operator, and not in one that the worker has made.
+    pub(crate) fn is_fixed(&self, dir: &AttemptDir) -> bool {
+        dir.workspace.is_none() && self.shared.as_ref().is_some_and(|shared| shared.run_folders().is_none())
+    }
+
     /// Returns the workspace of an attempt, or `None` if its step has no workspace.
     ///
     /// # Errors
@@ -139,11 +144,13 @@ impl Workdir {
         temp_dir: &Path,
     ) -> Result<AttemptDir, TaskError> {
         let Some(shared) = &self.shared else {
-            // A relative `workdir` starts at the worker's current directory, but downloads and containers
-            // stay in the temporary folder.
-            let is_contained = ctx.setup().is_some_and(|setup| {
-                setup.step.contains_key("files") || setup.step.contains_key("container")
-            });
+            // A relative `workdir` starts at the worker's current directory only if the step has no setup.
+            let is_contained = ctx.setup().is_some_and(|setup| !setup.step.is_empty());
+            if let Some(step_dir) = step_dir.as_ref().filter(|path| is_contained && path.is_relative()) {
+                crate::files::open_inside(temp_dir, step_dir, true).map_err(|error| {
+                    TaskError::permanent("NO_FOLDER", format!("the `workdir` cannot be made: {error}"))
+                })?;
+            }
             return Ok(match step_dir {
                 Some(step_dir) if !is_contained => AttemptDir::inside(step_dir, None),
                 step_dir => AttemptDir::inside(temp_dir.to_owned(), step_dir),

@@ -162,7 +162,7 @@ async fn scripts_of_any_user_share_a_workspace_that_the_worker_can_remove() -> R
     ]);
     let run = test.run(steps).await?;
     assert_eq!(run["outputs"]["stdout"], "{\"n\":1}0\n1234\n7 /workspace/src 1\n", "{run}");
-    test.worker.no_attempt_folders()?;
+    eventually(async || test.worker.no_attempt_folders()).await?;
     eventually(async || test.worker.no_workspaces()).await
 }
 
@@ -298,5 +298,23 @@ async fn a_new_worker_removes_only_the_containers_of_dead_workers() -> Result<()
     assert_eq!(test.containers(&run)?.len(), before);
     start_worker(&test, "successor").await?;
     assert_eq!(test.containers(&run)?, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn another_user_is_refused_in_a_fixed_working_directory() -> Result<()> {
+    let Some(mut test) = Fixture::start().await? else { return Ok(()) };
+    let project = test.cluster.folder().join("fixed");
+    let mut fixed = worker(&test.cluster, "fixed")?;
+    fixed.command.args(["--label", "fixed=yes", "--workdir"]).arg(&project);
+    fixed.start()?;
+    test.worker = fixed;
+    let mode = project.metadata()?.mode();
+    let mut step = json!({ "image": { "name": test.image, "user": "1234" }, "run": "true" });
+    step["labels"] = json!({ "fixed": "yes" });
+    assert_eq!(test.run(json!([step])).await?["status"], "completed");
+    step["workspace"] = false.into();
+    test.fails(step, "INVALID_CONTAINER", "--workdir").await?;
+    assert_eq!(project.metadata()?.mode(), mode);
     Ok(())
 }

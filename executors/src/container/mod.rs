@@ -33,6 +33,8 @@ pub(crate) struct Job<'a> {
     pub(crate) services: &'a BTreeMap<String, Service>,
     /// The folder that is mounted at `/workspace`. The worker chooses it, never the step.
     pub(crate) root: &'a Path,
+    /// Whether `root` is the operator's own folder, whose owners and permissions must not change.
+    pub(crate) is_root_fixed: bool,
 }
 
 /// Like [`process::run`], but in a container. All containers are removed when the attempt ends, even if the

@@ -92,6 +92,14 @@ async fn lend(
     if is_root && uid == 0 {
         return Ok(());
     }
+    if job.is_root_fixed {
+        let message = format!(
+            "`user: {user}` would change the owners and permissions in {}, which is the worker's --workdir: \
+             give the step a `workspace`, or remove `user`",
+            job.root.display()
+        );
+        return Err(TaskError::permanent("INVALID_CONTAINER", message));
+    }
     // Parallel steps of the same user keep their access through the group.
     let share = if is_root { String::new() } else { format!("chmod -R g+rwX {WORKSPACE}; ") };
     let give_back = format!("{share}chown -hR {uid}:{gid} {WORKSPACE}");

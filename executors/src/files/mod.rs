@@ -54,11 +54,13 @@ fn open_folder(parent: &File, name: &OsStr, create: bool) -> io::Result<File> {
         }
     }
     match openat(parent, name, OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty()) {
-        Err(Errno::NOTDIR | Errno::LOOP) => {
-            Err(invalid(format!("{} is a file or a symbolic link, but a folder is needed", name.display())))
-        }
+        Err(Errno::NOTDIR | Errno::LOOP) => Err(not_a_folder(name)),
         opened => Ok(opened?.into()),
     }
+}
+
+fn not_a_folder(name: &OsStr) -> io::Error {
+    invalid(format!("{} is a file or a symbolic link, but a folder is needed", name.display()))
 }
 
 fn check_limits(entries: u64, depth: usize) -> io::Result<()> {

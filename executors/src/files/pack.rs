@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, openat, readlinkat, statat};
 use rustix::io::Errno;
@@ -18,10 +18,15 @@ pub(crate) struct Selection {
     patterns: Patterns,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Size {
+/// The content of a selection.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
+    /// Whether any entry is a file or a link.
+    pub(crate) has_files: bool,
+    /// The patterns that match nothing, each with the symbolic link that it would have to pass.
+    pub(crate) unmatched: Vec<(String, Option<PathBuf>)>,
 }
 
 struct Found<'a> {
@@ -36,7 +41,7 @@ struct Walk<'a> {
     patterns: &'a Patterns,
     is_cancelled: &'a dyn Fn() -> bool,
     visit: &'a mut dyn FnMut(&Found<'_>) -> io::Result<()>,
-    size: Size,
+    entries: u64,
 }
 
 impl Selection {
@@ -44,8 +49,28 @@ impl Selection {
         Ok(Self { folder, patterns: Patterns::new(patterns)? })
     }
 
-    pub(super) fn measure(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<Size> {
-        self.walk(is_cancelled, &mut |_| Ok(()))
+    pub(super) fn measure(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<Survey> {
+        let (mut survey, mut unmatched) = (Survey::default(), Vec::from_iter(&self.patterns.included));
+        self.walk(is_cancelled, &mut |found| {
+            survey.entries += 1;
+            survey.bytes += found.bytes();
+            survey.has_files |= !found.kind.is_dir();
+            unmatched.retain(|pattern| !pattern.matches(found.path));
+            Ok(())
+        })?;
+        survey.unmatched = unmatched
+            .iter()
+            .map(|pattern| (pattern.text.clone(), self.first_link(&pattern.prefix)))
+            .collect();
+        Ok(survey)
+    }
+
+    fn first_link(&self, path: &Path) -> Option<PathBuf> {
+        let mut prefix = PathBuf::new();
+        path.iter().find_map(|name| {
+            prefix.push(name);
+            readlinkat(&self.folder, &prefix, Vec::new()).is_ok().then(|| prefix.clone())
+        })
     }
 
     pub(super) fn pack(&self, output: impl Write, is_cancelled: &dyn Fn() -> bool) -> io::Result<()> {
@@ -58,10 +83,9 @@ impl Selection {
         &self,
         is_cancelled: &dyn Fn() -> bool,
         visit: &mut dyn FnMut(&Found<'_>) -> io::Result<()>,
-    ) -> io::Result<Size> {
-        let mut walk = Walk { patterns: &self.patterns, is_cancelled, visit, size: Size::default() };
-        walk.folder(&self.folder, Path::new(""), false)?;
-        Ok(walk.size)
+    ) -> io::Result<()> {
+        let mut walk = Walk { patterns: &self.patterns, is_cancelled, visit, entries: 0 };
+        walk.folder(&self.folder, Path::new(""), false)
     }
 }
 
@@ -84,11 +108,10 @@ impl Walk<'_> {
             let Some((kind, stat)) = inspect(parent, name).map_err(about(path))? else { continue };
             if is_selected {
                 let found = Found { parent, name, path, kind, stat };
-                self.size.entries += 1;
-                self.size.bytes += found.bytes();
+                self.entries += 1;
                 (self.visit)(&found).map_err(about(path))?;
             }
-            check_limits(self.size.entries, path.iter().count())?;
+            check_limits(self.entries, path.iter().count())?;
             if kind.is_dir() {
                 self.folder(&open_folder(parent, name, false).map_err(about(path))?, path, is_selected)?;
             }
@@ -118,6 +141,11 @@ impl Found<'_> {
 }
 
 fn append(archive: &mut Builder<impl Write>, found: &Found<'_>) -> io::Result<()> {
+    // A plain header has whole seconds, but build tools compare the times of files more finely.
+    if found.kind.is_file() && found.stat.st_mtime_nsec != 0 {
+        let time = format!("{}.{:09}", found.stat.st_mtime, found.stat.st_mtime_nsec);
+        archive.append_pax_extensions([("mtime", time.as_bytes())])?;
+    }
     let mut header = Header::new_gnu();
     header.set_entry_type(found.kind);
     header.set_mode(found.stat.st_mode & 0o777);

@@ -9,14 +9,16 @@ use super::{about, invalid, names};
 
 #[derive(Default)]
 pub(super) struct Patterns {
-    included: Vec<Pattern>,
+    pub(super) included: Vec<Pattern>,
     excluded: Vec<Pattern>,
 }
 
-struct Pattern {
-    glob: GlobMatcher,
+pub(super) struct Pattern {
+    pub(super) text: String,
+    /// Brackets are read both as a set of characters and literally, as in `app/[id]/*`.
+    globs: Vec<GlobMatcher>,
     /// The leading names that contain no wildcard.
-    prefix: PathBuf,
+    pub(super) prefix: PathBuf,
     /// The greatest number of names in a matching path.
     depth: usize,
 }
@@ -35,11 +37,11 @@ impl Patterns {
     }
 
     pub(super) fn includes(&self, path: &Path) -> bool {
-        self.included.iter().any(|pattern| pattern.glob.is_match(path))
+        self.included.iter().any(|pattern| pattern.matches(path))
     }
 
     pub(super) fn excludes(&self, path: &Path) -> bool {
-        self.excluded.iter().any(|pattern| pattern.glob.is_match(path))
+        self.excluded.iter().any(|pattern| pattern.matches(path))
     }
 
     /// Whether a path inside this folder can match. Other folders need not be read.
@@ -57,11 +59,23 @@ impl Pattern {
         }
         let names: Vec<&str> = names(Path::new(text))?.into_iter().filter_map(|name| name.to_str()).collect();
         let text = if names.is_empty() { "*".to_owned() } else { names.join("/") };
-        let glob = GlobBuilder::new(&text).literal_separator(true).empty_alternates(true).build();
+        let compile = |text: &str| {
+            let glob = GlobBuilder::new(text).literal_separator(true).empty_alternates(true).build();
+            glob.map(|glob| glob.compile_matcher()).map_err(|error| invalid(error.kind().to_string()))
+        };
+        let literal = text.contains('[').then(|| compile(&text.replace('[', "[[]")).ok()).flatten();
         Ok(Self {
-            glob: glob.map_err(|error| invalid(error.kind().to_string()))?.compile_matcher(),
+            globs: match literal {
+                Some(literal) => compile(&text).into_iter().chain([literal]).collect(),
+                None => vec![compile(&text)?],
+            },
             prefix: names.iter().take_while(|name| !name.contains(['*', '?', '[', '{', '\\'])).collect(),
             depth: if text.contains("**") { usize::MAX } else { names.len() },
+            text,
         })
+    }
+
+    pub(super) fn matches(&self, path: &Path) -> bool {
+        path == Path::new(&self.text) || self.globs.iter().any(|glob| glob.is_match(path))
     }
 }

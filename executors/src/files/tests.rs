@@ -35,7 +35,7 @@ fn a_tree_arrives_unchanged_even_over_an_older_copy() {
         touch -d 2001-02-03 locked/inner/tool locked empty; chmod -R 555 locked; chmod 600 .hidden"#,
     );
     let list = r"find . -mindepth 1 \( -type l -printf '%p %l\n' -o -printf '%p %M %Ts\n' \) \
-        -type f -exec cksum {} + | LC_ALL=C sort";
+        -type f -printf '%p %T@\n' -exec cksum {} + | LC_ALL=C sort";
     let (archive, target) = (pack(&source, ".").unwrap(), tree(""));
     for _ in 0..2 {
         assert_eq!(unpack(&archive[..], File::open(&target).unwrap()).unwrap(), 12);
@@ -71,7 +71,7 @@ fn patterns_select_files_and_whole_folders() {
         paths.sort();
         assert_eq!(paths.join(" "), expected, "{patterns}");
     }
-    for pattern in ["", "../a", "/a", "~/a", "[a"] {
+    for pattern in ["", "../a", "/a", "~/a", "{a"] {
         assert_eq!(pack(&folder, pattern).unwrap_err().kind(), ErrorKind::InvalidInput, "{pattern}");
     }
 }
@@ -119,4 +119,26 @@ fn a_damaged_archive_leaves_no_partial_file() {
     assert!(error(&archive_with(EntryType::Regular, "f", &content)[..9000]).contains("ends inside"));
     assert!(error(&archive_with(EntryType::GNULongName, "f", &content)).contains("more than 1 MiB"));
     assert_eq!(shell(&folder, "ls -A"), "");
+}
+
+#[test]
+fn brackets_match_literally_and_unmatched_patterns_are_reported() {
+    let folder = tree("mkdir '[id]' '[user-id]' d; touch '[id]/p' '[user-id]/p' d/p; ln -s d bin");
+    let patterns = ["[id]/p", "[user-id]/*", "bin/p", "missing"].map(str::to_owned);
+    let survey = Selection::new(File::open(&folder).unwrap(), &patterns).unwrap().measure(&|| false).unwrap();
+    assert_eq!(survey.entries, 3);
+    assert_eq!(survey.unmatched, [("bin/p".to_owned(), Some("bin".into())), ("missing".to_owned(), None)]);
+}
+
+#[test]
+fn a_conflict_with_a_folder_is_permanent_and_can_be_found_before_writing() {
+    let trees = ["mkdir n; seq 300000 > n/large; ln -s x n/m", "mkdir -p n/m"];
+    for (source, target) in [(0, 1), (1, 0)] {
+        let (source, target) = (tree(trees[source]), tree(trees[target]));
+        let (archive, open) = (pack(&source, "n").unwrap(), |folder| File::open(folder).unwrap());
+        unpack::check_conflicts(&archive[..], &open(&source)).unwrap();
+        let early = unpack::check_conflicts(&archive[..], &open(&target)).unwrap_err();
+        let late = unpack(&archive[..], open(&target)).unwrap_err();
+        assert_eq!((late.kind(), late.to_string()), (ErrorKind::InvalidInput, early.to_string()));
+    }
 }

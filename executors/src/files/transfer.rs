@@ -13,7 +13,11 @@ use rustix::fs::{Mode, OFlags, openat};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
-use super::{PIECE_BYTES, Selection, about, pack::Size, unpack::unpack};
+use super::{
+    PIECE_BYTES, Selection, about,
+    pack::Survey,
+    unpack::{check_conflicts, unpack},
+};
 
 const QUEUED_PIECES_MAX: usize = 4;
 
@@ -40,7 +44,8 @@ pub async fn unpack_artifact(download: ArtifactDownload, into: &Path) -> Result<
 }
 
 /// Unpacks a download and counts its bytes in `progress`. With `verify_first`, the target stays unchanged
-/// until the whole download has been verified. Writing has stopped when this function returns.
+/// until the whole download has been verified and has no conflict with the target. Writing has stopped when
+/// this function returns.
 pub(crate) async fn receive(
     mut download: ArtifactDownload,
     target: File,
@@ -53,6 +58,8 @@ pub(crate) async fn receive(
         let mut input = Incoming { pieces, piece: Some(Cursor::default()), spooled: None };
         if verify_first {
             input.spool(&target)?;
+            check_conflicts(&mut input, &target)?;
+            input.spooled.as_mut().map_or(Ok(()), Seek::rewind)?;
         }
         let count = unpack(&mut input, target)?;
         // The hash is known only after the last byte, which may follow the archive's end marker.
@@ -115,7 +122,7 @@ impl<P: AsRef<[u8]>> Read for Incoming<P> {
 }
 
 /// Counts the selected files and their bytes.
-pub(crate) async fn measure(selection: Arc<Selection>) -> io::Result<Size> {
+pub(crate) async fn measure(selection: Arc<Selection>) -> io::Result<Survey> {
     let (sender, answer) = oneshot::channel();
     spawn_blocking(move || {
         let size = selection.measure(&|| sender.is_closed());

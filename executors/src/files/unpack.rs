@@ -8,32 +8,66 @@ use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, openat, readlinkat, renameat, symlinkat, unlinkat};
+use rustix::fs::{
+    AtFlags, CWD, FileType, Mode, OFlags, linkat, openat, readlinkat, renameat, statat, symlinkat, unlinkat,
+};
 use tar::{Archive, Entry, EntryType};
 
-use super::{PIECE_BYTES, about, check_limits, invalid, names, open_folder};
+use super::{PIECE_BYTES, about, check_limits, invalid, names, not_a_folder, open_folder};
 
 /// The maximum size of the headers of one entry. The tar reader keeps them in memory.
 const HEADER_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Unpacks an archive and returns the number of its entries.
 pub(super) fn unpack(input: impl Read, target: File) -> io::Result<u64> {
-    let allowance = Cell::new(HEADER_BYTES_MAX);
+    let mut cursor = Cursor { target, open: Vec::new() };
+    let count = for_each_entry(input, |path, entry| cursor.write(path, entry))?;
+    cursor.enter(&[])?;
+    Ok(count)
+}
+
+/// Fails if a path is a folder in the archive but not in the target, or the reverse. Writes nothing.
+pub(super) fn check_conflicts(input: impl Read, target: &File) -> io::Result<()> {
+    for_each_entry(input, |path, entry| {
+        let (names, mut prefix) = (names(path)?, PathBuf::new());
+        for (depth, name) in (1..).zip(&names) {
+            prefix.push(name);
+            let Ok(found) = statat(target, &prefix, AtFlags::SYMLINK_NOFOLLOW) else { break };
+            let needs_folder = depth < names.len() || entry.header().entry_type().is_dir();
+            match (needs_folder, FileType::from_raw_mode(found.st_mode) == FileType::Directory) {
+                (true, false) => return Err(not_a_folder(name)),
+                (false, true) => return Err(folder_in_the_way()),
+                _ => {}
+            }
+        }
+        io::copy(entry, &mut io::sink()).map(drop)
+    })
+    .map(drop)
+}
+
+fn folder_in_the_way() -> io::Error {
+    invalid("a file or a symbolic link cannot replace this folder: remove the folder first")
+}
+
+/// Returns the number of entries. `visit` must read the content of each file.
+fn for_each_entry<R: Read>(
+    input: R,
+    mut visit: impl FnMut(&Path, &mut Entry<'_, Limited<'_, R>>) -> io::Result<()>,
+) -> io::Result<u64> {
+    let (allowance, mut count) = (Cell::new(HEADER_BYTES_MAX), 0);
     let mut archive = Archive::new(Limited { input, allowance: &allowance });
-    let (mut cursor, mut count) = (Cursor { target, open: Vec::new() }, 0);
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
         count += 1;
         check_limits(count, path.iter().count())?;
         allowance.set(u64::MAX);
-        cursor.write(&path, &mut entry).map_err(about(&path))?;
+        visit(&path, &mut entry).map_err(about(&path))?;
         allowance.set(HEADER_BYTES_MAX);
     }
-    cursor.enter(&[])?;
     Ok(count)
 }
 
@@ -81,7 +115,8 @@ impl Cursor {
     fn write(&mut self, path: &Path, entry: &mut Entry<'_, impl Read>) -> io::Result<()> {
         let names = names(path)?;
         let Some((name, parents)) = names.split_last() else { return Ok(()) };
-        let modified = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(entry.header().mtime()?));
+        let modified = Duration::new(entry.header().mtime()?, nanoseconds(entry).unwrap_or(0));
+        let modified = SystemTime::UNIX_EPOCH.checked_add(modified);
         let modified = modified.unwrap_or(SystemTime::UNIX_EPOCH);
         let attributes = Attributes { mode: entry.header().mode()?, modified };
         match entry.header().entry_type() {
@@ -128,6 +163,15 @@ impl Cursor {
     }
 }
 
+/// The fraction of a file's modification time, from its PAX header.
+fn nanoseconds(entry: &mut Entry<'_, impl Read>) -> Option<u32> {
+    if !entry.header().entry_type().is_file() {
+        return None;
+    }
+    let time = entry.pax_extensions().ok()??.flatten().find(|field| field.key_bytes() == b"mtime")?;
+    format!("{:0<9.9}", time.value().ok()?.split_once('.')?.1).parse().ok()
+}
+
 fn write_file(
     parent: &File,
     name: &OsStr,
@@ -166,7 +210,8 @@ fn write_file(
 fn is_present(parent: &File, name: &OsStr, new: &File) -> io::Result<bool> {
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let old = File::from(openat(parent, name, flags, Mode::empty())?);
-    let describe = |file: &File| file.metadata().map(|found| (found.len(), found.mode(), found.mtime()));
+    let describe =
+        |file: &File| file.metadata().map(|found| (found.len(), found.mode(), found.modified().ok()));
     let description @ (bytes, ..) = describe(new)?;
     if describe(&old)? != description {
         return Ok(false);
@@ -198,4 +243,5 @@ fn replace(parent: &File, name: &OsStr, create: impl FnOnce(&OsStr) -> io::Resul
         unlinkat(parent, &temporary, AtFlags::empty()).ok();
     }
     replaced
+        .map_err(|error| if error.kind() == ErrorKind::IsADirectory { folder_in_the_way() } else { error })
 }

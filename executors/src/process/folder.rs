@@ -2,6 +2,7 @@
 //! is killed together with its watchdogs, unlocked folders stay behind. The next worker removes them.
 
 use std::fs::{self, File};
+use std::mem::take;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::time::Duration;
@@ -25,7 +26,7 @@ pub(crate) struct Folder {
     /// Removes the folder if the worker is killed.
     pub(super) watchdog: Mutex<Watchdog>,
     /// Keeps the folder locked until the attempt ends, so that other workers do not remove it as abandoned.
-    _lock: Option<File>,
+    lock: Option<File>,
 }
 
 impl Folder {
@@ -39,7 +40,7 @@ impl Folder {
         // folders cannot be detected.
         let lock = File::open(dir.path()).ok().filter(|folder| folder.try_lock().is_ok());
         let watchdog = Mutex::new(Watchdog::start(dir.path()));
-        Ok(Self { path: dir.keep(), watchdog, _lock: lock })
+        Ok(Self { path: dir.keep(), watchdog, lock })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -61,6 +62,27 @@ impl Folder {
 }
 
 impl Drop for Folder {
+    fn drop(&mut self) {
+        let removal = Removal {
+            path: take(&mut self.path),
+            _watchdog: take(self.watchdog.get_mut()),
+            _lock: self.lock.take(),
+        };
+        // A large tree takes seconds to remove, which would stall other attempts and heartbeats.
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn_blocking(move || drop(removal));
+        }
+    }
+}
+
+/// Removes a folder when it is dropped, which also happens if the runtime is shutting down.
+struct Removal {
+    path: PathBuf,
+    _watchdog: Watchdog,
+    _lock: Option<File>,
+}
+
+impl Drop for Removal {
     fn drop(&mut self) {
         if let Err(error) = remove_tree(&self.path) {
             tracing::warn!(folder = %self.path.display(), %error, "the folder of an attempt stays");
@@ -122,5 +144,22 @@ mod tests {
         assert!(killed.exists(), "a new folder is kept");
         remove_abandoned_in(parent.path(), Duration::ZERO);
         assert_eq!((killed.exists(), at_work.exists(), other.exists()), (false, true, true));
+    }
+
+    #[test]
+    fn a_folder_is_removed_on_another_thread_and_stays_locked_until_then() {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .max_blocking_threads(1)
+            .build()
+            .unwrap();
+        let _context = runtime.enter();
+        let (release, blocked) = std::sync::mpsc::sync_channel::<()>(0);
+        runtime.spawn_blocking(move || blocked.recv());
+        let name = Folder::new().unwrap().name();
+        assert!(!Folder::is_abandoned(&name));
+        drop(release);
+        runtime.block_on(runtime.spawn_blocking(|| ())).unwrap();
+        assert!(!std::env::temp_dir().join(name).exists());
     }
 }

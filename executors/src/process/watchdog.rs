@@ -14,6 +14,7 @@ use super::tree::MARKER;
 
 /// Dropping this value ends the watchdog without a cleanup. The order of the fields ensures that the shell is
 /// killed before its pipe closes.
+#[derive(Default)]
 pub(super) struct Watchdog {
     _shell: Option<Child>,
     pipe: Option<ChildStdin>,

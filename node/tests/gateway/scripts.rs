@@ -112,6 +112,7 @@ fn worker(fixture: &Fixture, launcher: &[&str]) -> Command {
     let mut command = Command::new(launcher[0]);
     command.args(&launcher[1..]).arg(env!("CARGO_BIN_EXE_orc"));
     command.args(["worker", "--quiet", "--allow", "run,http", "--addr", &fixture.client.base]);
+    command.env("XDG_STATE_HOME", fixture.path("state"));
     command.stdin(Stdio::null()).process_group(0).kill_on_drop(true);
     command
 }

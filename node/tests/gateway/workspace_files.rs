@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 use crate::{
     driver::{PollingWorker, ended, id_of, start_run},
     examples::Fixture,
-    node::{NodeClient, until},
+    node::{NodeClient, server_at, start, until},
 };
 
 /// Starts a worker without a name. Its home cannot be written, so its workspaces are in `temp`.
@@ -18,6 +18,7 @@ fn worker(node: &NodeClient, temp: &Path, arguments: &[&str]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
     command.args(["worker", "--allow", "run", "--addr", &node.base]).args(arguments);
     command.env("HOME", temp.join("home")).env("TMPDIR", temp).env_remove("XDG_STATE_HOME");
+    command.env("PATH", "/usr/bin:/bin");
     command.stdin(Stdio::null()).kill_on_drop(true).spawn().expect("the binary starts")
 }
 
@@ -37,6 +38,13 @@ async fn retry(node: &NodeClient, run: &Value) -> Value {
         &id_of(&node.post(&format!("/runs/{}/retry", run["id"].as_str().expect("an id")), "{}").await.json()),
     )
     .await
+}
+
+async fn orc(node: &NodeClient, arguments: &[&str]) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
+    let output = command.args(["--addr", &node.base]).args(arguments).output().await.expect("it starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 fn stdout(run: &Value, step: usize) -> &str {
@@ -112,8 +120,10 @@ async fn parallel_steps_can_unpack_the_same_read_only_folder() {
 async fn an_empty_artifact_is_an_error_and_a_failed_step_can_leave_files() {
     let mut fixture = Fixture::new().await;
     fixture.worker("scripts", &["--allow", "run"]).await;
-    let artifacts = json!({"dist": "dist/**", "report": {"paths": ["report"], "when": "always"}});
-    for (script, code) in [("echo why > report", "ARTIFACT_EMPTY"), ("echo why > report; exit 3", "EXIT_3")] {
+    let artifacts = json!({"dist": "dist", "report": {"paths": ["report"], "when": "always"}});
+    for (script, code) in
+        [("echo why > report; mkdir dist", "ARTIFACT_EMPTY"), ("echo why > report; exit 3", "EXIT_3")]
+    {
         let definition = json!({"name": "f",
             "steps": [{"id": "test", "run": script, "retry": 1, "artifacts": artifacts}],
             "finally": [{"run": "echo found $(cat report)", "files": ["test.report", "test.dist"]}]});
@@ -196,4 +206,93 @@ async fn retries_and_blocks_find_the_files_in_the_folder_of_their_run() {
     let (second, _) = tokio::join!(retry(node, &first), gate.fail());
     let (third, _) = tokio::join!(retry(node, &second), gate.complete(json!({})));
     assert_eq!(stdout(&third, 3), "kept");
+}
+
+#[tokio::test]
+async fn a_retry_of_all_steps_starts_in_an_empty_folder() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let node = &fixture.client;
+    let _worker = worker(node, temp.path(), &["--workdir", &format!("{}/{{run}}", temp.path().display())]);
+    let steps = json!([{"run": "ls; touch f"}, {"run": "ls; exit 3", "retry": 1}]);
+    let first = run(node, &json!({"name": "r", "steps": steps}), "failed").await;
+    let path = format!("/runs/{}/retry", first["id"].as_str().unwrap());
+    let second = ended(node, &id_of(&node.post(&path, r#"{"failedOnly":false}"#).await.json())).await;
+    assert_eq!(stdout(&second, 0), "");
+}
+
+#[tokio::test]
+async fn another_cluster_at_the_same_address_leaves_workspaces_alone() {
+    let temp = tempfile::tempdir().unwrap();
+    let cluster = async |address: &str| {
+        let mut command = server_at(address, 1, None);
+        command.args(["--bootstrap", "--preset", "testing"]);
+        start(command).await
+    };
+    let first = cluster("127.0.0.1:0").await;
+    let (node, address) = (first.client(), first.address.clone());
+    let _worker = worker(&node, temp.path(), &[]);
+    let definition =
+        |keep: &str| json!({"name": "w", "workspace": {"keep": keep}, "steps": [{"run": "pwd"}]});
+    let kept = run(&node, &definition("1h"), "completed").await;
+    drop(first);
+    let second = cluster(&address).await;
+    let expired = run(&second.client(), &definition("1s"), "completed").await;
+    until(|| async { (!Path::new(stdout(&expired, 0)).exists()).then_some(()) }).await;
+    assert!(Path::new(stdout(&kept, 0)).exists());
+}
+
+#[tokio::test]
+async fn a_cache_is_not_replaced_after_a_conflict_or_shared_with_other_paths() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    let cache = |path: &str| json!({"key": "k", "restoreKeys": ["k"], "paths": [path]});
+    let definition = json!({"name": "c", "steps": [
+        {"run": "mkdir n; touch n/a n/z; ln -s a n/m", "cache": cache("n")},
+        {"run": "mkdir -p n/m; touch n/m/f", "workspace": "w"},
+        {"run": "echo n/*", "workspace": "w", "cache": cache("n")},
+        {"run": "ls; touch e", "cache": cache("e")},
+        {"run": "echo n/*", "cache": cache("n")},
+        {"run": "ls", "cache": cache("e")},
+    ]});
+    let view = run(&fixture.client, &definition, "completed").await;
+    assert_eq!([2, 3, 4, 5].map(|step| stdout(&view, step)), ["n/m", "", "n/a n/m n/z", "e"]);
+    assert!(logs(&fixture.client, &view).await.contains("will not be saved: n/m"));
+    assert_eq!(orc(&fixture.client, &["cache", "delete", "c", "k", "--yes", "-q"]).await.lines().count(), 2);
+}
+
+#[tokio::test]
+async fn an_item_keeps_its_index_and_a_relative_workdir_is_temporary() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    let definition = json!({"name": "f", "steps": [
+        {"id": "make", "foreach": {"items": ["f", "other", "f"]}, "env": {"N": "${{ item }}"}, "workdir": "p",
+         "run": "touch $N", "artifacts": {"f": {"paths": ["f", "typo"], "optional": true}}},
+        {"run": "echo ../*/*/*", "workdir": "p", "files": [{"from": "make.f", "path": "{index}"}]},
+    ]});
+    let view = run(&fixture.client, &definition, "completed").await;
+    assert_eq!(stdout(&view, 1), "../p/0/f ../p/2/f");
+    assert!(!fixture.path("work/p").exists());
+}
+
+#[tokio::test]
+async fn a_download_takes_the_artifact_of_the_last_round() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    let step = json!({"id": "poll", "repeat": {"until": "repeat.index == 1"}, "artifacts": {"f": "f"},
+        "env": {"N": "${{ repeat.index }}"}, "run": "echo round $N > f"});
+    let view = run(&fixture.client, &json!({"name": "f", "steps": [step]}), "completed").await;
+    let arguments = ["runs", "artifacts", view["id"].as_str().unwrap(), "poll.f", "--tar"];
+    assert!(orc(&fixture.client, &arguments).await.contains("round 1"));
+}
+
+#[tokio::test]
+async fn a_step_can_install_claude_on_a_worker_with_other_agents() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let _worker = worker(&fixture.client, temp.path(), &["--agent", "other=cat"]);
+    let definition = json!({"name": "a", "steps": [
+        {"run": "printf '#!/bin/sh\\necho hello' > claude; chmod +x claude", "workdir": temp.path()},
+        {"agent": {"provider": "claude-code", "prompt": "hi"}, "env": {"PATH": temp.path()}},
+    ]});
+    let view = run(&fixture.client, &definition, "completed").await;
+    assert_eq!(view["steps"][1]["output"]["text"].as_str().map(str::trim), Some("hello"));
 }
