@@ -1,47 +1,35 @@
-# Deploys a pull request to staging. A webhook starts lint, tests and an agent review in parallel. If they pass, a
-# person approves the deployment. The deployment is rolled back if the smoke test fails.
-# Needs a component named linear-integration, and a worker: orc worker --allow run,http,agent --workdir "/srv/ci/{run}"
+# Clones a repository, builds it, tests it in parallel, and deploys the build after an approval.
+# Needs one or more workers with git, make and python3: orc worker --allow run
 name: PR pipeline
-triggers:
-  webhook: [{ id: github, secret: GITHUB_HOOK, filter: "trigger.body.action in ['opened', 'synchronize']" }]
-concurrency: { group: "pr-${{ trigger.body.number }}", onConflict: cancelRunning }
-timeout: 2d
-secrets: [DEPLOY_TOKEN]
-env: { REPO_URL: "https://git.example.test/acme/app.git" }
-defaults: { timeout: 10m, retry: { limit: 2, delay: 5s, backoff: 2 } }
+title: "Check ${{ inputs.ref }}"
+inputs:
+  repo: { type: string, required: true }
+  ref: { type: string, default: main }
+  target: { type: string, required: true, description: the folder to deploy to }
+# A new commit replaces the run of the same branch.
+concurrency: { group: "${{ inputs.ref }}", onConflict: cancelRunning }
+workspace: true
+env: { REPO: "${{ inputs.repo }}", REF: "${{ inputs.ref }}", TARGET: "${{ inputs.target }}" }
 steps:
-  - id: checkout
-    env: { SHA: "${{ trigger.body.pull_request.head.sha }}" }
-    run: git clone --depth 1 "$REPO_URL" src && cd src && git fetch origin "$SHA" && git checkout "$SHA"
-  - { id: lint, needs: [checkout], workdir: src, run: cargo clippy -- -D warnings }
-  - { id: test, needs: [checkout], workdir: src, run: ./ci/test.sh, timeout: 20m }
-  - id: review
-    needs: [checkout]
-    agent:
-      provider: claude-code
-      prompt: Review the diff against main. Report bugs only.
-      workdir: src
-      allowedTools: [Read, Grep]
-      maxTurns: 30
-      outputSchema:
-        type: object
-        required: [blocking]
-        properties: { blocking: { type: integer }, summary: { type: string } }
-    timeout: 30m
-  - id: gate
-    needs: [lint, test, review]
-    condition: steps.review.outputs.blocking == 0
-    onFalse: fail
-  - id: approve
-    needs: [gate]
-    approval: { prompt: "Deploy ${{ trigger.body.pull_request.title }}?", approvers: [release], timeout: 24h, onTimeout: reject }
-  - id: deploy
-    needs: [approve]
-    env: { TOKEN: "${{ secrets.DEPLOY_TOKEN }}" }
-    workdir: src
-    run: ./ci/deploy.sh
-    retry: { limit: 1, maxLost: 0 }
-    compensate: { workdir: src, run: ./ci/rollback.sh }
-  - { id: smoke, needs: [deploy], run: "curl --fail --silent --show-error https://staging.example.test/health", retry: { limit: 5, delay: 10s } }
+  - id: checkout # unlike `git clone`, these commands can be repeated after a lost attempt
+    run: |
+      git init --quiet
+      git fetch --depth 1 -- "$REPO" "$REF"
+      git checkout --quiet --force FETCH_HEAD
+  - { id: build, run: make, artifacts: { dist: "dist/**" } }
+  - id: tests
+    parallel:
+      - { id: unit, run: make unit }
+      - { id: smoke, run: make smoke }
+  - { id: approve, approval: { prompt: "Deploy ${{ inputs.ref }}?", timeout: 24h } }
+  - id: deploy # needs only the artifact, so any worker can run it
+    workspace: false
+    files: [build.dist]
+    concurrency: { group: deploy, limit: 1 }
+    run: |
+      mkdir -p "$TARGET"
+      cp dist/wordcount.pyz "$TARGET/next.pyz"
+      mv "$TARGET/next.pyz" "$TARGET/wordcount.pyz"
+  - { id: notify, emit: { type: pipeline.deployed, data: { ref: "${{ inputs.ref }}" } } }
 onFailure:
-  - message: { component: linear-integration, type: pipeline-failed, payload: { run: "${{ run.id }}" } }
+  - emit: { type: pipeline.failed, data: { ref: "${{ inputs.ref }}", run: "${{ run.id }}" } }

@@ -22,12 +22,12 @@ pub struct Fixture {
     folder: TempDir,
     _node: Node,
     pub client: NodeClient,
-    workers: Vec<Child>,
+    workers: Vec<(String, Child)>,
 }
 
 impl Drop for Fixture {
     fn drop(&mut self) {
-        for worker in &mut self.workers {
+        for (_, worker) in &mut self.workers {
             worker.kill().ok();
             worker.wait().ok();
         }
@@ -48,12 +48,12 @@ impl Fixture {
         Fixture { folder, client: node.client(), _node: node, workers: Vec::new() }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
     /// Writes an executable file, and returns its path.
-    fn program(&self, name: &str, text: &str) -> String {
+    pub fn program(&self, name: &str, text: &str) -> String {
         let path = self.path(name);
         fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
         fs::write(&path, text).expect("the file can be written");
@@ -68,9 +68,10 @@ impl Fixture {
         let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
         command.args(["worker", "--name", name, "--addr", &self.client.base]).args(arguments);
         command.env("PATH", format!("{}:{path}", self.path("bin").display()));
+        command.env_remove("XDG_STATE_HOME");
         command.env("HOME", self.path("home")).env("TMPDIR", self.path("tmp")).current_dir(self.path("work"));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        self.workers.push(command.spawn().expect("the binary starts"));
+        self.workers.push((name.to_owned(), command.spawn().expect("the binary starts")));
         until(|| async {
             let answer = self.client.read(&format!("/components/{name}")).await;
             (answer.status == 200 && answer.json()["status"] == "connected").then_some(())
@@ -78,8 +79,13 @@ impl Fixture {
         .await;
     }
 
+    pub fn kill_worker(&mut self, name: &str) {
+        let (_, worker) = self.workers.iter_mut().find(|(known, _)| known == name).expect("a known worker");
+        worker.kill().expect("the worker can be killed");
+    }
+
     /// Applies text replacements to an example and stores it as a workflow. Returns the workflow's name.
-    async fn apply(&self, file: &str, changes: &[(&str, &str)]) -> String {
+    pub async fn apply(&self, file: &str, changes: &[(&str, &str)]) -> String {
         let mut text = fs::read_to_string(example(file)).expect("the example exists");
         for (here, there) in changes {
             assert!(text.contains(here), "{here} is in {file}");
@@ -92,7 +98,7 @@ impl Fixture {
     }
 }
 
-fn example(file: &str) -> PathBuf {
+pub fn example(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples").join(file)
 }
 
@@ -129,7 +135,7 @@ echo '{"type":"assistant","message":{"content":[{"type":"text","text":"I read th
 echo '{"type":"result","is_error":false,"result":"{\"blocking\": 0, \"summary\": \"fine\"}","total_cost_usd":0.01}'
 "#;
 
-const DEPLOY: &str = "#!/bin/sh\necho \"deploying with $TOKEN\"\nprintf %s \"$TOKEN\" > ../deployed\n";
+const DEPLOY: &str = "#!/bin/sh\necho \"deploying with $TOKEN\"\nprintf %s \"$TOKEN\" > ~/deployed\n";
 
 /// Creates a repository at the address that the example uses; returns the id of its only commit.
 fn repository(fixture: &Fixture) -> String {
@@ -137,7 +143,7 @@ fn repository(fixture: &Fixture) -> String {
         ("app/README.md", "an app\n"),
         ("app/ci/test.sh", "#!/bin/sh\ntest -f README.md\n"),
         ("app/ci/deploy.sh", DEPLOY),
-        ("app/ci/rollback.sh", "#!/bin/sh\nrm ../deployed\n"),
+        ("app/ci/rollback.sh", "#!/bin/sh\nrm ~/deployed\n"),
     ] {
         fixture.program(name, text);
     }
@@ -165,12 +171,9 @@ async fn a_pull_request_is_checked_reviewed_approved_and_deployed() {
     let sha = repository(&fixture);
     fixture.program("bin/cargo", "#!/bin/sh\ntest \"$1\" = clippy\n");
     let agent = format!("claude-code={}", fixture.program("review.sh", REVIEW));
-    let workdir = fixture.path("work/{run}").display().to_string();
-    fixture
-        .worker("ci", &["--allow", "run,http", "--agent", &agent, "--workdir", &workdir, "--slots", "4"])
-        .await;
+    fixture.worker("ci", &["--allow", "run,http", "--agent", &agent, "--slots", "4"]).await;
     let health = format!("{}/healthz", fixture.client.base);
-    let name = fixture.apply("pr-pipeline.yaml", &[("https://staging.example.test/health", &health)]).await;
+    let name = fixture.apply("github-hook.yaml", &[("https://staging.example.test/health", &health)]).await;
 
     let opened =
         json!({"action": "opened", "number": 7, "pull_request": {"title": "A change", "head": {"sha": sha}}});
@@ -195,7 +198,7 @@ async fn a_pull_request_is_checked_reviewed_approved_and_deployed() {
     assert_eq!((&view["group"], &view["startedBy"]), (&json!("pr-7"), &json!("webhook")));
 
     // The deployment script received the secret, but the secret appears in no API response about the run.
-    let deployed = fixture.path(&format!("work/{run}/deployed"));
+    let deployed = fixture.path("home/deployed");
     assert_eq!(fs::read_to_string(deployed).expect("the model was deployed"), "t0p-s3cret");
     let logs = fixture.client.read(&format!("/runs/{run}/logs")).await.text;
     assert!(logs.contains("deploying with ***") && logs.contains("I read the diff."), "{logs}");
