@@ -56,11 +56,14 @@ macro_rules! open_enum {
 }
 
 mod approvals;
+mod artifacts;
 mod batches;
 pub mod calls;
 mod cluster;
 pub mod codes;
 mod components;
+pub mod container;
+mod debounce;
 mod events;
 pub mod headers;
 mod health;
@@ -71,19 +74,25 @@ mod problem;
 mod query;
 mod queue;
 mod related_runs;
+mod run_report;
 mod runs;
 mod scalars;
 mod schedules;
+mod scheduling;
 pub mod session;
+pub mod setup;
 mod snapshots;
 mod state;
 mod tasks;
 mod workflows;
+mod workspaces;
 
 pub use approvals::*;
+pub use artifacts::*;
 pub use batches::*;
 pub use cluster::*;
 pub use components::*;
+pub use debounce::*;
 pub use events::*;
 pub use health::*;
 pub use logs::*;
@@ -92,13 +101,16 @@ pub use problem::*;
 pub use query::*;
 pub use queue::*;
 pub use related_runs::*;
+pub use run_report::*;
 pub use runs::*;
 pub use scalars::*;
 pub use schedules::*;
+pub use scheduling::*;
 pub use snapshots::*;
 pub use state::*;
 pub use tasks::*;
 pub use workflows::*;
+pub use workspaces::*;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

@@ -29,6 +29,10 @@ pub const RUN_SIGNAL: &str = "/api/v1/runs/{id}/signals/{name}";
 pub const RUN_RETRY: &str = "/api/v1/runs/{id}/retry";
 /// `POST` repeats a run that has ended. The new run starts from the beginning or from a given step.
 pub const RUN_RERUN: &str = "/api/v1/runs/{id}/rerun";
+/// `POST` starts a manual step. If the run has ended, a new run reuses its results and executes the step.
+pub const RUN_PLAY: &str = "/api/v1/runs/{id}/steps/{step}/play";
+/// `POST` sets variables of a run. The body is an object with their new values.
+pub const RUN_VARS: &str = "/api/v1/runs/{id}/vars";
 /// `GET` lists the children of a run. Each child executes a `foreach` item, another workflow, or a handler
 /// such as `onFailure`.
 pub const RUN_CHILDREN: &str = "/api/v1/runs/{id}/children";
@@ -118,6 +122,12 @@ pub const TASKS_DEAD_REQUEUE: &str = "/api/v1/tasks/dead/requeue";
 pub const TASKS_DEAD_DROP: &str = "/api/v1/tasks/dead/drop";
 /// `POST` pauses an action: its tasks are not assigned to workers.
 pub const ACTION_PAUSE: &str = "/api/v1/actions/{action}/pause";
+/// `PUT` sets the rate limit of an action, and `DELETE` removes it.
+pub const ACTION_LIMIT: &str = "/api/v1/actions/{action}/limit";
+/// `GET` lists the rate limits of actions.
+pub const ACTION_LIMITS: &str = "/api/v1/actions/limits";
+/// `GET` lists the workspaces whose folders are still needed.
+pub const WORKSPACES: &str = "/api/v1/workspaces";
 /// `POST` resumes a paused action.
 pub const ACTION_RESUME: &str = "/api/v1/actions/{action}/resume";
 /// `POST` reports the output of an attempt.
@@ -189,6 +199,23 @@ pub const SNAPSHOT_KEYS: &str = "/api/v1/state/snapshots/{id}/keys";
 pub const SNAPSHOT_DIFF: &str = "/api/v1/state/snapshots/{id}/diff";
 /// `POST` restores the keys of a snapshot.
 pub const SNAPSHOT_RESTORE: &str = "/api/v1/state/snapshots/{id}/restore";
+
+/// `GET` lists the artifacts of a run.
+pub const RUN_ARTIFACTS: &str = "/api/v1/runs/{id}/artifacts";
+/// `POST` stores the body as an artifact of a running attempt.
+pub const TASK_ARTIFACTS: &str = "/api/v1/tasks/{id}/artifacts";
+/// `POST` stores the body as a cache of the task's workflow.
+pub const TASK_CACHES: &str = "/api/v1/tasks/{id}/caches";
+/// `POST` finds the cache that a task should restore.
+pub const TASK_CACHE_FIND: &str = "/api/v1/tasks/{id}/caches/find";
+/// `GET` describes an artifact or a cache.
+pub const ARTIFACT: &str = "/api/v1/artifacts/{id}";
+/// `GET` downloads an artifact or a cache, or one `Range` of it.
+pub const ARTIFACT_CONTENT: &str = "/api/v1/artifacts/{id}/content";
+/// `GET` lists the caches of files.
+pub const CACHES: &str = "/api/v1/caches";
+/// `DELETE` deletes a cache.
+pub const CACHE: &str = "/api/v1/caches/{id}";
 
 /// `GET` reads a page of events. `POST` publishes a custom event.
 pub const EVENTS: &str = "/api/v1/events";

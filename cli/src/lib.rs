@@ -3,6 +3,7 @@
 
 mod approval;
 mod args;
+mod artifacts;
 mod batch;
 mod bench;
 mod cluster;
@@ -129,12 +130,18 @@ pub enum Command {
     /// Shows and stops batches, which apply one action to many runs
     #[command(subcommand, alias = "batches")]
     Batch(batch::BatchCommand),
+    /// Lists and deletes the caches of files
+    #[command(subcommand, alias = "caches")]
+    Cache(artifacts::CacheCommand),
     /// Lists, approves and rejects pending approvals
     #[command(subcommand, alias = "approvals")]
     Approval(approval::ApprovalCommand),
     /// Schedules and lists tasks
     #[command(subcommand, alias = "tasks")]
     Task(task::TaskCommand),
+    /// Sets and lists the rate limits of actions
+    #[command(subcommand, alias = "actions")]
+    Action(task::action::ActionCommand),
     /// Lists components and sends them messages
     #[command(subcommand, alias = "components")]
     Component(component::ComponentCommand),
@@ -187,8 +194,10 @@ pub async fn dispatch(
         Command::Run(args) => runs::start::run(&global, &out, *args).await,
         Command::Runs(command) => runs::run(&global, &out, command).await,
         Command::Logs(args) => logs::run(&global, &out, args).await,
+        Command::Cache(command) => artifacts::cache(&global, &out, command).await,
         Command::Batch(command) => batch::run(&global, &out, command).await,
         Command::Approval(command) => approval::run(&global, &out, command).await,
+        Command::Action(command) => task::action::run(&global, &out, command).await,
         Command::Task(command) => task::run(&global, &out, command).await,
         Command::Component(command) => component::run(&global, &out, command).await,
         Command::Worker(args) => worker::run(&global, args).await,

@@ -5,6 +5,7 @@
 #![warn(missing_docs)]
 
 mod approvals;
+mod artifacts;
 mod backoff;
 mod batches;
 mod channel;
@@ -30,11 +31,13 @@ pub mod tls;
 mod wait;
 pub mod worker;
 mod workflows;
+mod workspaces;
 
 /// The types of the HTTP API.
 pub use orc_api as wire;
 
 pub use approvals::Approvals;
+pub use artifacts::{ArtifactDownload, Artifacts, Upload};
 pub use batches::Batches;
 pub use client::{Client, ClientBuilder};
 pub use cluster::Cluster;
@@ -51,6 +54,7 @@ pub use tasks::{Schedule, TaskHandle, TaskResult, TaskWait, Tasks};
 pub use wire::{ErrorBody, Priority, Problem, RunStatus, StepStatus, TaskStatus};
 pub use worker::{RunningWorker, TaskCtx, TaskError, TaskHandler, Worker, WorkerError};
 pub use workflows::Workflows;
+pub use workspaces::Workspaces;
 
 // Compiles the Rust examples in the guides.
 #[cfg(doctest)]

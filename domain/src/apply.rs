@@ -194,9 +194,11 @@ fn answer(
         | Command::PauseRun { run }
         | Command::ResumeRun { run }
         | Command::TerminateRun { run, .. }
+        | Command::PlayStep { run, .. }
+        | Command::SetVars { run, .. }
         | Command::SignalRun { run, .. }
         | Command::DecideApproval { run, .. } => run_answer(*run),
-        Command::TriggerSchedule { run, .. } => run_answer(*run),
+        Command::TriggerSchedule { run, .. } | Command::TriggerTitledSchedule { run, .. } => run_answer(*run),
         Command::CreateTasks { tasks } => {
             Answer::Tasks(tasks.iter().map(|task| (task.id, task_status(&task.id))).collect())
         }
@@ -230,6 +232,7 @@ fn answer(
             Answer::Session { component: component.clone(), session }
         }
         Command::CompleteTask { .. }
+        | Command::CompleteTaskWithVars { .. }
         | Command::FailTask { .. }
         | Command::FailTaskWithOutput { .. }
         | Command::RegisterComponent(_)
@@ -246,15 +249,19 @@ fn answer(
         | Command::ExpireHeartbeat { .. }
         | Command::PauseAction { .. }
         | Command::ResumeAction { .. }
+        | Command::LimitAction { .. }
         | Command::ReportStuck { .. }
         | Command::DeleteWorkflow { .. }
         | Command::DeleteSchedule { .. }
         | Command::PlanSchedule { .. }
+        | Command::PlanTitledSchedule(_)
+        | Command::DebounceRun(_)
         | Command::DeliverEvent { .. }
         | Command::DeleteSnapshot { .. }
         | Command::Message(_)
         | Command::PostEvent { .. }
         | Command::RaiseRules { .. }
+        | Command::Artifact(_)
         | Command::Report(_)
         | Command::FollowEvents { .. } => Answer::Done,
         Command::ApplyWorkflow(apply) => version(workflow_version(&apply.name)),

@@ -71,7 +71,12 @@ fn of_step(run: RunId, place: StepIx, step: &Step) -> Option<Effect> {
         StepStatus::Running => match step.work.as_deref() {
             Some(Work::Message(_)) => Some(Effect::SendMessage { run, step: place }),
             Some(
-                Work::Signal(_) | Work::Approval(_) | Work::Child(_) | Work::ForEach(_) | Work::Event(_),
+                Work::Signal(_)
+                | Work::Approval(_)
+                | Work::Child(_)
+                | Work::ForEach(_)
+                | Work::Event(_)
+                | Work::Block(_),
             )
             | None => None,
         },

@@ -5,9 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ActionName, CacheEvent, ClusterConfig, ComponentId, Conclusion, CreateRun, Decision, Definition,
-    EvalPoint, Failure, ForEachItemsKey, HealthEvent, HeldAttempt, Item, Job, Json, KeyChange, MessageEvent,
-    Parent, Priority, RegisterComponent, Rules, RunId, RunStatus, ScheduleEvent, Session, SessionEnd,
-    SessionId, SnapshotEvent, StepIx, StepOutcome, Task, TaskId, Text, Timestamp, Token, WorkflowEvent,
+    EvalPoint, Failure, FlowEvent, ForEachItemsKey, HealthEvent, HeldAttempt, Item, Job, Json, KeyChange,
+    MessageEvent, Parent, Priority, RegisterComponent, Rules, RunId, RunStatus, ScheduleEvent, Session,
+    SessionEnd, SessionId, SnapshotEvent, StepIx, StepOutcome, Task, TaskId, Text, Timestamp, Token,
+    WorkflowEvent, model::scheduling::SchedulingEvent,
 };
 
 /// A recorded fact. Events are stored, so add new variants only at the end.
@@ -325,6 +326,19 @@ pub enum Event {
         /// The outputs, or the error from evaluating them.
         outputs: Result<Json, Failure>,
     },
+    Flow {
+        run: RunId,
+        event: Box<FlowEvent>,
+    },
+    /// A step received the event `seq`, which leaves the inbox of the run `owner`.
+    EventTaken {
+        run: RunId,
+        step: StepIx,
+        owner: RunId,
+        seq: u64,
+    },
+    Scheduling(SchedulingEvent),
+    Artifact(crate::model::artifact::ArtifactEvent),
 }
 
 impl Event {
@@ -356,6 +370,7 @@ impl Event {
             | Event::TimeAwaited { run, .. }
             | Event::SignalAwaited { run, .. }
             | Event::EventAwaited { run, .. }
+            | Event::EventTaken { run, .. }
             | Event::ApprovalAwaited { run, .. }
             | Event::MessageAwaited { run, .. }
             | Event::ApprovalDecided { run, .. }
@@ -365,8 +380,11 @@ impl Event {
             | Event::RunReturned { run, .. }
             | Event::HandlerEnded { run, .. }
             | Event::HandlersDropped { run, .. }
+            | Event::Flow { run, .. }
             | Event::Emitted { run, .. } => Some(*run),
+            Event::Artifact(event) => event.run(),
             Event::Cache(event) => Some(event.step().0),
+            Event::Scheduling(event) => event.run(),
             Event::Health(HealthEvent::Raised { concerned, .. }) => concerned.run,
             Event::Health(HealthEvent::HealthChecked(_)) => None,
             Event::TaskCreated(task) => task.id.step().map(|(run, _)| run),
@@ -434,6 +452,7 @@ impl Event {
             | Event::RunResumed { run }
             | Event::RunCancelRequested { run, .. }
             | Event::RunTimedOut { run } => Some(*run),
+            Event::Flow { run, event } => event.wakes_run().then_some(*run),
             _ => None,
         }
     }
@@ -456,6 +475,7 @@ impl Recorded {
     pub fn weight(&self) -> usize {
         let json = |value: &Option<Json>| value.as_ref().map_or(0, |json| json.as_str().len());
         let sent = match &self.event {
+            Event::Scheduling(_) => 256,
             Event::StateChanged(change) => json(&change.old) + json(&change.value),
             Event::Message(MessageEvent::Queued(message)) => message.payload.as_str().len(),
             Event::Message(MessageEvent::Dropped { messages, .. }) => size_of_val(&**messages),
@@ -474,9 +494,11 @@ impl Recorded {
             | Event::ApprovalAwaited { request: output, .. }
             | Event::MessageAwaited { request: output, .. }
             | Event::TaskEnded { outcome: StepOutcome::Completed(output), .. } => output.as_str().len(),
+            Event::Flow { event, .. } => event.weight(),
             Event::StepStarted { config, .. } => json(config),
             Event::RunEnded { outputs, .. } => outputs.as_str().len(),
             Event::RunCreated(create) => create.inputs.as_str().len() + json(&create.origin.trigger),
+            Event::Workflow(WorkflowEvent::Debounced(held)) => json(&held.last.create.origin.trigger),
             Event::TaskCreated(task) => task.payload.as_str().len(),
             Event::ForEachStarted { items, .. } => {
                 items.iter().map(|item| item.value.as_str().len() + 16).sum()
@@ -528,6 +550,7 @@ impl Recorded {
             | Event::ActionPaused { .. }
             | Event::ActionResumed { .. }
             | Event::EventAwaited { .. }
+            | Event::EventTaken { .. }
             | Event::Snapshot(_)
             | Event::Message(_)
             | Event::Health(_)
@@ -537,6 +560,7 @@ impl Recorded {
             Event::RunsDeleted { runs, foreach_items } => {
                 size_of_val(&**runs) + size_of_val(&**foreach_items)
             }
+            Event::Artifact(event) => event.bytes(),
             Event::TasksDeleted(tasks) => size_of_val(&**tasks),
             Event::DeadlockDetected(work) | Event::DeadlockResolved(work) => work.len(),
         };

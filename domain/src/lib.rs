@@ -31,19 +31,28 @@ pub use crate::command::{Command, Entry, Idempotency, Proposal};
 pub use crate::decide::truncate::shorten_printed;
 pub use crate::effect::{Effect, outstanding};
 pub use crate::event::{Event, Recorded};
+pub use crate::model::artifact::{
+    Artifact, ArtifactCommand, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactHold, ArtifactId,
+    ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload,
+};
 pub use crate::model::cache::{CacheEvent, CacheKey, CachedOutput};
 pub use crate::model::child::{
     CHUNK_ITEMS, Earlier, ForEachItem, ForEachItems, ForEachItemsKey, ForEachProgress, Handling, Item, Job,
     Parent, Repeat, ReusedItems, Role,
 };
+pub use crate::model::component::provider_label;
 pub use crate::model::component::{Component, ComponentStatus, HeldAttempt, Session, SessionEnd};
 pub use crate::model::config::{ClusterConfig, ConfigError, Switches};
+pub use crate::model::control::{FlowEvent, Manual, RunFlow, Stopped};
+pub use crate::model::debounce::{DebounceId, DebounceRun, DebouncedRun};
 pub use crate::model::definition::{
     Cache, Concurrency, Definition, Handlers, OnConflict, OnFalse, OnTimeout, Retry, StepDef, StepKind,
 };
+pub use crate::model::definition::{StepOptions, WorkflowOptions};
 pub use crate::model::evaluation::{ChildStart, ContinuedChild, Evaluation};
+pub use crate::model::flow::{Block, Join, Loop, Stop, StopAs, TemplateUse, join_of};
 pub use crate::model::following::{
-    AwaitedEvent, EventCursor, EventWait, Following, SkippedStartCause, SkippedStarts,
+    AwaitedEvent, EventCursor, EventInbox, EventWait, Following, SkippedStartCause, SkippedStarts,
 };
 pub use crate::model::health::{ErrorContext, HealthEvent, HealthReport};
 pub use crate::model::ids::{
@@ -56,21 +65,31 @@ pub use crate::model::message::{
     NewMessage, QueuedMessage,
 };
 pub use crate::model::names::{ScheduleId, WorkflowName};
+pub use crate::model::round::{BlockProgress, BlockStart, ContinuedBlock, Round};
+pub use crate::model::run::RunExtension;
 pub use crate::model::run::{Conclusion, Failure, Group, Run, RunStatus};
 pub use crate::model::schedule::{
-    DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, Started,
+    DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, Started, TitledPlan,
+};
+pub use crate::model::scheduling::{
+    BadScheduling, Fairness, Placement, RateLimit, RateWindow, Rotation, SchedulerRow, Scheduling,
+    SchedulingEvent, TurnKey, WorkspaceUse,
 };
 pub use crate::model::snapshot::{
     NewSnapshot, RestoreSnapshot, SavedKey, SavedPlace, Snapshot, SnapshotEvent, SnapshotId,
 };
+pub use crate::model::step::StepExtension;
 pub use crate::model::step::{Decision, EvalPoint, Skip, Step, StepCache, StepOutcome, StepStatus, Work};
+pub use crate::model::task::TaskExtension;
 pub use crate::model::task::{Assignment, Attempt, CancelRequest, DeadTask, Task, TaskStatus, WakeUp};
 pub use crate::model::workflow::{
-    Origin, RunLabels, StartedBy, Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,
+    Origin, RunLabels, StartedBy, TITLE_LABEL, Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,
 };
+pub use crate::model::workspace::{TaskWorkspace, WORKSPACE_LOST, Workspace, WorkspaceKey, WorkspaceStatus};
 pub use crate::rules::Rules;
 pub use crate::state::backlog::ActionBacklog;
 pub use crate::state::indexes::Counts;
 pub use crate::state::listed::{Facet, Listed};
+pub use crate::state::scheduling::{Obstacle, Obstacles};
 pub use crate::state::table::{Change, Row, Table};
 pub use crate::state::{AnswerRecord, Journal, Meta, State};

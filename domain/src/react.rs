@@ -9,6 +9,7 @@ use crate::{
     model::{
         child::Parent,
         component::HeldAttempt,
+        control::FlowEvent,
         ids::{ComponentId, Json, RunId, StepIx, TaskId},
         message::MessageEvent,
         run::{Conclusion, Failure, RunStatus},
@@ -29,7 +30,7 @@ pub(crate) enum FollowUp {
     WindDown(RunId),
     /// A task ended: release or fail the tasks that depend on it.
     AfterTask { task: TaskId, completed: bool },
-    /// Start further items of a `foreach`, or end the step.
+    /// Start further items of a `foreach` or the next round of a block, or end the step.
     FeedItems(RunId, StepIx),
     /// Start further items of every `foreach` of a run.
     FeedAll(RunId),
@@ -56,6 +57,8 @@ pub(crate) enum FollowUp {
     ContinueRun(RunId),
     /// Continue the waiting children of a run.
     ContinueChildren(RunId),
+    /// A group with a `join` ended: cancel its remaining members.
+    CancelMembers(RunId, StepIx),
 }
 
 /// Returns the follow-ups of an event that has already been applied to `state`.
@@ -100,6 +103,16 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         Event::RunCancelRequested { run, .. } | Event::RunTimedOut { run } => {
             vec![FollowUp::WindDown(*run), FollowUp::ContinueChildren(*run)]
         }
+        Event::Flow { run, event } => match **event {
+            FlowEvent::RoundDue { step } => vec![FollowUp::FeedItems(*run, step)],
+            FlowEvent::Stopped(_) => vec![FollowUp::WindDown(*run), FollowUp::ContinueChildren(*run)],
+            FlowEvent::Offered { .. } | FlowEvent::Played { .. } => vec![FollowUp::StartSteps(*run)],
+            FlowEvent::Joined { step } => vec![FollowUp::CancelMembers(*run, step)],
+            FlowEvent::BlockStarted { .. }
+            | FlowEvent::RoundScheduled { .. }
+            | FlowEvent::LoopEnded { .. }
+            | FlowEvent::VarsSet(_) => Vec::new(),
+        },
         Event::StepEnded { run, step, outcome } => {
             let completed = matches!(outcome, StepOutcome::Completed(_));
             vec![
@@ -146,6 +159,7 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         Event::DefinitionAdded(_)
         | Event::RunCreated(_)
         | Event::RunWaits { .. }
+        | Event::EventTaken { .. }
         | Event::StepHeld { .. }
         | Event::EvaluationAwaited { .. }
         | Event::StepDecided { .. }
@@ -186,6 +200,8 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         | Event::EventAwaited { .. }
         | Event::Workflow(_)
         | Event::Cache(_)
+        | Event::Scheduling(_)
+        | Event::Artifact(_)
         | Event::Schedule(_) => Vec::new(),
         Event::StepReturned { run, step, .. } => {
             vec![FollowUp::AfterTask { task: TaskId::Step(*run, *step), completed: true }]
@@ -248,6 +264,7 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
             plans.then(|| Effect::PlanSchedule { schedule: spec.id.clone() })
         }
         Event::Schedule(ScheduleEvent::Resumed { schedule })
+        | Event::Schedule(ScheduleEvent::TitleOutdated { schedule })
         | Event::Schedule(ScheduleEvent::Fired { schedule, turn: DueReason::Due, .. })
         | Event::Schedule(ScheduleEvent::Skipped { schedule, turn: DueReason::Due, .. })
         | Event::Schedule(ScheduleEvent::Queued { schedule, .. }) => {
@@ -295,8 +312,10 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
         | Event::ApprovalDecided { .. }
         | Event::RunSignalled { .. }
         | Event::SignalTaken { .. }
+        | Event::EventTaken { .. }
         | Event::RunConcluding { .. }
         | Event::HandlerEnded { .. }
+        | Event::Flow { .. }
         | Event::HandlersDropped { .. }
         | Event::Emitted { .. }
         | Event::Configured(_)
@@ -313,6 +332,8 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
         | Event::EventAwaited { .. }
         | Event::Workflow(_)
         | Event::Cache(_)
+        | Event::Scheduling(_)
+        | Event::Artifact(_)
         | Event::Schedule(_) => None,
     }
 }

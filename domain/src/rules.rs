@@ -17,13 +17,15 @@ pub enum Rules {
     V1,
     /// When a run is retried, the workflows that it called also continue from their failed steps.
     V2,
+    /// Adds the forms of pipelines: workspaces, artifacts, blocks, loops, joins, rate limits and fairness.
+    V3,
 }
 
 impl Rules {
     /// The newest version that this program knows.
-    pub const LATEST: Rules = Rules::V2;
+    pub const LATEST: Rules = Rules::V3;
 
-    const ALL: [Rules; 3] = [Rules::V0, Rules::V1, Rules::V2];
+    const ALL: [Rules; 4] = [Rules::V0, Rules::V1, Rules::V2, Rules::V3];
 
     /// The version number, as shown to users and stored in the state.
     pub fn number(self) -> u32 {

@@ -1,6 +1,7 @@
 //! The HTTP gateway of a node: turns requests into commands and reads, and their outcomes into answers. It
 //! owns routes, request limits, and streams.
 
+pub mod artifacts;
 pub mod health;
 pub mod metrics;
 pub mod replica;
@@ -67,6 +68,7 @@ pub struct Gateway {
     pub metrics: Arc<Metrics>,
     /// Log lines written on this node.
     pub logs: Arc<LogStore>,
+    artifacts: artifacts::ArtifactStore,
     router: Router,
     guard: Guard,
     limits: BodyLimits,
@@ -125,6 +127,7 @@ impl Gateway {
         cluster: Cluster,
         metrics: Arc<Metrics>,
         logs: Arc<LogStore>,
+        artifacts: artifacts::ArtifactStore,
         settings: GatewaySettings,
     ) -> Arc<Gateway> {
         let catalog = Catalog::new(cluster.replica().clone());
@@ -132,6 +135,7 @@ impl Gateway {
             cluster,
             metrics,
             logs,
+            artifacts,
             router: Router::new(),
             guard: Guard::new(settings.browsers),
             limits: settings.limits,

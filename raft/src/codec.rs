@@ -16,9 +16,9 @@ pub mod parsers;
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use orc_domain::{
-    CachedOutput, Component, DeadMessage, DeadTask, Definition, ForEachItems, KeyRecord, Meta, Proposal,
-    QueuedMessage, Run, RunLabels, SavedKey, Schedule, Snapshot, Task, VersionRecord, Workflow,
-    WorkflowVersion,
+    Artifact, ArtifactHold, CachedOutput, Component, DeadMessage, DeadTask, DebouncedRun, Definition,
+    ForEachItems, KeyRecord, Meta, Proposal, QueuedMessage, Run, RunLabels, SavedKey, Schedule, SchedulerRow,
+    Snapshot, Task, VersionRecord, Workflow, WorkflowVersion, Workspace,
 };
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -79,6 +79,12 @@ pub enum Kind {
     Gone = 28,
     /// The labels of a workflow's runs.
     RunLabels = 29,
+    Workspace = 36,
+    Scheduler = 37,
+    /// A run that a trigger holds back.
+    DebouncedRun = 40,
+    Artifact = 50,
+    ArtifactHold = 51,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -135,8 +141,9 @@ stored! {
     AnswerRow => Answers, Manifest => Manifest, Owner => Owner, ForEachItems => ForEachItems, DeadTask => Dead,
     Workflow => Workflow, WorkflowVersion => WorkflowVersion, Schedule => Schedule,
     CachedOutput => Output, Snapshot => Snapshot, SavedKey => Saved, QueuedMessage => Message,
-    DeadMessage => DeadMessage,
+    DeadMessage => DeadMessage, Workspace => Workspace, SchedulerRow => Scheduler,
     BackupManifest => Backup, BackupEnd => BackupEnd, Gone => Gone, RunLabels => RunLabels,
+    DebouncedRun => DebouncedRun, Artifact => Artifact, ArtifactHold => ArtifactHold,
 }
 
 /// The size limit for decoding, which no valid value reaches. bincode allocates memory for a declared length

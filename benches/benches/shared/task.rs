@@ -19,5 +19,6 @@ pub fn new_task(id: TaskId) -> NewTask {
         total_timeout: None,
         heartbeat_timeout: None,
         requeued_from: None,
+        scheduling: None,
     }
 }

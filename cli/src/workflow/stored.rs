@@ -249,11 +249,9 @@ async fn get(out: &Out, client: &Client, word: &str) -> Result<(), Failure> {
     let text = yaml(view.definition.as_deref().map_or("null", |raw| raw.get()));
     if text.contains("debounce") && !out.is_structured() {
         for run in client.workflows().debounced(name).await?.debounced {
-            let starts = run.starts_at;
-            hooks += &format!(
-                "\n# debounced: {} {}, {} events, starts at {starts}",
-                run.trigger, run.key, run.count
-            );
+            let source = format!("{} {}", run.trigger, run.key);
+            let events = values::counted(run.count, "event", "events");
+            hooks += &format!("\n# debounced: {}, {events}, starts at {}", source.trim_end(), run.starts_at);
         }
     }
     out.item(&view, &view.name, || format!("{head}{hooks}\n{text}"))

@@ -15,6 +15,7 @@ use crate::{
     model::{
         component::{HeldAttempt, SessionEnd},
         config::ClusterConfig,
+        debounce::DebounceRun,
         evaluation::Evaluation,
         following::{EventCursor, SkippedStarts},
         health::HealthEvent,
@@ -26,7 +27,7 @@ use crate::{
         message::MessageCommand,
         names::{ScheduleId, WorkflowName},
         run::Failure,
-        schedule::{Missed, ScheduleSpec},
+        schedule::{Missed, ScheduleSpec, TitledPlan},
         snapshot::{NewSnapshot, RestoreSnapshot, SnapshotId},
         step::EvalPoint,
     },
@@ -337,4 +338,39 @@ pub enum Command {
         apply: Box<ApplyWorkflow>,
         labels: Labels,
     },
+    /// Starts a manual step that is offered. Requires [`Rules::V3`] or later.
+    PlayStep {
+        run: RunId,
+        step: StepIx,
+    },
+    /// Sets declared variables of a run. Requires [`Rules::V3`] or later.
+    SetVars {
+        run: RunId,
+        vars: Vec<(Text, Json)>,
+    },
+    /// Like [`Command::CompleteTask`], but also sets variables of the task's run. If the variables are
+    /// invalid, the task fails. Requires [`Rules::V3`] or later.
+    CompleteTaskWithVars {
+        task: TaskId,
+        token: Token,
+        output: Json,
+        vars: Vec<(Text, Json)>,
+    },
+    /// Holds back the run of a trigger with `debounce`. Requires [`Rules::V3`].
+    DebounceRun(Box<DebounceRun>),
+    /// Like [`Command::PlanSchedule`], but also stores the title of the run. Requires [`Rules::V3`].
+    PlanTitledSchedule(Box<TitledPlan>),
+    /// Like [`Command::TriggerSchedule`], but gives the run a title. Requires [`Rules::V3`].
+    TriggerTitledSchedule {
+        schedule: ScheduleId,
+        run: RunId,
+        title: Text,
+    },
+    /// Sets how many attempts of an action may start in any period, or removes that limit. Requires
+    /// [`Rules::V3`] or later.
+    LimitAction {
+        action: ActionName,
+        rate: Option<(u32, Duration)>,
+    },
+    Artifact(crate::model::artifact::ArtifactCommand),
 }

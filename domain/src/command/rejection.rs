@@ -159,6 +159,8 @@ pub enum Rejection {
         /// In bytes.
         limit: u64,
     },
+    #[error(transparent)]
+    Artifact(crate::model::artifact::ArtifactRejection),
 }
 
 /// The status change that the caller requested for a run.
@@ -191,6 +193,9 @@ pub enum Limited {
     WorkflowVersions,
     Schedules,
     Snapshots,
+    DebouncedRuns,
+    ActionLimits,
+    RateKeys,
 }
 
 impl core::fmt::Display for Limited {
@@ -199,9 +204,12 @@ impl core::fmt::Display for Limited {
             Limited::Runs => "live runs",
             Limited::Tasks => "live tasks",
             Limited::PausedActions => "paused actions",
+            Limited::ActionLimits => "actions with a rate limit",
+            Limited::RateKeys => "keys of rate limits",
             Limited::Signals => "untaken signals of a run",
             Limited::Workflows => "workflows",
             Limited::WorkflowVersions => "versions of this workflow",
+            Limited::DebouncedRuns => "runs that `debounce` holds back",
             Limited::Schedules => "schedules",
             Limited::Snapshots => "named snapshots",
         })

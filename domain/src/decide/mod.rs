@@ -1,27 +1,36 @@
 //! Turns a command into events, or rejects it. The code in this folder only reads the state. The `evolve`
 //! module then applies the events.
 
+pub mod artifact;
 pub mod assign;
 pub mod begin;
+pub mod block;
 pub mod child;
 pub mod component;
 pub mod dead;
+pub mod debounce;
 pub mod following;
 pub mod gates;
 pub mod handler;
 pub mod health;
 pub mod idle;
+pub mod join;
 pub mod key;
+pub mod manual;
 pub mod message;
 pub mod needs;
 pub mod queue;
 pub mod run;
 pub mod schedule;
+pub mod scheduling;
 pub mod signal;
 pub mod step;
+pub mod stop;
 pub mod task;
 pub mod truncate;
+pub mod vars;
 pub mod workflow;
+pub mod workspace;
 
 use alloc::{format, vec, vec::Vec};
 
@@ -89,7 +98,12 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DrainComponent { component, within } => component::drain(state, component, *within),
         Command::DeregisterComponent { component } => component::deregister(state, component),
         Command::RecordEvaluation { run, point, evaluation } => {
-            step::record_evaluation(state, *run, *point, evaluation)
+            scheduling::record_evaluation(state, *run, *point, evaluation)
+        }
+        Command::PlayStep { run, step } => manual::play(state, *run, *step),
+        Command::SetVars { run, vars } => vars::set(state, *run, vars),
+        Command::CompleteTaskWithVars { task, token, output, vars } => {
+            vars::complete_task(state, *task, *token, output, vars)
         }
         Command::AdvanceTime => Ok(Vec::new()),
         Command::SetState { key, value, expect } => {
@@ -101,6 +115,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DeleteSnapshot { snapshot } => key::delete_snapshot(state, *snapshot),
         Command::Message(command) => message::decide(state, command),
         Command::PostEvent { kind, data } => Ok(vec![Event::Posted(kind.clone(), data.clone())]),
+        Command::Artifact(command) => artifact::decide(state, command),
         Command::Report(report) => Ok(health::report(state, report)),
         Command::RaiseRules { to } if *to > state.rules() => Ok(vec![Event::RulesRaised(*to)]),
         Command::RaiseRules { .. } => Ok(Vec::new()),
@@ -113,6 +128,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::SetTaskPriority { task, priority } => queue::set_priority(state, *task, *priority),
         Command::PauseAction { action } => queue::pause(state, action),
         Command::ResumeAction { action } => Ok(queue::resume(state, action)),
+        Command::LimitAction { action, rate } => scheduling::limit_action(state, action, *rate),
         Command::DropDeadTasks { which } => dead::drop_dead(state, which),
         Command::ReportStuck { found } => Ok(queue::report_stuck(state, found)),
         Command::ApplyWorkflow(apply) => workflow::apply(state, apply),
@@ -124,6 +140,11 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DeleteSchedule { schedule } => schedule::delete(state, schedule),
         Command::PauseSchedule { schedule } => schedule::pause(state, schedule),
         Command::ResumeSchedule { schedule } => schedule::resume(state, schedule),
+        Command::DebounceRun(request) => debounce::hold(state, request),
+        Command::PlanTitledSchedule(plan) => schedule::plan_titled(state, plan),
+        Command::TriggerTitledSchedule { schedule, run, title } => {
+            schedule::trigger_titled(state, schedule, *run, title)
+        }
         Command::TriggerSchedule { schedule, run } => schedule::trigger(state, schedule, *run),
         Command::PlanSchedule { schedule, version, after, instant, missed } => {
             let plan = schedule::Plan { instant: *instant, missed: missed.as_ref() };
@@ -137,6 +158,7 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
     match follow_up {
         FollowUp::StartSteps(run) => step::start_all(state, *run),
         FollowUp::AfterStep(run, step) => step::after(state, *run, *step),
+        FollowUp::CancelMembers(run, step) => join::cancel_members(state, *run, *step),
         FollowUp::WindDown(run) => step::wind_down(state, *run),
         FollowUp::FeedItems(run, step) => child::feed(state, *run, *step),
         FollowUp::FeedAll(run) => child::feed_all(state, *run),
@@ -162,8 +184,11 @@ pub(crate) fn due(state: &State) -> Option<Vec<Event>> {
         Due::Step(run, step) => step::due(state, run, step),
         Due::Task(task) => task::due(state, task),
         Due::Component(component) => component::due(state, &component),
+        Due::Scheduler(row) => scheduling::due(state, &row),
+        Due::Workspace(key) => workspace::remove(*key),
         Due::Key(key) => key::expire(state, &key),
         Due::Message(place) => message::due(state, &place),
+        Due::Debounce(id) => debounce::due(state, &id),
         Due::Schedule(schedule) => schedule::due(state, &schedule),
     })
 }

@@ -3,15 +3,21 @@
 //!
 //! As an exception, two commands advance a counter without an event. See `write_without_event` in `apply.rs`.
 
+mod artifact;
 mod child;
+mod debounce;
+mod flow;
+mod following;
 mod idle;
 mod key;
 mod message;
 mod rows;
 mod run;
 mod schedule;
+mod scheduling;
 mod task;
 mod workflow;
+mod workspace;
 
 use alloc::{boxed::Box, sync::Arc};
 
@@ -32,9 +38,13 @@ use crate::{
 /// Applies one event to the state.
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
 pub(crate) fn evolve(state: &mut State, event: &Event) {
+    scheduling::before(state, event);
     match event {
         Event::DefinitionAdded(definition) => state.definitions.insert(definition.id, (**definition).clone()),
-        Event::RunCreated(create) => run::created(state, create),
+        Event::RunCreated(create) => {
+            run::created(state, create);
+            following::open_inbox(state, create);
+        }
         Event::RunStarted { run } => run::started(state, *run),
         Event::RunPaused { run } if state.rules() == Rules::V0 => run::paused(state, *run, true),
         Event::RunPaused { run } => idle::paused(state, *run),
@@ -120,6 +130,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::RunReturned { run, outputs } => run::returned(state, *run, outputs),
         Event::RunConcluding { run, conclusion, jobs } => child::concluding(state, *run, *conclusion, jobs),
         Event::HandlerEnded { run, job, outcome } => child::handler_ended(state, *run, *job, outcome),
+        Event::Flow { run, event } => flow::changed(state, *run, event),
         Event::HandlersDropped { run } => child::handlers_dropped(state, *run),
         // These events change no rows.
         Event::ApprovalDecided { .. }
@@ -136,6 +147,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         }
         Event::RunsDeleted { runs, foreach_items } => {
             runs.iter().for_each(|run| state.runs.forget_archived(*run));
+            runs.iter().for_each(|run| artifact::release(state, run));
             foreach_items
                 .iter()
                 .for_each(|foreach_progress| state.foreach_items.forget_archived(*foreach_progress));
@@ -175,6 +187,17 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::Workflow(WorkflowEvent::Deleted { name }) => state.drop_workflow(name),
         Event::Workflow(WorkflowEvent::Paused { name }) => workflow::paused(state, name, true),
         Event::Workflow(WorkflowEvent::Resumed { name }) => workflow::paused(state, name, false),
+        Event::Workflow(WorkflowEvent::Debounced(held)) => debounce::held(state, held),
+        Event::Workflow(WorkflowEvent::DebounceEnded { id, .. }) => debounce::ended(state, id),
+        Event::EventTaken { owner, seq, run, step } => following::taken(state, *owner, *seq, *run, *step),
+        Event::Schedule(ScheduleEvent::Titled { schedule, instant, title }) => {
+            schedule::titled(state, schedule, *instant, title)
+        }
+        Event::Schedule(ScheduleEvent::TitleOutdated { schedule }) => {
+            schedule::title_outdated(state, schedule)
+        }
+        Event::Scheduling(event) => scheduling::changed(state, event),
+        Event::Artifact(event) => artifact::changed(state, event),
         Event::Cache(event) => run::cache_changed(state, event),
         Event::Schedule(ScheduleEvent::Set(spec)) => schedule::set(state, spec),
         Event::Schedule(ScheduleEvent::Deleted { schedule }) => state.drop_schedule(schedule),
@@ -192,6 +215,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::Schedule(ScheduleEvent::Queued { schedule, instant }) => {
             schedule::queued(state, schedule, *instant)
         }
+    }
+    scheduling::after(state, event);
+    if let Event::RunCreated(create) = event {
+        artifact::run_created(state, create);
     }
     if let Some(run) = event.wakes_run() {
         idle::wake_with_ancestors(state, run);

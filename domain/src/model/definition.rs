@@ -1,10 +1,15 @@
 //! Workflow definitions, which list the steps with their dependencies, actions and failure handling.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::model::ids::{ActionName, BlockIx, DefinitionId, Json, Labels, Priority, StateKey, StepIx, Text};
+use crate::model::{
+    extension::extended,
+    flow::{Block, Join, Stop},
+    ids::{ActionName, BlockIx, DefinitionId, Json, Labels, Priority, StateKey, StepIx, Text},
+    scheduling::{Scheduling, WorkspaceUse},
+};
 
 /// A validated workflow with every default filled in.
 ///
@@ -15,6 +20,7 @@ use crate::model::ids::{ActionName, BlockIx, DefinitionId, Json, Labels, Priorit
 /// A `parallel` group is flattened into a step that depends on its children. The children inherit the group's
 /// dependencies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Definition {
     /// Content hash of the source.
     pub id: DefinitionId,
@@ -37,7 +43,21 @@ pub struct Definition {
     /// The default priority of the workflow's runs.
     pub priority: Priority,
     /// How long a run is retained after it ends. Defaults to the cluster's setting.
+    #[serde(skip)]
     pub retention: Option<Duration>,
+    #[serde(skip)]
+    pub options: WorkflowOptions,
+}
+
+extended!(Definition, retention, options);
+
+/// The settings of a workflow that require [`Rules::V3`](crate::Rules::V3).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WorkflowOptions {
+    /// The declared variables with their initial values.
+    pub vars: Vec<(Text, Json)>,
+    /// True if the document uses any field that an older release cannot read.
+    pub uses_pipeline_forms: bool,
 }
 
 impl Definition {
@@ -55,6 +75,7 @@ impl Definition {
             concurrency: None,
             priority: Priority::Normal,
             retention: None,
+            options: WorkflowOptions::default(),
         }
     }
 
@@ -123,6 +144,7 @@ pub enum OnConflict {
 
 /// One step of a workflow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct StepDef {
     /// Identifier in expressions, unique in the workflow.
     pub id: Text,
@@ -158,7 +180,29 @@ pub struct StepDef {
     /// The time limit for the whole step, measured from its start and covering all attempts.
     pub total_timeout: Option<Duration>,
     /// Caches the step's output for later runs. Applies only to task steps.
+    #[serde(skip)]
     pub cache: Option<Cache>,
+    #[serde(skip)]
+    pub options: StepOptions,
+}
+
+extended!(StepDef, cache, options);
+
+/// The settings of a step that require [`Rules::V3`](crate::Rules::V3).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepOptions {
+    /// Applies only to task steps.
+    pub workspace: Option<WorkspaceUse>,
+    /// Applies only to task steps.
+    pub scheduling: Option<Box<Scheduling>>,
+    /// True if the task's config has an `orc.setup` field with files, caches or containers for the worker.
+    pub has_setup: bool,
+    /// Applies only to `parallel` groups.
+    pub join: Option<Join>,
+    /// The step runs only if a person starts it.
+    pub manual: bool,
+    /// A wait for an event also accepts events since the start of the run.
+    pub since_run: bool,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.
@@ -194,6 +238,7 @@ impl StepDef {
             heartbeat_timeout: None,
             total_timeout: None,
             cache: None,
+            options: StepOptions::default(),
         }
     }
 
@@ -322,6 +367,8 @@ pub enum StepKind {
         /// step's other expressions.
         filter: Option<Text>,
     },
+    Block(Box<Block>),
+    Stop(Box<Stop>),
 }
 
 /// What happens when an approval reaches its time limit.
@@ -351,6 +398,8 @@ impl StepKind {
             StepKind::State { .. } => "state",
             StepKind::Message { .. } => "message",
             StepKind::Emit { .. } => "emit",
+            StepKind::Block(_) => "block",
+            StepKind::Stop(_) => "stop",
         }
     }
 }

@@ -8,8 +8,10 @@ use crate::model::{
     cache::CacheKey,
     child::{Item, ReusedItems},
     definition::Definition,
-    ids::{DefinitionId, Json, Labels, RunId, StateKey, StepIx, Timestamp},
+    ids::{DefinitionId, Json, Labels, RunId, StateKey, StepIx, Text, Timestamp},
+    round::BlockStart,
     run::{Failure, Group},
+    scheduling::Scheduling,
     step::{Decision, Step},
     workflow::WorkflowRef,
 };
@@ -56,6 +58,26 @@ pub enum Evaluation {
     /// The child run to start for a `workflow` step when the parent run is retried. The new child continues
     /// where the previous child failed. Requires [`Rules::V2`](crate::Rules::V2) or later.
     ContinuedChild(Box<ContinuedChild>),
+    /// A task step may start. This and the following variants require [`Rules::V3`](crate::Rules::V3).
+    Scheduled {
+        /// `Proceed` or `Cacheable`.
+        found: Box<Evaluation>,
+        scheduling: Box<Scheduling>,
+    },
+    /// A block may start.
+    Block(Box<BlockStart>),
+    /// The result of a block's child run whose steps have ended.
+    Round {
+        /// The `outputs` of the template, or `None` for [`Run::block_output`](crate::Run::block_output).
+        outputs: Option<Json>,
+        /// The value of `until`, or false if the block has none.
+        until: bool,
+    },
+    /// The evaluated fields of a `stop` step.
+    Stop {
+        outputs: Option<Json>,
+        reason: Option<Text>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

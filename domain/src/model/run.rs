@@ -8,7 +8,10 @@ use crate::{
     command::request::CreateRun,
     model::{
         child::{Earlier, Handling, Parent, ReusedItems, Role},
+        control::RunFlow,
         definition::{Definition, OnConflict, OnFalse, StepDef, StepKind},
+        extension::extended,
+        following::EventInbox,
         ids::{BlockIx, DefinitionId, Json, Labels, Priority, RunId, StepIx, Text, Timestamp},
         step::{Step, StepStatus},
         workflow::Origin,
@@ -51,6 +54,7 @@ impl Failure {
 
 /// One execution of a definition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Run {
     /// The API also exposes this id as `workflowId`.
     pub id: RunId,
@@ -105,7 +109,20 @@ pub struct Run {
     pub kept: Vec<ReusedItems>,
     pub origin: Origin,
     /// How long the run is retained after it ends. Defaults to the cluster's setting.
+    #[serde(skip)]
     pub retention: Option<Duration>,
+    #[serde(skip)]
+    pub extension: RunExtension,
+}
+
+extended!(Run, retention, extension);
+
+/// The fields of a run that require [`Rules::V3`](crate::Rules::V3).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunExtension {
+    pub flow: Option<Box<RunFlow>>,
+    /// Only set for a workflow's run that has a wait with `since: run`.
+    pub inbox: Option<Box<EventInbox>>,
 }
 
 /// A run's concurrency group.
@@ -169,15 +186,21 @@ impl Run {
             dedupe: create.dedupe.clone(),
             kept: create.kept.clone(),
             retention: definition.retention,
+            extension: create.extension.clone(),
         }
     }
 
     /// The failure that a run reports if it ends with this conclusion.
     pub(crate) fn failure_as(&self, conclusion: Conclusion) -> Option<Failure> {
         match conclusion {
+            Conclusion::TimedOut if self.round().is_some() => {
+                Some(Failure::new("STEP_TIMEOUT", "the block took longer than its time limit"))
+            }
             Conclusion::TimedOut => Some(Failure::new("WORKFLOW_TIMEOUT", "the run's time was up")),
             Conclusion::Cancelled => self.cancelling.clone().map(|reason| Failure::new("CANCELLED", reason)),
-            Conclusion::Success | Conclusion::Gated | Conclusion::Failure => self.error.clone(),
+            Conclusion::Success | Conclusion::Gated | Conclusion::Failure => {
+                self.error.as_ref().or(self.inherited_failure()).cloned()
+            }
         }
     }
 
@@ -185,15 +208,19 @@ impl Run {
         self.parent.as_ref().is_some_and(|parent| matches!(parent.role, Role::Handler(_)))
     }
 
-    /// Whether the run is a handler or has finished all of its steps. Since [`Rules::V1`](crate::Rules::V1),
+    /// Whether the run is a handler, was stopped or has no steps left. Since [`Rules::V1`](crate::Rules::V1),
     /// such a run ignores cancellation. It stops early only if it times out or is terminated.
     pub(crate) fn is_cleaning_up(&self) -> bool {
-        self.finishing || self.handling.is_some() || self.is_handler()
+        self.finishing
+            || self.handling.is_some()
+            || self.is_handler()
+            || self.stopped().is_some()
+            || self.undoes()
     }
 
-    /// No new step may start, because the run is being cancelled or has timed out.
+    /// No new step may start, because the run is being cancelled, has timed out or was stopped.
     pub fn is_winding_down(&self) -> bool {
-        self.cancelling.is_some() || self.timing_out
+        self.cancelling.is_some() || self.timing_out || self.stopped().is_some()
     }
 
     /// Whether a newer run may cancel this run. A run that has started its handlers is allowed to finish
@@ -204,7 +231,7 @@ impl Run {
 
     /// Whether the run has started and is neither paused nor stopping.
     pub fn may_pause(&self) -> bool {
-        self.status.is_under_way() && self.status != RunStatus::Paused && !self.timing_out
+        self.status.is_under_way() && self.status != RunStatus::Paused && !self.is_winding_down()
     }
 
     /// Stops the timeout clock: the deadline becomes `CLOCK_STOPPED` plus the remaining time.

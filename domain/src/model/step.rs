@@ -6,13 +6,17 @@ use serde::{Deserialize, Serialize};
 use crate::model::{
     cache::CacheKey,
     child::ForEachProgress,
+    control::Manual,
+    extension::extended,
     following::EventWait,
     ids::{Json, RunId, StepIx, Text, Timestamp},
+    round::BlockProgress,
     run::Failure,
     task::Attempt,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Step {
     pub status: StepStatus,
     /// Number of started attempts.
@@ -37,7 +41,18 @@ pub struct Step {
     /// The most recent attempts, oldest first. They are copied from the task when the task ends.
     pub history: Vec<Attempt>,
     /// Result of the cache lookup, if the step has a `cache`.
+    #[serde(skip)]
     pub cache: Option<Box<StepCache>>,
+    #[serde(skip)]
+    pub extension: StepExtension,
+}
+
+extended!(Step, cache, extension);
+
+/// The fields of a step that require [`Rules::V3`](crate::Rules::V3).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepExtension {
+    pub manual: Option<Manual>,
 }
 
 impl Step {
@@ -56,7 +71,12 @@ impl Step {
         match self.work.as_deref() {
             Some(Work::ForEach(progress)) => Some(progress),
             Some(
-                Work::Signal(_) | Work::Approval(_) | Work::Message(_) | Work::Child(_) | Work::Event(_),
+                Work::Signal(_)
+                | Work::Approval(_)
+                | Work::Message(_)
+                | Work::Child(_)
+                | Work::Event(_)
+                | Work::Block(_),
             )
             | None => None,
         }
@@ -75,6 +95,7 @@ pub enum Work {
     Child(RunId),
     ForEach(ForEachProgress),
     Event(EventWait),
+    Block(Box<BlockProgress>),
 }
 
 impl Step {
@@ -93,6 +114,7 @@ impl Step {
             stopping: None,
             history: Vec::new(),
             cache: None,
+            extension: StepExtension::default(),
         }
     }
 }
@@ -233,6 +255,8 @@ pub enum Skip {
     Gated,
     /// An earlier step failed, or the run itself failed.
     Failure,
+    /// The step is a manual step that was not started, or depends on such a step.
+    Manual,
 }
 
 /// Which expressions to evaluate.

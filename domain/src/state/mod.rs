@@ -2,9 +2,11 @@
 //! tables.
 
 pub mod answers;
+mod artifact;
 pub mod backlog;
 pub mod indexes;
 pub mod listed;
+pub mod scheduling;
 pub mod table;
 
 use alloc::{
@@ -20,10 +22,12 @@ use crate::{
     command::{Idempotency, answer::Answer},
     event::Recorded,
     model::{
+        artifact::{Artifact, ArtifactHold, ArtifactId},
         cache::{CacheKey, CachedOutput},
         child::{ForEachItems, ForEachItemsKey},
         component::Component,
         config::ClusterConfig,
+        debounce::{DebounceId, DebouncedRun},
         definition::Definition,
         following::{AwaitedEvent, EventCursor, Following},
         ids::{
@@ -34,10 +38,12 @@ use crate::{
         names::{ScheduleId, WorkflowName},
         run::Run,
         schedule::Schedule,
+        scheduling::SchedulerRow,
         snapshot::{SavedKey, SavedPlace, Snapshot, SnapshotId},
         step::Work,
         task::{DeadTask, Task},
         workflow::{RunLabels, Workflow, WorkflowVersion},
+        workspace::{Workspace, WorkspaceKey},
     },
     state::{
         answers::Answers,
@@ -79,7 +85,17 @@ pub struct State {
     pub workflow_versions: Table<(WorkflowName, u64), WorkflowVersion>,
     /// The labels that each workflow attaches to its runs.
     pub run_labels: Table<WorkflowName, RunLabels>,
+    /// The runs that triggers with `debounce` hold back.
+    pub debounced: Table<DebounceId, DebouncedRun>,
     pub schedules: Table<ScheduleId, Schedule>,
+    /// The workspaces of live runs, and of ended runs until they expire.
+    pub workspaces: Table<WorkspaceKey, Workspace>,
+    /// The state of rate limits, fairness keys and absent disks.
+    pub scheduler: Table<Text, SchedulerRow>,
+    /// The artifacts and the caches of files.
+    pub artifacts: Table<ArtifactId, Artifact>,
+    /// For each live or archived run, the runs whose artifacts it keeps.
+    pub artifact_holds: Table<RunId, ArtifactHold>,
     /// Cached outputs of steps.
     pub outputs: Table<CacheKey, CachedOutput>,
     /// Events and answers that the store has not taken yet.
@@ -256,8 +272,13 @@ impl State {
             + self.workflows.waiting()
             + self.workflow_versions.waiting()
             + self.run_labels.waiting()
+            + self.workspaces.waiting()
+            + self.scheduler.waiting()
+            + self.debounced.waiting()
             + self.schedules.waiting()
             + self.outputs.waiting()
+            + self.artifacts.waiting()
+            + self.artifact_holds.waiting()
             + self.snapshots.waiting()
             + self.saved.waiting()
             + self.messages.waiting()

@@ -1,13 +1,16 @@
 //! Tests of the rules, both as single examples and as seeded random histories. This file has the shared
 //! fixture (a cluster with a single state) and shorthands for commands.
 
+mod artifact;
 mod attempts;
 mod backlog;
 mod cache;
 mod calls;
 mod children;
 mod components;
+mod control;
 mod dead;
+mod debounce;
 mod deletions;
 mod failures;
 mod following;
@@ -23,6 +26,7 @@ mod properties;
 mod random;
 mod random_runs;
 mod random_state;
+mod rate_limits;
 mod retries;
 mod rounds;
 mod runs;
@@ -33,6 +37,7 @@ mod timeouts;
 mod truncation;
 mod waits;
 mod workflows;
+mod workspaces;
 
 use alloc::{format, string::ToString, sync::Arc, vec, vec::Vec};
 use core::time::Duration;
@@ -243,5 +248,6 @@ pub(super) fn new_task(id: u128, action: &str, dependencies: &[u128]) -> NewTask
         total_timeout: None,
         heartbeat_timeout: None,
         requeued_from: None,
+        scheduling: None,
     }
 }

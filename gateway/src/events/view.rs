@@ -39,6 +39,7 @@ pub fn kind(event: &Event) -> &str {
         Event::TimeAwaited { .. } => "step.timeAwaited",
         Event::SignalAwaited { .. } => "step.signalAwaited",
         Event::EventAwaited { .. } => "step.eventAwaited",
+        Event::EventTaken { .. } => "step.eventTaken",
         Event::ApprovalAwaited { .. } => "step.approvalAwaited",
         Event::MessageAwaited { .. } => "step.messageAwaited",
         Event::ApprovalDecided { .. } => "step.approvalDecided",
@@ -101,12 +102,15 @@ pub fn kind(event: &Event) -> &str {
         Event::DeadlockResolved { .. } => "deadlock.resolved",
         Event::Workflow(event) => workflow_kind(event),
         Event::Schedule(event) => schedule_kind(event),
+        Event::Artifact(event) => crate::artifacts::view::kind(event),
         Event::Cache(event) => cache_kind(event),
+        Event::Flow { event, .. } => super::flow_view::kind(event),
+        Event::Scheduling(event) => crate::tasks::events::kind(event),
     }
 }
 
 /// Subject and data of an event.
-struct EventContent(pub String, pub Data);
+pub(crate) struct EventContent(pub String, pub Data);
 
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
 fn describe(event: &Event, names: &dyn Names) -> EventContent {
@@ -201,6 +205,9 @@ fn describe(event: &Event, names: &dyn Names) -> EventContent {
         Event::SignalAwaited { run, step, name } => {
             of_step(*run, *step, names).and(|data| data.text("name", name))
         }
+        Event::EventTaken { run, step, seq, .. } => {
+            of_step(*run, *step, names).and(|data| data.with("seq", *seq))
+        }
         Event::EventAwaited { run, step, kind } => {
             of_step(*run, *step, names).and(|data| data.text("event", kind))
         }
@@ -232,6 +239,10 @@ fn describe(event: &Event, names: &dyn Names) -> EventContent {
         Event::Emitted { run, step, data: sent, .. } => {
             of_step(*run, *step, names).and(|data| data.carry("data", Some(sent)))
         }
+        Event::Artifact(event) => {
+            let (subject, data) = crate::artifacts::view::describe(event);
+            EventContent(subject, data)
+        }
         Event::Cache(event) => {
             let (run, step) = event.step();
             of_step(run, step, names).and(|data| match event {
@@ -256,23 +267,28 @@ fn describe(event: &Event, names: &dyn Names) -> EventContent {
         Event::DeadlockDetected(work) | Event::DeadlockResolved(work) => named(of_cluster(), "work", work),
         Event::Workflow(event) => describe_workflow(event),
         Event::Schedule(event) => describe_schedule(event),
+        Event::Flow { run, event } => super::flow_view::describe(*run, event, names),
+        Event::Scheduling(event) => {
+            let (subject, data) = crate::tasks::events::describe(event);
+            EventContent(subject, data)
+        }
         Event::RunsDeleted { runs, .. } => deleted("runIds", runs),
         Event::TasksDeleted(tasks) => deleted("taskIds", tasks),
     }
 }
 
 impl EventContent {
-    fn and(self, more: impl FnOnce(Data) -> Data) -> EventContent {
+    pub(crate) fn and(self, more: impl FnOnce(Data) -> Data) -> EventContent {
         EventContent(self.0, more(self.1))
     }
 }
 
-fn of_run(run: RunId, names: &dyn Names) -> EventContent {
+pub(crate) fn of_run(run: RunId, names: &dyn Names) -> EventContent {
     let data = Data::default().text("runId", run).maybe("workflow", names.workflow(run));
     EventContent(run.to_string(), data)
 }
 
-fn of_step(run: RunId, step: StepIx, names: &dyn Names) -> EventContent {
+pub(crate) fn of_step(run: RunId, step: StepIx, names: &dyn Names) -> EventContent {
     let data = Data::default().text("runId", run).with("step", step).maybe("stepId", names.step(run, step));
     EventContent(run.to_string(), data)
 }
@@ -367,6 +383,7 @@ fn with_outcome(data: Data, outcome: &StepOutcome) -> Data {
                 Skip::Chosen => "chosen",
                 Skip::Gated => "gated",
                 Skip::Failure => "failure",
+                Skip::Manual => "manual",
             };
             data.text("why", why).text("reason", reason)
         }
@@ -423,7 +440,7 @@ pub fn hex(bytes: &[u8]) -> String {
 fn child_kind(parent: Option<&Parent>, status: Option<RunStatus>) -> Option<&'static str> {
     match parent?.role {
         Role::Step(_) => return None,
-        Role::Item { .. } | Role::Handler(_) => {}
+        Role::Item { .. } | Role::Round { .. } | Role::Handler(_) => {}
     }
     Some(match status {
         None => "workflow.childCreated",
@@ -446,7 +463,9 @@ fn with_parent(data: Data, parent: Option<&Parent>) -> Data {
     let Some(parent) = parent else { return data };
     let data = data.text("parentRunId", parent.run);
     match parent.role {
-        Role::Item { step, index } => data.with("parentStep", step).with("index", index),
+        Role::Item { step, index } | Role::Round { step, index } => {
+            data.with("parentStep", step).with("index", index)
+        }
         Role::Step(step) => data.with("parentStep", step),
         Role::Handler(job) => data.text("handler", job.name()),
     }
@@ -628,6 +647,8 @@ fn workflow_kind(event: &WorkflowEvent) -> &'static str {
         WorkflowEvent::Paused { .. } => "definition.paused",
         WorkflowEvent::Resumed { .. } => "definition.resumed",
         WorkflowEvent::StartsSkipped(_) => "trigger.skipped",
+        WorkflowEvent::Debounced(_) => "trigger.debounced",
+        WorkflowEvent::DebounceEnded { .. } => "trigger.debounceEnded",
         WorkflowEvent::Labelled { .. } => "definition.labelled",
     }
 }
@@ -642,6 +663,8 @@ fn schedule_kind(event: &ScheduleEvent) -> &'static str {
         ScheduleEvent::Fired { .. } => "schedule.fired",
         ScheduleEvent::Skipped { .. } => "schedule.skipped",
         ScheduleEvent::Queued { .. } => "schedule.queued",
+        ScheduleEvent::Titled { .. } => "schedule.titled",
+        ScheduleEvent::TitleOutdated { .. } => "schedule.titleOutdated",
     }
 }
 
@@ -655,6 +678,13 @@ fn describe_workflow(event: &WorkflowEvent) -> EventContent {
         | WorkflowEvent::Resumed { name } => of_workflow(name),
         WorkflowEvent::Labelled { name, labels } => of_workflow(name)
             .and(|data| data.with("labels", serde_json::json!(crate::render::labels(labels)))),
+        WorkflowEvent::Debounced(held) => of_workflow(&held.last.id.0).and(|data| {
+            let data = data.text("trigger", &held.last.trigger).text("key", &held.last.key);
+            data.with("count", held.count).text("startsAt", time(held.due_at))
+        }),
+        WorkflowEvent::DebounceEnded { id, trigger, key, run } => of_workflow(&id.0).and(|data| {
+            data.text("trigger", trigger).text("key", key).maybe("runId", run.map(|run| run.to_string()))
+        }),
         WorkflowEvent::StartsSkipped(skipped) => of_workflow(&skipped.workflow).and(|data| {
             let data = data.text("trigger", &skipped.trigger).with("seq", skipped.seq);
             data.with("count", skipped.count)
@@ -674,6 +704,7 @@ fn describe_schedule(event: &ScheduleEvent) -> EventContent {
         }),
         ScheduleEvent::Deleted { schedule }
         | ScheduleEvent::Paused { schedule }
+        | ScheduleEvent::TitleOutdated { schedule }
         | ScheduleEvent::Resumed { schedule } => of_schedule(schedule),
         ScheduleEvent::Planned { schedule, instant, missed } => of_schedule(schedule).and(|data| {
             data.text("instant", time(*instant)).maybe("missed", missed.as_ref().map(|missed| missed.count))
@@ -684,6 +715,9 @@ fn describe_schedule(event: &ScheduleEvent) -> EventContent {
         }),
         ScheduleEvent::Skipped { schedule, instant, cause, .. } => {
             of_schedule(schedule).and(|data| data.text("instant", time(*instant)).text("cause", cause.name()))
+        }
+        ScheduleEvent::Titled { schedule, title, .. } => {
+            of_schedule(schedule).and(|data| data.text("title", title))
         }
         ScheduleEvent::Queued { schedule, instant } => {
             of_schedule(schedule).and(|data| data.text("instant", time(*instant)))

@@ -105,7 +105,7 @@ impl Gateway {
             (Ok(None), _) if is_over_limit => Err(too_many_connections()),
             (Ok(None), Found::Handler { endpoint, params, .. }) => {
                 let limits = if label == paths::HOOK { self.limits.for_hooks() } else { self.limits };
-                let prepared = Prepared { endpoint, limits, params, request_id };
+                let prepared = Prepared { route: label, endpoint, limits, params, request_id };
                 self.clone().handle(prepared, arrived).await
             }
             (Ok(None), Found::WrongMethod { allow, .. }) => Err(wrong_method(&method, &path, &allow)),
@@ -120,8 +120,9 @@ impl Gateway {
         if !arrived.admitted {
             return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
         }
+        let (body, unread) = arrived.body.split_for(prepared.route);
         // `_held` counts the body against the memory budget until the call has been handled.
-        let (body, _held) = prepared.limits.read(&arrived.headers, arrived.body, &self.calls).await?;
+        let (body, _held) = prepared.limits.read(&arrived.headers, body, &self.calls).await?;
         let budget = self.calls.clone();
         let reads = [Method::GET, Method::HEAD].contains(&arrived.method);
         let effect = Effect::default();
@@ -132,6 +133,7 @@ impl Gateway {
             headers: arrived.headers,
             params: prepared.params,
             body,
+            unread: unread.into(),
             upgrade: arrived.upgrade,
             slot: arrived.slot,
             effect: effect.clone(),
@@ -178,6 +180,7 @@ impl Gateway {
 }
 
 struct Prepared<'a> {
+    route: &'static str,
     endpoint: &'static Endpoint,
     limits: BodyLimits,
     params: Vec<(String, String)>,

@@ -215,6 +215,7 @@ impl From<Rejection> for Refusal {
                 Refusal::new(codes::INVALID_TRANSITION, detail)
                     .hint(format!("POST /api/v1/runs/{run}/cancel"))
             }
+            Rejection::Artifact(rejection) => rejection.into(),
             Rejection::StaleAttempt { .. } => Refusal::new(codes::STALE_ATTEMPT, detail)
                 .hint("drop the attempt: it has ended, was lost or was assigned to another component"),
             Rejection::DependencyUnknown { .. } => Refusal::invalid("/dependencies", detail),
@@ -223,6 +224,17 @@ impl From<Rejection> for Refusal {
             }
             Rejection::StateVersionConflict { version, present, .. } => conflict(detail, version, present),
             Rejection::StateKeyAbsent { .. } => Refusal::not_found(detail),
+            Rejection::LimitExceeded { what: Limited::DebouncedRuns, .. } => {
+                Refusal::new(codes::LIMIT_EXCEEDED, detail)
+                    .hint("wait until some have started, or use a `key` with fewer values")
+                    .retry_after(Duration::from_secs(5))
+            }
+            Rejection::LimitExceeded { what: Limited::ActionLimits, .. } => {
+                Refusal::new(codes::LIMIT_EXCEEDED, detail).hint("remove one: `orc action limits` lists them")
+            }
+            Rejection::LimitExceeded { what: Limited::RateKeys, .. } => {
+                Refusal::new(codes::LIMIT_EXCEEDED, detail).hint("use fewer keys, or a shorter `per`")
+            }
             Rejection::LimitExceeded { what: Limited::PausedActions, .. } => {
                 Refusal::new(codes::LIMIT_EXCEEDED, detail)
                     .hint("GET /api/v1/tasks/backlog lists them: resume one")

@@ -7,7 +7,7 @@ use orc_api::paths;
 use warp::http::Method;
 
 use crate::{
-    Gateway,
+    Gateway, artifacts,
     cluster::{self, backup, config, nodes, system},
     components::{self, attempts, durable, messages, poll, session},
     events,
@@ -81,6 +81,8 @@ pub static ROUTES: &[Route] = routes! {
     paths::RUN_SIGNAL => POST runs::signal;
     paths::RUN_RETRY => POST @adds repeats::retry;
     paths::RUN_RERUN => POST @adds repeats::rerun;
+    paths::RUN_PLAY => POST @adds runs::manual::play;
+    paths::RUN_VARS => POST runs::manual::set_vars;
     paths::RUN_CHILDREN => GET family::children;
     paths::RUN_GRAPH => GET family::graph;
     paths::RUN_STEP => GET steps::get;
@@ -103,6 +105,9 @@ pub static ROUTES: &[Route] = routes! {
     paths::TASKS_DEAD_DROP => POST tasks_dead::drop_dead;
     paths::ACTION_PAUSE => POST tasks_backlog::pause;
     paths::ACTION_RESUME => POST tasks_backlog::resume;
+    paths::ACTION_LIMIT => PUT tasks::limits::set, DELETE tasks::limits::remove;
+    paths::ACTION_LIMITS => GET tasks::limits::list;
+    paths::WORKSPACES => GET tasks::workspaces::list;
     paths::TASK_COMPLETE => POST attempts::complete;
     paths::TASK_FAIL => POST attempts::fail;
     paths::TASK_HEARTBEAT => POST attempts::heartbeat;
@@ -166,6 +171,14 @@ pub static ROUTES: &[Route] = routes! {
     paths::SCHEDULE_RESUME => POST schedules::resume;
     paths::SCHEDULE_TRIGGER => POST @adds schedules::trigger;
     paths::SCHEDULE_NEXT => GET schedules::next;
+    paths::RUN_ARTIFACTS => GET artifacts::lists::of_run;
+    paths::TASK_ARTIFACTS => POST artifacts::upload::artifact;
+    paths::TASK_CACHES => POST artifacts::upload::cache;
+    paths::TASK_CACHE_FIND => POST artifacts::lists::find_cache;
+    paths::ARTIFACT => GET artifacts::download::get;
+    paths::ARTIFACT_CONTENT => GET artifacts::download::content;
+    paths::CACHES => GET artifacts::lists::caches;
+    paths::CACHE => DELETE artifacts::lists::delete_cache;
     paths::HOOK => POST hooks::receive;
     paths::STATUS => GET system::status;
     INFO => GET system::info;

@@ -427,6 +427,9 @@ impl Cluster {
         let mut children: BTreeMap<RunId, Role> =
             handlers.map(|(job, child)| (*child, Role::Handler(*job))).collect();
         for (step, state) in (0..).zip(&run.steps) {
+            for (child, role) in state.block_progress().iter().flat_map(|block| block.children(step)) {
+                children.entry(child).or_insert(role);
+            }
             if let Some(Work::Child(child)) = state.work.as_deref() {
                 children.insert(*child, Role::Step(step));
             }

@@ -1,6 +1,7 @@
 //! Tests the gateway as its clients see it, by calling real nodes over HTTP and WebSocket on loopback. Tests
 //! always wait for a condition, with a time limit.
 
+mod artifact_store;
 mod backups;
 mod browsers;
 mod call_channels;
@@ -9,8 +10,11 @@ mod chromium;
 mod commands;
 mod conditions;
 mod connection_limits;
+mod control_flow;
 mod cross_origin;
+mod debounce;
 mod driver;
+mod earlier_events;
 mod event_source;
 mod examples;
 mod exposition;
@@ -22,10 +26,15 @@ mod logs;
 mod messages;
 mod metrics;
 mod node;
+mod patterns;
+mod pipeline_examples;
 mod proxies;
 mod retries;
 mod run_routes;
+mod scheduled_titles;
 mod schedules;
+mod scheduling;
+mod scopes;
 mod scripts;
 mod state;
 mod steps;
@@ -37,4 +46,5 @@ mod waiting_runs;
 mod webhooks;
 mod workers;
 mod workflows;
+mod workspace_files;
 mod writes;

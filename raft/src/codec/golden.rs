@@ -23,6 +23,7 @@ use super::*;
 use crate::types::{Batch, LeaderId, LogEntry, LogId, Member, Membership, Payload, StoredMembership, Vote};
 use rows::*;
 
+mod pipelines;
 mod rows;
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/codec/golden.txt");
@@ -166,6 +167,7 @@ pub(super) fn proposals() -> Vec<Proposal> {
         group: None,
         dedupe: None,
         origin: origin(),
+        extension: Default::default(),
     };
     let ended = Origin { by: StartedBy::Ended("workflow-1".into()), ..origin() };
     let after = CreateRun { body: None, origin: ended, ..create.clone() };
@@ -353,12 +355,16 @@ fn forms() -> Vec<(&'static str, String)> {
 /// A stored row of each kind.
 pub(super) fn rows() -> Vec<Vec<u8>> {
     let byte = |hex: &[u8]| u8::from_str_radix(str::from_utf8(hex).unwrap(), 16).unwrap();
-    forms().iter().map(|(_, hex)| hex.as_bytes().chunks(2).map(byte).collect()).collect()
+    forms()
+        .iter()
+        .chain(&pipelines::forms())
+        .map(|(_, hex)| hex.as_bytes().chunks(2).map(byte).collect())
+        .collect()
 }
 
 #[test]
 fn golden_bytes_never_change() {
-    let found = forms().iter().fold(String::new(), |mut text, (name, hex)| {
+    let found = forms().iter().chain(&pipelines::forms()).fold(String::new(), |mut text, (name, hex)| {
         writeln!(text, "{name}: {hex}").unwrap();
         text
     });

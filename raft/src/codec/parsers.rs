@@ -58,6 +58,7 @@ pub fn row(bytes: &[u8]) {
         VersionRecord,
         Definition
     );
+    rows!(orc_domain::Workspace, orc_domain::SchedulerRow);
     rows!(EventRow, AnswerRow, Manifest, Owner, ForEachItems, DeadTask, Workflow, WorkflowVersion, Schedule);
     rows!(
         CachedOutput,
@@ -68,6 +69,9 @@ pub fn row(bytes: &[u8]) {
         BackupManifest,
         BackupEnd,
         Gone,
+        DebouncedRun,
+        Artifact,
+        ArtifactHold,
         RunLabels
     );
 }

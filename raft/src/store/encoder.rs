@@ -5,10 +5,11 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use orc_domain::{
-    AnswerRecord, CacheKey, CachedOutput, Change, Component, ComponentId, DeadMessage, DeadTask, Definition,
-    DefinitionId, ForEachItems, ForEachItemsKey, KeyRecord, MessageId, MessagePlace, Meta, QueuedMessage,
-    Recorded, Run, RunId, RunLabels, SavedKey, SavedPlace, Schedule, ScheduleId, Snapshot, State, StateKey,
-    Task, TaskId, Timestamp, VersionRecord, Workflow, WorkflowName, WorkflowVersion,
+    AnswerRecord, Artifact, ArtifactHold, ArtifactId, CacheKey, CachedOutput, Change, Component, ComponentId,
+    DeadMessage, DeadTask, DebounceId, DebouncedRun, Definition, DefinitionId, ForEachItems, ForEachItemsKey,
+    KeyRecord, MessageId, MessagePlace, Meta, QueuedMessage, Recorded, Run, RunId, RunLabels, SavedKey,
+    SavedPlace, Schedule, ScheduleId, SchedulerRow, Snapshot, State, StateKey, Task, TaskId, Text, Timestamp,
+    VersionRecord, Workflow, WorkflowName, WorkflowVersion, Workspace, WorkspaceKey,
 };
 use rocksdb::WriteBatch;
 
@@ -51,7 +52,12 @@ pub struct Changes {
     pub saved: Vec<Change<SavedPlace, SavedKey>>,
     pub messages: Vec<Change<MessagePlace, QueuedMessage>>,
     pub dead_messages: Vec<Change<MessageId, DeadMessage>>,
+    pub workspaces: Vec<Change<WorkspaceKey, Workspace>>,
+    pub scheduler: Vec<Change<Text, SchedulerRow>>,
+    pub artifacts: Vec<Change<ArtifactId, Artifact>>,
+    pub artifact_holds: Vec<Change<RunId, ArtifactHold>>,
     pub run_labels: Vec<Change<WorkflowName, RunLabels>>,
+    pub debounced: Vec<Change<DebounceId, DebouncedRun>>,
     pub events: Vec<Arc<Recorded>>,
     pub answers: Vec<AnswerRecord>,
     pub meta: Meta,
@@ -80,6 +86,11 @@ impl Changes {
             messages: state.messages.drain(),
             dead_messages: state.dead_messages.drain(),
             run_labels: state.run_labels.drain(),
+            artifact_holds: state.artifact_holds.drain(),
+            artifacts: state.artifacts.drain(),
+            workspaces: state.workspaces.drain(),
+            scheduler: state.scheduler.drain(),
+            debounced: state.debounced.drain(),
             events: std::mem::take(&mut state.journal.events),
             answers: std::mem::take(&mut state.journal.answers),
             meta: state.meta.clone(),
@@ -169,6 +180,11 @@ impl Encoder {
         self.table(disk, &mut batch, keys::MESSAGES, &changes.messages)?;
         self.table(disk, &mut batch, keys::DEAD_MESSAGES, &changes.dead_messages)?;
         self.table(disk, &mut batch, keys::RUN_LABELS, &changes.run_labels)?;
+        self.table(disk, &mut batch, keys::ARTIFACT_HOLDS, &changes.artifact_holds)?;
+        self.table(disk, &mut batch, keys::ARTIFACTS, &changes.artifacts)?;
+        self.table(disk, &mut batch, keys::WORKSPACES, &changes.workspaces)?;
+        self.table(disk, &mut batch, keys::SCHEDULER, &changes.scheduler)?;
+        self.table(disk, &mut batch, keys::DEBOUNCED, &changes.debounced)?;
         self.key.clear();
         self.key.extend_from_slice(&keys::META);
         self.put_live(&mut batch, &changes.meta);

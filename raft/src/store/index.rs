@@ -4,9 +4,9 @@
 use std::{collections::BTreeMap, hash::Hasher};
 
 use orc_domain::{
-    CachedOutput, Component, DeadMessage, DeadTask, Definition, Facet, ForEachItems, KeyRecord, Listed,
-    QueuedMessage, Run, RunId, RunLabels, SavedKey, Schedule, Snapshot, Task, TaskId, Timestamp,
-    VersionRecord, Workflow, WorkflowVersion,
+    Artifact, ArtifactHold, CachedOutput, Component, DeadMessage, DeadTask, DebouncedRun, Definition, Facet,
+    ForEachItems, KeyRecord, Listed, QueuedMessage, Run, RunId, RunLabels, SavedKey, Schedule, SchedulerRow,
+    Snapshot, Task, TaskId, Timestamp, VersionRecord, Workflow, WorkflowVersion, Workspace,
 };
 use rocksdb::{DB, WriteBatch};
 use siphasher::sip::SipHasher13;
@@ -79,7 +79,12 @@ impl Indexed for DeadMessage {}
 impl Indexed for Workflow {}
 impl Indexed for WorkflowVersion {}
 impl Indexed for Schedule {}
+impl Indexed for Artifact {}
+impl Indexed for ArtifactHold {}
 impl Indexed for RunLabels {}
+impl Indexed for Workspace {}
+impl Indexed for SchedulerRow {}
+impl Indexed for DebouncedRun {}
 
 impl Indexed for Run {
     fn entries(&self) -> Option<Entries> {

@@ -2,7 +2,7 @@
 
 use orc_domain::{
     CacheKey, ComponentId, DefinitionId, ForEachItemsKey, MessageId, RunId, SavedPlace, ScheduleId, StateKey,
-    TaskId, WorkflowName,
+    TaskId, Text, WorkflowName, WorkspaceKey,
 };
 use uuid::Uuid;
 
@@ -77,9 +77,15 @@ pub const SAVED: Rows = Rows { live: b'q', archive: b'Q', index: None };
 pub const MESSAGES: Rows = Rows { live: b'm', archive: b'M', index: None };
 /// Durable messages on the dead-letter list.
 pub const DEAD_MESSAGES: Rows = Rows { live: b'y', archive: b'Y', index: None };
+/// Runs that triggers hold back.
+pub const DEBOUNCED: Rows = Rows { live: b'8', archive: b'9', index: None };
+pub const WORKSPACES: Rows = Rows { live: b'4', archive: b'5', index: None };
+pub const SCHEDULER: Rows = Rows { live: b'6', archive: b'7', index: None };
+pub const ARTIFACTS: Rows = Rows { live: b'2', archive: b'3', index: None };
+pub const ARTIFACT_HOLDS: Rows = Rows { live: b'0', archive: b'1', index: None };
 pub const RUN_LABELS: Rows = Rows { live: b'l', archive: b'L', index: None };
 
-pub const TABLES: [Rows; 17] = [
+pub const TABLES: &[Rows] = &[
     RUNS,
     TASKS,
     COMPONENTS,
@@ -97,6 +103,11 @@ pub const TABLES: [Rows; 17] = [
     MESSAGES,
     DEAD_MESSAGES,
     RUN_LABELS,
+    ARTIFACT_HOLDS,
+    ARTIFACTS,
+    WORKSPACES,
+    SCHEDULER,
+    DEBOUNCED,
 ];
 
 pub trait RowKey: Ord + Clone + Send + Sync + 'static {
@@ -197,6 +208,42 @@ impl RowKey for TaskId {
     }
 }
 
+impl RowKey for WorkspaceKey {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.run.write(out);
+        out.extend_from_slice(&self.owner.to_be_bytes());
+        self.name.write(out);
+    }
+
+    fn read(bytes: &[u8]) -> Option<Self> {
+        let (run, rest) = bytes.split_at_checked(16)?;
+        let (owner, name) = rest.split_first_chunk()?;
+        Some(WorkspaceKey {
+            run: RunId::read(run)?,
+            owner: u16::from_be_bytes(*owner),
+            name: Text::read(name)?,
+        })
+    }
+
+    fn spread(&self) -> usize {
+        self.run.spread()
+    }
+}
+
+impl RowKey for Text {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.as_bytes());
+    }
+
+    fn read(bytes: &[u8]) -> Option<Self> {
+        text_of(bytes).map(Text::from)
+    }
+
+    fn spread(&self) -> usize {
+        text_spread(self)
+    }
+}
+
 macro_rules! text_keys {
     ($($type:ty),+) => {
         $(impl RowKey for $type {
@@ -270,6 +317,20 @@ impl RowKey for SavedPlace {
 
     fn spread(&self) -> usize {
         text_spread(&self.1)
+    }
+}
+
+impl RowKey for orc_domain::ArtifactId {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.0.as_bytes());
+    }
+
+    fn read(bytes: &[u8]) -> Option<Self> {
+        uuid_of(bytes).map(Self)
+    }
+
+    fn spread(&self) -> usize {
+        uuid_spread(&self.0)
     }
 }
 

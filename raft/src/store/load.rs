@@ -91,9 +91,14 @@ impl Pass<'_> {
         self.table(keys::SCHEDULES, &mut state.schedules, view.map(|view| &view.schedules))?;
         self.table(keys::OUTPUTS, &mut state.outputs, view.map(|view| &view.outputs))?;
         self.table(keys::SNAPSHOTS, &mut state.snapshots, view.map(|view| &view.snapshots))?;
+        self.table(keys::WORKSPACES, &mut state.workspaces, None)?;
+        self.table(keys::SCHEDULER, &mut state.scheduler, None)?;
         self.table(keys::SAVED, &mut state.saved, None)?;
         self.table(keys::MESSAGES, &mut state.messages, view.map(|view| &view.messages))?;
         self.table(keys::DEAD_MESSAGES, &mut state.dead_messages, view.map(|view| &view.dead_messages))?;
+        self.table(keys::DEBOUNCED, &mut state.debounced, None)?;
+        self.table(keys::ARTIFACTS, &mut state.artifacts, None)?;
+        self.table(keys::ARTIFACT_HOLDS, &mut state.artifact_holds, None)?;
         self.table(keys::RUN_LABELS, &mut state.run_labels, None)
     }
 

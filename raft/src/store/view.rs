@@ -297,6 +297,11 @@ impl View {
         self.outputs.set(state.outputs.take_fresh());
         self.snapshots.set(state.snapshots.take_fresh());
         state.saved.take_fresh(); // read from the disk only, together with the keys
+        state.debounced.take_fresh(); // read through `inspect`
+        state.workspaces.take_fresh();
+        state.scheduler.take_fresh();
+        state.artifacts.take_fresh(); // read through `inspect`
+        state.artifact_holds.take_fresh(); // read through `inspect`
         state.run_labels.take_fresh(); // read by the rules only
         self.messages.set(state.messages.take_fresh());
         self.dead_messages.set(state.dead_messages.take_fresh());

@@ -2,13 +2,18 @@
 //! indexes can be rebuilt at startup. When a row changes, its old entries are replaced.
 
 mod admission;
+mod artifact;
+mod debounce;
 mod entries;
 mod idle;
+mod lanes;
 mod messages;
 mod outputs;
+pub(crate) mod scheduling;
 mod stuck;
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
@@ -23,6 +28,7 @@ use crate::state::indexes::{idle::IdleRuns, messages::Messages, outputs::Outputs
 use crate::{
     model::{
         component::Component,
+        debounce::DebounceId,
         ids::{
             ActionName, ComponentId, DefinitionId, Labels, Priority, RunId, StateKey, StepIx, TaskId, Text,
             Timestamp,
@@ -33,6 +39,7 @@ use crate::{
         run::Run,
         schedule::Schedule,
         task::{Task, TaskStatus},
+        workspace::WorkspaceKey,
     },
     state::{State, backlog::Backlog},
 };
@@ -47,16 +54,20 @@ pub(crate) enum Due {
     Schedule(ScheduleId),
     Key(StateKey),
     Message(MessagePlace),
+    Debounce(DebounceId),
+    Scheduler(Text),
+    Workspace(Box<WorkspaceKey>),
 }
 
 /// A position in a queue. Lower values come first. Each priority level adds a head start.
 pub(crate) type Place = u64;
 
-/// Tasks with the same action, labels and priority are in the same queue.
-type Queue = (ActionName, Labels, Priority);
+/// Tasks with the same action, labels and priority are in the same queue. The flag separates the tasks with
+/// rate limits or a fairness key, whose order is kept in [`lanes`].
+type Queue = (ActionName, Labels, Priority, bool);
 
 fn queue_of(task: &Task) -> Queue {
-    (task.action.clone(), task.labels.clone(), task.priority)
+    (task.action.clone(), task.labels.clone(), task.priority, task.is_paced())
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -80,10 +91,12 @@ pub(crate) struct Indexes {
     pub(crate) dead: BTreeMap<ActionName, BTreeSet<(Timestamp, TaskId)>>,
     schedules_ready: BTreeSet<ScheduleId>,
     pub(crate) outputs: Outputs,
+    pub(crate) artifacts: artifact::Artifacts,
     pub(crate) messages: Messages,
     keys_present: usize,
     /// The deleted state keys, sorted by the log index of their deletion.
     keys_deleted: BTreeSet<(u64, StateKey)>,
+    pub(crate) scheduler: scheduling::Scheduler,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -126,6 +139,8 @@ impl Indexes {
     pub(crate) fn of(state: &State) -> Indexes {
         let mut indexes = Indexes::default();
         let settings = IndexSettings::of(&state.meta);
+        state.scheduler.iter().for_each(|(key, row)| indexes.replace_scheduler_row(key, None, Some(row)));
+        state.workspaces.iter().for_each(|(_, workspace)| indexes.set_workspace(workspace, true));
         for (_, run) in state.runs.iter() {
             indexes.add_run(run, settings);
         }
@@ -136,6 +151,7 @@ impl Indexes {
             indexes.add_component(component);
         }
         state.dead.iter().for_each(|(_, dead)| indexes.add_dead(dead));
+        indexes.artifacts.add_all(state);
         state.outputs.iter().for_each(|(key, cached)| indexes.outputs.add(*key, cached));
         for (_, workflow) in state.workflows.iter() {
             indexes.use_definition(workflow.definition);
@@ -143,6 +159,7 @@ impl Indexes {
         for (_, schedule) in state.schedules.iter() {
             indexes.add_schedule(schedule);
         }
+        state.debounced.iter().for_each(|(_, held)| indexes.add_debounced(held));
         state.keys.iter().for_each(|(_, record)| indexes.add_key(record));
         for (_, message) in state.messages.iter() {
             indexes.add_message(message, state.components.get(&message.component));
@@ -222,6 +239,7 @@ impl Indexes {
             self.due.insert((at, Due::Task(task.id)));
         }
         self.backlog.add(task);
+        self.scheduler.set_task(task, true);
         if task.status == TaskStatus::Queued && !task.held {
             self.queues.entry(queue_of(task)).or_default().insert((task.ready_at, task.id));
         }
@@ -241,6 +259,7 @@ impl Indexes {
             self.due.remove(&(at, Due::Task(task.id)));
         }
         self.backlog.remove(task);
+        self.scheduler.set_task(task, false);
         if task.status == TaskStatus::Queued && !task.held {
             remove_from(&mut self.queues, &queue_of(task), &(task.ready_at, task.id));
         }
@@ -316,6 +335,7 @@ impl Indexes {
             self.due.insert((until, Due::Component(component.id.clone())));
         }
         self.messages.check(&component.id, Some(component));
+        self.scheduler.set_component(component, true);
         self.list(component);
     }
 
@@ -324,6 +344,7 @@ impl Indexes {
             self.due.remove(&(until, Due::Component(component.id.clone())));
         }
         self.messages.check(&component.id, None);
+        self.scheduler.set_component(component, false);
         self.unlist(component);
     }
 
@@ -389,21 +410,6 @@ impl Indexes {
             Some(WakeUp::Attempt) => entries == 1 && running() == 1 && due() == 1,
             None => false,
         }
-    }
-
-    /// Returns the first task of each queue, and the available workers that offer the task's action. Workers
-    /// with more free slots come first. Queues without an available worker are omitted.
-    pub(crate) fn matches<'a>(
-        &'a self,
-        paused: &'a BTreeSet<ActionName>,
-        head_start: Duration,
-    ) -> impl Iterator<Item = (Place, TaskId, &'a Labels, impl Iterator<Item = &'a ComponentId>)> {
-        self.queues.iter().filter_map(move |((action, labels, priority), queue)| {
-            let free = self.free.get(action).filter(|_| !paused.contains(action))?;
-            let (ready_at, task) = queue.first()?;
-            let place = place(*ready_at, *priority, head_start);
-            Some((place, *task, labels, free.iter().map(|(_, component)| component)))
-        })
     }
 
     /// Returns, for each queue, the action and the time at which the first task became ready.

@@ -2,11 +2,13 @@
 
 mod approvals;
 mod batches;
+mod blocks;
 mod cluster;
 mod components;
 mod event_types;
 mod events;
 mod logs;
+mod pipeline_retries;
 mod retries;
 mod runs;
 mod schedules;
@@ -14,6 +16,7 @@ mod snapshots;
 mod start_run;
 mod state;
 mod tasks;
+mod templates;
 mod watch;
 mod worker;
 mod workflows;

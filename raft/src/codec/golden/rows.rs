@@ -58,6 +58,7 @@ pub(super) fn definition() -> Definition {
         heartbeat_timeout: Some(Duration::from_secs(7)),
         total_timeout: Some(Duration::from_secs(8)),
         cache: Some(Cache { key: "k".into(), age_max: Some(Duration::from_secs(9)) }),
+        options: Default::default(),
     };
     let kind = StepKind::Emit { kind: "a.b".into(), data: Json::null(), templated: false };
     let emit = StepDef { kind, ..step.clone() };
@@ -76,6 +77,7 @@ pub(super) fn definition() -> Definition {
         concurrency: Some(Concurrency { group: None, limit: 2, on_conflict: OnConflict::Reject }),
         priority: Priority::High,
         retention: Some(Duration::from_secs(9)),
+        options: Default::default(),
     }
 }
 
@@ -114,6 +116,7 @@ pub(super) fn schedule() -> Schedule {
         started: 1,
         skipped: 2,
         missed: 3,
+        titles: Vec::new(),
     }
 }
 
@@ -174,6 +177,7 @@ pub(super) fn run() -> Run {
         kept: vec![ReusedItems { step: 1, items: vec![(2, Item::new("1"), Json::null())] }],
         origin: origin(),
         retention: Some(Duration::from_secs(8)),
+        extension: Default::default(),
     }
 }
 
@@ -222,6 +226,7 @@ pub(super) fn task() -> Task {
             failure: Some(Failure::new("BAD", "it broke")),
             lost: true,
         }],
+        extension: Default::default(),
     }
 }
 
