@@ -23,7 +23,7 @@ TIMEOUT_SECONDS = float(os.environ.get("MANUAL_TIMEOUT", "120"))
 POLL_SECONDS = 0.05
 FIXTURES = Path(__file__).resolve().parent / "fixtures"
 # Only these programs, `orc` and `python3` are on the PATH, so a page cannot start a build, Docker or a real agent.
-TOOLS = ["bash", "cat", "curl", "cut", "env", "openssl", "sh", "sleep"]
+TOOLS = ["bash", "cat", "curl", "cut", "env", "mkdir", "openssl", "sh", "sleep"]
 MACHINE_COUNT = 4
 PEER_PORT_OFFSET = 100
 ADDRESS = re.compile(r"(?<=://)[^/\s\"',;]+|\b\d+\.\d+\.\d+\.\d+(?::\d+)?|\b[a-z][\w.-]*:\d{4,5}\b")

@@ -48,6 +48,11 @@ def examples(session: Session) -> None:
     session.run_inline("orc workflow validate")
 
 
+@page("docs/guides/artifacts.md")
+def artifacts(session: Session) -> None:
+    session.start_dev()
+
+
 @page("docs/start.md")
 def start(session: Session) -> None:
     session.follow(before="--name shell-1")
@@ -56,6 +61,17 @@ def start(session: Session) -> None:
     session.wait_for("orc runs explain @last", "count_words")
     session.start("orc worker --exec 'count_words=sh word-count.sh'")
     session.run("orc runs watch @last", "words=1")
+
+
+@page("docs/guides/control-flow.md")
+def control_flow(session: Session) -> None:
+    session.start_dev()
+    session.sandbox.stub("./copy.sh", "./switch.sh", "./get.sh", "./push.sh", "make")
+    for script, output in (("verify.sh", "rows=3"), ("changed.sh", "changed=no")):
+        session.sandbox.save(script, f'#!/bin/sh\necho {output} >> "$ORC_OUTPUT"\n')
+        (session.sandbox.folder / script).chmod(0o755)
+    for name in ("Migrate", "Download", "Build if needed", "Publish"):
+        session.run_workflow(name)
 
 
 @page("docs/guides/approvals.md")
@@ -86,6 +102,11 @@ def events(session: Session) -> None:
     session.run(f"orc run {session.save_workflow('Deploy after build')} -i id=b7")
     session.wait_for_event("step.eventAwaited")
     session.run("""orc event post build.finished '{"id": "b7"}'""")
+    session.run("orc runs watch @last")
+
+    session.sandbox.stub("./order-build.sh")
+    session.run(f"orc run {session.save_workflow('Order a build')}")
+    session.run("orc event post build.finished")
     session.run("orc runs watch @last")
 
 
@@ -135,6 +156,12 @@ def scripts(session: Session) -> None:
     session.sandbox.save("output.txt", session.take("notes<<EOF"))
     session.sandbox.save("output.yaml", 'name: Output\nsteps:\n  - run: cat output.txt > "$ORC_OUTPUT"')
     session.run("orc run output.yaml --watch", r'"notes":"several\nlines","rows":10')
+
+
+@page("docs/guides/workspaces.md")
+def workspaces(session: Session) -> None:
+    session.start_dev()
+    session.follow()
 
 
 @page("docs/guides/secrets.md")
@@ -236,7 +263,7 @@ def monitoring(session: Session) -> None:
 @page("docs/operations/upgrade.md")
 def upgrade(session: Session) -> None:
     # A node that is limited to the old rules stands in for the old program.
-    old_node = session.start_node(1, "--bootstrap --set rules=1")
+    old_node = session.start_node(1, "--bootstrap --set rules=2")
     session.run_inline("orc cluster backup")
     old_node.stop()
     session.start_node(1, "")
@@ -308,6 +335,11 @@ def settings(session: Session) -> None:
     session.wait_for_voters(2)
 
 
+@page("docs/guides/rate-limits.md")
+def rate_limits(session: Session) -> None:
+    session.start_dev()
+
+
 @page("docs/reference/triggers.md")
 def triggers(session: Session) -> None:
     session.sandbox.stub("./evaluate.sh")
@@ -320,6 +352,11 @@ def triggers(session: Session) -> None:
     session.run("orc run build")
     session.wait_for_completed_runs("evaluate", 4)
 
+    session.run(f"orc workflow apply {session.save_workflow('Rebuild')}")
+    session.run("orc event post page.edited")
+    session.wait_for_event("trigger.debounced")
+    session.run("orc workflow get rebuild", "# debounced: event-1")
+
 
 @page("docs/reference/worker-protocol.md")
 def worker_protocol(session: Session) -> None:
@@ -328,6 +365,13 @@ def worker_protocol(session: Session) -> None:
     hello = session.take('"hello"').replace("\n", "").replace("task_…", task_id)
     reply = websocket_exchange(session.sandbox, "/components/trainer-1/connect", TEXT, hello)
     require_shape(json.loads(session.take('"welcome"')), json.loads(reply.splitlines()[0]))
+
+
+@page("docs/guides/templates.md")
+def templates(session: Session) -> None:
+    session.start_dev()
+    session.follow()
+    session.run("orc runs get @last", "smoke passed")
 
 
 @page("docs/reference/workflow-file.md")
