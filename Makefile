@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
-  rolling-restarts rolling-upgrade limits fail-points chaos-mutants fuzz interop
+  rolling-restarts rolling-upgrade limits fail-points chaos-pipelines chaos-mutants fuzz interop
 
 # The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
 SIMULATION := tests/simulation
@@ -33,10 +33,10 @@ dev: setup ## a cluster of NODES=3 on this machine, in the foreground
 test: setup ## all tests, including the commands of the manual
 	$(BUILD_FOR_TESTS)
 	@if cargo nextest --version >/dev/null 2>&1; then \
-	  set -x; cargo nextest run --workspace; \
+	  set -x; tools/with_docker.sh cargo nextest run --workspace; \
 	else \
 	  set -x; cargo test --workspace --exclude orc-tests --lib --bins --tests; \
-	  cargo test -p orc-tests -- --test-threads=1; \
+	  tools/with_docker.sh cargo test -p orc-tests -- --test-threads=1; \
 	fi
 	cargo test --workspace --doc
 	ORC_BIN=$(TARGET_DIR)/debug/orc $(PYTHON) tests/manual/run.py
@@ -44,6 +44,7 @@ test: setup ## all tests, including the commands of the manual
 	  echo "make test: tests with a real browser were LEFT OUT, there is none on PATH: apt-get install chromium"
 	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || \
 	  echo "make test: tests with data of earlier releases were LEFT OUT, they need: apt-get install faketime"
+	@command -v weed >/dev/null || echo "make test: the test of artifacts in S3 was LEFT OUT, it needs SeaweedFS (weed) on PATH"
 	@echo "make test: every test passed"
 
 check: setup ## what CI runs: format, lints, docs, tests
@@ -90,7 +91,7 @@ SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bri
 chaos: setup ## real faults on real nodes under load, checked, about 55 minutes; root; FAULT=power-all for one, ARGS="--rounds 10 --seed 7"
 	@tools/chaos_needs.sh
 	cargo build --release --bin orc --bin chaos
-	timeout 90m $(TARGET_DIR)/release/chaos $(FAULT) --no-failed-calls --no-write-max 100=15 $(ARGS)
+	tools/with_docker.sh timeout 90m $(TARGET_DIR)/release/chaos $(FAULT) --no-failed-calls --no-write-max 100=15 $(ARGS)
 
 campaigns: power-cuts leader-kills rolling-restarts ## the three below, about 22 minutes
 
@@ -133,6 +134,10 @@ chaos-smoke: setup ## eight of the faults once, with the programs that the tests
 	@tools/chaos_needs.sh
 	$(BUILD_FOR_TESTS)
 	timeout 10m $(TARGET_DIR)/debug/chaos $(SMOKE) --rounds 1
+
+chaos-pipelines: setup ## a cancel, killed workers and a killed leader in the middle of every form of a pipeline, 1 to 2 minutes; root
+	$(BUILD_FOR_TESTS)
+	tools/with_docker.sh timeout 15m $(TARGET_DIR)/debug/chaos pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
 
 interop: $(if $(ORC_BIN),,setup) ## a node behind real nginx, and hooks signed by their senders' libraries; needs nginx and npm; ORC_BIN=path skips the build
 	$(if $(ORC_BIN),,$(BUILD_FOR_TESTS))
