@@ -21,7 +21,7 @@ use orc_client::wire::{LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout, timeout_at};
 
 pub(crate) use folder::{Folder, remove_abandoned, remove_unused};
 pub use init::supervise_if_first_process;
@@ -112,6 +112,16 @@ impl From<Stopped> for TaskError {
 /// killed too. An environment variable marks these processes so that they can be found. The variable's value
 /// is unique because it includes the name of `folder`.
 pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Result<Finished, Stopped> {
+    run_with_stop(program, ctx, folder, std::future::ready(false)).await
+}
+
+/// Like [`run`], but `stop` asks the program to end. SIGTERM is sent only if `stop` returns false.
+pub(crate) async fn run_with_stop(
+    program: Program,
+    ctx: &TaskCtx,
+    folder: &Folder,
+    stop: impl Future<Output = bool>,
+) -> Result<Finished, Stopped> {
     let marker = format!("{}.{}.{}", ctx.task_id(), ctx.token(), folder.name());
     let mut watchdog = folder.watchdog.lock().await;
     watchdog.watch(&marker, None).await;
@@ -148,9 +158,12 @@ pub(crate) async fn run(program: Program, ctx: &TaskCtx, folder: &Folder) -> Res
             (status.map_err(|error| TaskError::new("WAIT_FAILED", error.to_string()))?, None)
         }
         Err(error) => {
-            tree.terminate();
+            let deadline = tokio::time::Instant::now() + TERM_GRACE;
+            if timeout_at(deadline, stop).await != Ok(true) {
+                tree.terminate();
+            }
             // Reap the child while waiting for its descendants to exit.
-            timeout(TERM_GRACE, async { tokio::join!(child.wait(), tree.wait_until_empty()).1 }).await.ok();
+            timeout_at(deadline, async { tokio::join!(child.wait(), tree.wait_until_empty()).1 }).await.ok();
             tree.kill().await;
             match timeout(OUTPUT_GRACE, child.wait()).await {
                 Ok(Ok(status)) => (status, Some(error)),
