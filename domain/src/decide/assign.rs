@@ -1,6 +1,8 @@
 //! Starts queued runs up to the concurrency limit, and assigns ready tasks to free worker slots. Both happen
 //! within the log entry that made the run, task or slot available.
 
+use core::cell::LazyCell;
+
 use crate::{
     decide::{task, workspace},
     event::Event,
@@ -86,9 +88,21 @@ fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Compon
     if state.meta.paused_actions.contains(action) || state.indexes.scheduler.is_limited(action) {
         return None;
     }
+    let has_provider = LazyCell::new(|| has_worker_with_provider(state, queue));
     let fits = |worker: &&Component| match state.rules() >= Rules::V3 {
-        true => worker.fits(action, labels),
+        true => worker.fits(action, labels) && !(worker.is_fallback(labels) && *has_provider),
         false => worker.has_labels(labels),
     };
     free.iter().filter_map(|(_, id)| state.components.get(id)).find(fits)
+}
+
+/// Whether the queue can wait for a worker that is known to have its provider, even if that worker is busy.
+fn has_worker_with_provider(state: &State, queue: &ReadyQueue<'_>) -> bool {
+    state.components.iter().any(|(_, worker)| {
+        let takes_tasks = worker.session.is_some() && !worker.draining && worker.slots > 0;
+        takes_tasks
+            && worker.capabilities.contains(queue.action)
+            && worker.fits(queue.action, queue.labels)
+            && !worker.is_fallback(queue.labels)
+    })
 }

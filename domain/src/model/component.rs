@@ -20,6 +20,8 @@ pub(crate) const HOST_LABEL: &str = "orc.host";
 /// Followed by an action, this demands a worker that also offers that action.
 pub(crate) const ACTION_PREFIX: &str = "orc.action.";
 const PROVIDER_PREFIX: &str = "orc.provider.";
+/// The value of a provider label if the worker did not find the program. A step may still install it.
+const FALLBACK: &str = "fallback";
 
 /// The name of the label by which a worker offers a provider of agents.
 pub fn provider_label(provider: &str) -> Text {
@@ -147,6 +149,7 @@ impl Component {
         let offers = |action: &str| self.capabilities.iter().any(|own| **own == *action);
         let is_provider = |name: &Text| name.starts_with(PROVIDER_PREFIX);
         demanded.iter().all(|(name, value)| match self.labels.get(name) {
+            Some(own) if &**own == FALLBACK && is_provider(name) => true,
             Some(own) => own == value || (&**name, &**value) == (DISK_LABEL, ANY_DISK),
             None if is_provider(name) => offers("agent") && !self.labels.keys().any(is_provider),
             None => {
@@ -154,6 +157,12 @@ impl Component {
                     && (&**name == HOST_LABEL || name.strip_prefix(ACTION_PREFIX).is_some_and(offers))
             }
         })
+    }
+
+    /// Whether the worker offers a demanded provider only as a fallback.
+    pub(crate) fn is_fallback(&self, demanded: &Labels) -> bool {
+        let mut providers = demanded.keys().filter(|name| name.starts_with(PROVIDER_PREFIX));
+        providers.any(|name| self.labels.get(name).is_some_and(|own| &**own == FALLBACK))
     }
 
     /// Whether the component's labels allow it to run the task.

@@ -153,6 +153,7 @@ fn an_agent_worker_that_lists_no_provider_may_have_any() {
     for (rules, label, action, count) in [
         (Rules::V3, wanted, "agent", 1),
         (Rules::V3, other, "agent", 0),
+        (Rules::V3, ("orc.provider.x", "fallback"), "agent", 1),
         (Rules::V3, ("orc.provider.x", "false"), "agent", 0),
         (Rules::V3, ("orc.setup", "1"), "agent", 1),
         (Rules::V3, ("orc.setup", "1"), "run", 0),
@@ -163,6 +164,18 @@ fn an_agent_worker_that_lists_no_provider_may_have_any() {
         cluster.start_run(1, vec![StepDef { labels: labels(&[wanted]), ..step("s", &[], does("a")) }]);
         assert_eq!(running(&cluster).len(), count, "{rules:?} {label:?}");
     }
+}
+
+#[test]
+fn a_step_waits_for_a_busy_worker_with_its_provider_instead_of_a_fallback() {
+    let wanted = [("orc.provider.x", "true")];
+    let mut cluster = Cluster::under(Rules::V3);
+    join_offering(&mut cluster, ANN, 4, &[("orc.provider.x", "fallback")], "agent");
+    join_offering(&mut cluster, BOB, 1, &wanted, "agent");
+    for run in [1, 2] {
+        cluster.start_run(run, vec![StepDef { labels: labels(&wanted), ..step("s", &[], does("a")) }]);
+    }
+    assert_eq!(running(&cluster).len(), 1);
 }
 
 fn act(cluster: &mut Cluster, rng: &mut Rng, runs: &mut Vec<u128>) {

@@ -77,9 +77,8 @@ impl TaskHandler for Handler {
     }
 
     fn worker_labels(&self) -> Vec<(String, String)> {
-        let providers = self.agents.offered().map(|name| (format!("orc.provider.{name}"), "true".to_owned()));
         let (name, value) = crate::SETUP_LABEL;
-        providers.chain([(name.to_owned(), value.to_owned())]).collect()
+        self.agents.labels().chain([(name.to_owned(), value.to_owned())]).collect()
     }
 }
 

@@ -44,10 +44,17 @@ impl Agents {
         self
     }
 
-    /// The providers for which the worker asks for tasks. A program that is missing now may still be found
-    /// later, because a step can install it or set `PATH`.
-    pub(super) fn offered(&self) -> impl Iterator<Item = &String> {
-        self.providers.keys()
+    /// The labels that tell the cluster which providers the worker has. Without `claude` on the `PATH`, the
+    /// built-in provider is only a fallback, for steps that install the program or set `PATH`.
+    pub(super) fn labels(&self) -> impl Iterator<Item = (String, String)> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let has_claude = std::env::split_paths(&path).any(|folder| folder.join("claude").is_file());
+        self.providers.iter().map(move |(name, provider)| {
+            let needs_claude =
+                matches!(provider.0.first(), Some(Argument::Text(program)) if program == "claude");
+            let value = if needs_claude && !has_claude { "fallback" } else { "true" };
+            (format!("orc.provider.{name}"), value.to_owned())
+        })
     }
 
     pub(super) fn find(&self, name: &str) -> Result<&Provider, TaskError> {

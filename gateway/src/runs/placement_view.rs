@@ -64,7 +64,7 @@ pub fn missing(task: &Task, workers: &[&Component]) -> String {
 
 fn ability(label: &str) -> Option<String> {
     Some(match (label, label.strip_prefix("orc.provider.")) {
-        (_, Some("claude")) => "has the provider `claude` (`orc worker --allow agent`)".to_owned(),
+        (_, Some("claude-code")) => "has the provider `claude-code` (`orc worker --allow agent`)".to_owned(),
         (_, Some(name)) => format!("has the provider `{name}` (`orc worker --agent {name}=COMMAND`)"),
         ("orc.container", _) => "can start containers (`orc worker --allow run,container`)".to_owned(),
         ("orc.setup" | "orc.disk", _) => {
