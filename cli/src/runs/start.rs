@@ -89,6 +89,7 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
             let (compiled, inputs) = compile_with_inputs(&args)?;
             if args.dry_run {
                 workflow::show_plan(out, &compiled)?;
+                workflow::check_rules(&client, &compiled).await?;
                 return check_secrets(&client, &compiled).await;
             }
             let source: Value =

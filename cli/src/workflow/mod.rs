@@ -4,9 +4,13 @@
 mod files;
 pub(crate) mod stored;
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::Subcommand;
+use orc_client::Client;
 use orc_domain::{ClusterConfig, StepKind, StopAs};
 use serde_json::{Value, json};
 
@@ -193,6 +197,21 @@ pub(crate) fn compile_or_print_errors(file: &str, text: impl AsRef<[u8]>) -> Res
         note(&colored(&errors.render(file)));
         Failure::Definition
     })
+}
+
+/// Fails a dry run if the cluster's rules are too old for the workflow. A dry run also works without a cluster.
+pub(crate) async fn check_rules(client: &Client, compiled: &Compiled) -> Result<(), Failure> {
+    if !compiled.definition.options.uses_pipeline_forms {
+        return Ok(());
+    }
+    let needed = compiled.definition.rules_min().number();
+    match tokio::time::timeout(Duration::from_secs(2), client.cluster().status()).await {
+        Ok(Ok(status)) if status.rules < needed => Err(Failure::Conflict(format!(
+            "`{}` needs version {needed} of the rules, but the cluster uses {}: run `orc cluster upgrade`",
+            compiled.workflow, status.rules
+        ))),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Shows a workflow's steps and warnings.

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 use similar::TextDiff;
 
-use super::{WorkflowCommand, compile_or_print_errors, files};
+use super::{WorkflowCommand, check_rules, compile_or_print_errors, files};
 use crate::{
     Failure, Global, Out,
     args::values,
@@ -180,6 +180,7 @@ async fn compare(
     let mut comparisons = Vec::new();
     for one in compiled {
         one.warnings.iter().for_each(|warning| note(&format!("{}: warning: {warning}", one.workflow)));
+        check_rules(client, one).await?;
         let stored = match client.workflows().get(&one.workflow).await {
             Ok(stored) => Some(stored),
             Err(error) if error.code() == codes::NOT_FOUND => None,

@@ -101,4 +101,10 @@ async fn new_forms_are_refused_until_the_cluster_is_upgraded() {
     }
     let checked = node.post("/workflows/validate", &document).await.ok(200);
     assert_contains(&checked["warnings"].to_string(), &["orc cluster upgrade"]);
+    let folder = tempdir().expect("a folder");
+    let path = file(&folder, "w.yaml", &document);
+    for command in [&["run"][..], &["workflow", "apply"]] {
+        let message = refused(&node, 6, &[command, &[&path, "--dry-run"]].concat()).await;
+        assert_contains(&message, &["orc cluster upgrade"]);
+    }
 }
