@@ -92,7 +92,9 @@ impl ArtifactDownload {
 
     fn mismatch(&self, reason: &str) -> Error {
         let detail = format!("{} does not match its reference: {reason}", self.file.id);
-        let hint = Some("make the file again: orc runs rerun RUN --from-step STEP".to_owned());
+        let hint = Some(
+            "make the file again: orc runs retry RUN, or orc runs rerun RUN --from-step STEP".to_owned(),
+        );
         Error::Problem(Box::new(Problem { hint, ..Problem::new(codes::ARTIFACT_LOST, detail) }))
     }
 }

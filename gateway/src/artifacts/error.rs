@@ -65,7 +65,7 @@ pub(super) fn unreadable(id: ArtifactId, errors: &[(NodeId, CopyError)]) -> Refu
 
 pub(super) fn lost(id: ArtifactId, reason: &str) -> Refusal {
     Refusal::new(codes::ARTIFACT_LOST, format!("{id} is lost: {reason}"))
-        .hint("make the file again: orc runs rerun RUN --from-step STEP")
+        .hint("make the file again: orc runs retry RUN, or orc runs rerun RUN --from-step STEP")
 }
 
 pub(super) fn unavailable(detail: String) -> Refusal {
