@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn older_readers_ignore_the_setup_and_the_variables() {
         let task = r#"{"type":"task","taskId":"t","token":1,"attempt":1,"attemptsMax":3,"action":"a","name":"n","payload":{"setup" : 1}"#;
-        for end in ["}", r#","setup":{"workspace":{"id":"w","create":true},"files":[]}}"#] {
+        for end in ["}", r#","setup":{"workspace":{"id":"w","create":true,"clusterId":"c"},"files":[]}}"#] {
             let line = format!("{task}{end}");
             assert_eq!(encode_frame([&WithSetup::from_line(&line).unwrap()]), line);
             assert_eq!(encode_frame([&NodeMessage::from_line(&line).unwrap()]), format!("{task}}}"));

@@ -38,6 +38,11 @@ def check_orc(session: Session, arguments: list[str]) -> None:
     require(code == 0 or is_incomplete, f"`{command}` failed:\n{output}")
 
 
+def check_workflow(session: Session, text: str) -> None:
+    (session.sandbox.folder / "not-run.yaml").write_text(text, encoding="utf-8")
+    session.run("orc workflow validate not-run.yaml")
+
+
 def check_make(arguments: list[str]) -> None:
     makefile = source("Makefile")
     for argument in arguments:
@@ -113,6 +118,7 @@ NOT_RUN = {
     ],
     "docs/start.md": [NotRun("make setup|cargo build", "builds the program")],
     "docs/benchmarks.md": [NotRun("orc bench|perf ", "profiles the whole machine under full load")],
+    "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
     "docs/guides/messages.md": [RUST],
     "docs/guides/workers.md": [RUST],
     "docs/internals/architecture.md": [NotRun(r"\s*HTTP ─", "is a diagram", None)],

@@ -22,7 +22,7 @@ T = TypeVar("T")
 TIMEOUT_SECONDS = float(os.environ.get("MANUAL_TIMEOUT", "120"))
 POLL_SECONDS = 0.05
 FIXTURES = Path(__file__).resolve().parent / "fixtures"
-# Only these programs, `orc` and `python3` are on the PATH, so a page cannot start a build, Docker or a real agent.
+# By default, the PATH has only these, `orc` and `python3`, so a page cannot start a build, Docker or a real agent.
 TOOLS = ["bash", "cat", "curl", "cut", "env", "mkdir", "openssl", "sh", "sleep"]
 MACHINE_COUNT = 4
 PEER_PORT_OFFSET = 100
@@ -123,12 +123,18 @@ class Sandbox:
         }
         self.folder.mkdir()
         self.bin.mkdir()
-        programs = {"orc": str(orc), "python3": sys.executable} | {tool: shutil.which(tool) or "" for tool in TOOLS}
-        for name, path in programs.items():
-            require(path, f"the test of the manual needs `{name}` on the PATH")
-            (self.bin / name).symlink_to(path)
+        (self.bin / "orc").symlink_to(orc)
+        (self.bin / "python3").symlink_to(sys.executable)
+        self.allow(*TOOLS)
         # Makes an HTTP error fail the command.
         (self.root / ".curlrc").write_text("fail\nsilent\nshow-error\n")
+
+    def allow(self, *programs: str) -> None:
+        """Puts programs of this machine on the PATH."""
+        for name in programs:
+            path = shutil.which(name) or ""
+            require(path, f"the test of the manual needs `{name}` on the PATH")
+            (self.bin / name).symlink_to(path)
 
     def localize(self, text: str) -> str:
         """Replaces the addresses and system paths of a page. Refuses addresses that the sandbox does not own."""

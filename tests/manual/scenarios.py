@@ -42,6 +42,7 @@ def readme(session: Session) -> None:
 
 @page("examples/README.md")
 def examples(session: Session) -> None:
+    session.sandbox.allow("cp", "dirname", "git", "grep", "ls", "make", "sed")
     session.sandbox.copy_examples()
     session.start_dev()
     session.run_inline("orc run examples/")

@@ -164,7 +164,7 @@ async fn keys_and_dedupe_values_start_a_run_once() {
     let second = run(&[]).await;
     assert_contains(
         &orc(&node, &["runs", "get", &second]).await,
-        &["queued", "concurrency group all", "waiting for"],
+        &["queued", "concurrency group all", "1 of 1 runs"],
     );
     for run in [&second, &first, &other] {
         orc(&node, &["runs", "terminate", run]).await;
