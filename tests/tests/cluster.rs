@@ -28,6 +28,17 @@ async fn loaded_cluster(name: &str, options: Options) -> Result<Cluster> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_start_together_use_the_newest_rules() -> Result<()> {
+    // Each round is a race between the setup of the cluster and the first join.
+    for _ in 0..8 {
+        let cluster = Cluster::start("rules", 3, Options::default()).await?;
+        let status = cluster.client_of(1)?.cluster().status().await?;
+        ensure!(status.rules == status.rules_known, "the new cluster uses version {}", status.rules);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_leader_is_killed_under_load_and_nothing_is_lost() -> Result<()> {
     let mut cluster = loaded_cluster("leader", Options::default()).await?;
     let client = cluster.client()?;

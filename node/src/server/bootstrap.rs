@@ -24,16 +24,17 @@ pub async fn set_up(
     cluster: &Cluster,
     proposer: &ProposerHandle,
     config: &ServerConfig,
+    is_first_start: bool,
 ) -> Result<(), ServerError> {
     // Apply the initial configuration only to a new cluster, which is one that has no events yet.
     if cluster.last_seq() == 0 && *cluster.config() != config.cluster {
         let command = Command::Configure(Box::new(config.cluster.clone()));
         propose(proposer, Proposal { command, idempotency: Some(KEY) }).await?;
     }
-    // Raise the rules version only while this node is the sole member. Other members might run an older
-    // release.
-    let is_alone = cluster.members() == [cluster.node()];
-    if is_alone && cluster.last_seq() <= EVENTS_OF_CONFIG && cluster.rules() == Rules::V0 {
+    // Nodes that start together may have joined by now. After a restart, however, other members might run an
+    // older release, so only a node that is still alone completes an interrupted setup.
+    let is_unused = cluster.members() == [cluster.node()] && cluster.last_seq() <= EVENTS_OF_CONFIG;
+    if (is_first_start || is_unused) && cluster.rules() == Rules::V0 {
         propose(proposer, Command::RaiseRules { to: config.rules }.into()).await?;
     }
     Ok(())

@@ -20,6 +20,7 @@ use std::{
 use orc_actors::{Handles, Options, Orchestrator, ReplyListener};
 use orc_api::Timestamp;
 use orc_domain::ClusterConfig;
+use orc_raft::identity::Identity;
 use orc_raft::replica::{Limits, Mode, Replica, ReplicaOptions, Timings};
 use orc_runtime::net::TcpListener;
 use serde_json::json;
@@ -68,6 +69,7 @@ pub async fn run(
     let room = watch_disk_space(config.data_dir.clone(), config.disk).await;
     check_disk_space(&config, *room.borrow())?;
     let mut disk_full = std::pin::pin!(disk_full(&config, room.clone()));
+    let is_first_start = matches!(Identity::read(&config.data_dir), Ok(None));
     let starting = Replica::start(replica_options(&config, http_addr, room.clone()));
     let replica = tokio::select! {
         started = starting => started.map_err(ServerError::Replica)?,
@@ -81,7 +83,7 @@ pub async fn run(
     let node = Node::start(&config, secrets, replica, socket, room, logs, artifacts)?;
     announce(&config, &node);
     let ended = tokio::select! {
-        Err(error) = node.become_ready(&config) => Err(error),
+        Err(error) = node.become_ready(&config, is_first_start) => Err(error),
         full = disk_full => Err(full),
         why = excluded => Err(ServerError::Excluded(why)),
         () = &mut shutdown => Ok(()),
@@ -267,14 +269,14 @@ impl Node {
 
     /// Waits until the node has caught up, and then starts accepting requests. A new cluster is set up before
     /// the first request.
-    async fn become_ready(&self, config: &ServerConfig) -> Result<(), ServerError> {
+    async fn become_ready(&self, config: &ServerConfig, is_first_start: bool) -> Result<(), ServerError> {
         let replica = self.gateway.cluster.replica();
         while let Err(reason) = replica.ready() {
             tracing::trace!(%reason, "not ready yet");
             sleep(READY_POLL_INTERVAL).await;
         }
         if config.start == Start::Bootstrap {
-            bootstrap::set_up(&self.gateway.cluster, &self.handles.proposer, config).await?;
+            bootstrap::set_up(&self.gateway.cluster, &self.handles.proposer, config, is_first_start).await?;
         }
         if ![ClusterConfig::default(), (*self.gateway.cluster.config()).clone()].contains(&config.cluster) {
             warn!(
