@@ -30,13 +30,22 @@ ENDED_RUNS: dict[str, Steps] = {
     "script": [{"id": "a", "run": "echo version=3.10 >> $ORC_OUTPUT"}],
     "parent": [{"id": "call", "workflow": "child"}],
     "retried": [{"id": "call", "workflow": "broken"}],
+    "files": [
+        {"id": "a", "run": "echo 1 > f", "workspace": True, "artifacts": {"f": "f"}},
+        {"id": "b", "run": "cat f", "files": ["a.f"], "cache": {"key": "k", "paths": ["f"]}},
+    ],
+    "flow": [
+        {**ECHO, "repeat": {"max": 2}, "rateLimit": {"limit": 9, "per": "1h"}},
+        {"parallel": [{"delay": "1h"}, {"delay": "1ms"}], "join": "first"},
+        {"steps": [{"stop": {"as": "completed"}}, FAIL]},
+    ],
 }
 # `tests/tests/stored.rs` looks these runs up by their names.
 LIVE_RUNS: dict[str, Steps] = {
     "approval": [{"id": "ok", "approval": {"prompt": "go?"}}, ECHO],
-    "signal": [{"id": "go", "wait": {"signal": "go"}}, ECHO],
+    "signal": [{"id": "go", "wait": {"signal": "go"}}, {**FAIL, "manual": True}, ECHO],
     "delay": [{"id": "later", "delay": "24h"}],
-    "no worker": [{"id": "train", "action": "train_on_gpu"}],
+    "no worker": [{"steps": [{"id": "train", "action": "train_on_gpu", "fairness": {"key": "ml"}}], "retry": 2}],
 }
 PATHS = [
     "/state/keys",
@@ -70,7 +79,7 @@ def main(folder: Path) -> None:
         with running("server", "--node-id=1", "--bootstrap", f"--data-dir={data}", *addresses):
             wait_until_ready()
             store_state_and_workflows()
-            with running("worker", "--allow=echo,run", f"--addr={ADDRESS}"):
+            with running("worker", "--allow=echo,run", f"--workspaces={temporary}/work", f"--addr={ADDRESS}"):
                 ended = finish_work()
             recorded = leave_work_and_read(ended)
             backup = ["cluster", "backup", str(folder / "backup"), f"--addr={ADDRESS}"]
@@ -121,7 +130,8 @@ def finish_work() -> list[str]:
     runs = {name: ended(f"/runs/{start(name, steps)}") for name, steps in ENDED_RUNS.items()}
     retry = call("POST", f"{runs['retried']}/retry", {})["runId"]
     dead = schedule("dead", "run", payload={"script": "exit 9"}, retry={"limit": 1})
-    return [*runs.values(), ended(f"/runs/{retry}"), f"/runs/{retry}/children", ended(f"/tasks/{dead}")]
+    lists = [f"/runs/{retry}/children", f"{runs['files']}/artifacts"]
+    return [*runs.values(), ended(f"/runs/{retry}"), *lists, ended(f"/tasks/{dead}")]
 
 
 def leave_work_and_read(ended: list[str]) -> dict[str, Any]:
@@ -136,7 +146,7 @@ def leave_work_and_read(ended: list[str]) -> dict[str, Any]:
 
 
 def start(name: str, steps: Steps) -> str:
-    definition = {"name": name, "title": f"Run of {name}", "steps": steps}
+    definition = {"name": name, "title": f"Run of {name}", "vars": {"stage": "test"}, "steps": steps}
     return str(call("POST", "/runs", {"definition": definition})["runId"])
 
 

@@ -20,9 +20,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-/// Fields whose values depend on the time of the request.
-const TIME_DEPENDENT_FIELDS: [&str; 8] =
-    ["next", "missed", "waitingFor", "age", "lastSeen", "plannedAt", "nextAt", "durationMs"];
+/// Fields whose values depend on the time of the request. A backup has no files, so a restored node may
+/// remove itself from the `nodes` of an artifact.
+const TIME_DEPENDENT_FIELDS: [&str; 9] =
+    ["next", "missed", "waitingFor", "age", "lastSeen", "plannedAt", "nextAt", "durationMs", "nodes"];
 /// The node's wall clock is set to the time of the recording plus this many seconds. If the node used the
 /// real time, timeouts and retention periods would expire.
 const CLOCK_OFFSET_SECONDS: i64 = 60;
