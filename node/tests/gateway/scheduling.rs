@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     driver::{PollingWorker, ended, start_run},
-    node::{Node, NodeClient, server, shared, start},
+    node::{Node, NodeClient, server, shared, start, until},
     task_queue::{attempt, fail, offer, schedule},
 };
 
@@ -37,9 +37,13 @@ async fn orc(node: &NodeClient, line: &str) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
+/// A node caches the reasons for 100 ms, so the right one may take that long to appear.
 async fn assert_waits_for(node: &NodeClient, task: &str, part: &str) {
-    let view = node.read(&format!("/tasks/{task}")).await.ok(200);
-    assert!(view["waitingFor"].to_string().contains(part), "{view}");
+    until(|| async {
+        let view = node.read(&format!("/tasks/{task}")).await.ok(200);
+        view["waitingFor"].to_string().contains(part).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
