@@ -36,10 +36,12 @@ impl Injector<'_> {
     /// cannot be raised before the restarts.
     pub(super) async fn upgrade_for_good(&mut self) -> Result<()> {
         let client = self.cluster.client()?;
-        let early = client.cluster().upgrade().await;
-        ensure!(early.is_err(), "the rules were raised while nodes ran the previous version: {early:?}");
-        self.run_all(None).await?;
         let before = client.cluster().status().await?.rules;
+        // The first release lacks this route. Later releases answer with the version that is in effect.
+        let early = client.cluster().upgrade().await;
+        let was_raised = early.as_ref().is_ok_and(|raised| raised.rules > before);
+        ensure!(!was_raised, "the rules were raised while nodes ran the previous version: {early:?}");
+        self.run_all(None).await?;
         let now = client.cluster().upgrade().await?.rules;
         ensure!(now > before, "the rules stay at version {before}");
         sleep(Duration::from_secs(2)).await;
