@@ -97,14 +97,14 @@ impl World {
         self.history.lock().extend(events.iter().cloned());
         self.due.send_replace(state.next_due());
         // Errors from sending are ignored. They occur only while no node is running.
+        // An empty batch tells its receivers that they have missed effects or events.
         if *self.drops_effects.borrow() {
             for _ in 0..20_000 {
                 let _ = self.effects.send(Arc::from([]));
             }
-        } else {
+        } else if !applied.effects.is_empty() {
             let _ = self.effects.send(applied.effects.into());
         }
-        // Do not send an empty batch, because receivers interpret it as a sign of missed events.
         if !events.is_empty() {
             let _ = self.events.send(events.into());
         }
