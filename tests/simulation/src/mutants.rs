@@ -28,7 +28,7 @@ const BUGS: [(&str, &[Kind]); 16] = [
     // A slow watcher misses events, but its stream continues.
     ("bug_watch_skip_on_slow", &[]),
     // A component receives an attempt before the assignment is committed.
-    ("bug_dispatch_before_commit", &[]),
+    ("bug_dispatch_before_commit", &[Kind::Slow, Kind::Mute]),
     // A limit is off by one and admits one item too many.
     ("bug_limit_off_by_one", &[]),
     // Timers follow the wall clock of the leader.
