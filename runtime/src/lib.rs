@@ -1,5 +1,5 @@
-//! Provides threads and sockets. With the feature `simulation`, all nodes of a cluster run on one thread and
-//! use the simulated network of `turmoil`. Other crates use the same interface in both modes.
+//! Provides threads, sockets and TLS. With the feature `simulation`, all nodes of a cluster run on one
+//! thread and use the simulated network of `turmoil`. Other crates use the same interface in both modes.
 
 mod background_thread;
 pub mod fail_point;
@@ -8,6 +8,7 @@ mod permissions;
 mod proc;
 mod reads;
 pub mod simulation;
+pub mod tls;
 mod uptime;
 
 pub use background_thread::BackgroundThread;
