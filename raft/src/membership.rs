@@ -86,6 +86,8 @@ pub enum MembershipError {
     /// The change may have been made, or may still be made.
     #[error("the outcome is unknown: the change was not confirmed in time")]
     Unknown,
+    #[error("the cluster key is being rotated: complete `orc cluster key rotate` first")]
+    Rotating,
 }
 
 /// Reads and changes the membership. Clones share the lock that serializes changes.
@@ -151,6 +153,11 @@ impl Members {
         matches!(timeout(within, gone).await, Ok(Ok(_)))
     }
 
+    /// Waits until the changes that have begun on this node are over.
+    pub async fn wait_for_changes(&self) {
+        drop(self.change_lock.lock().await);
+    }
+
     /// Only the leader can change the membership.
     pub async fn change(&self, change: Change) -> Result<(), MembershipError> {
         let _guard = timeout(MEMBERSHIP_CHANGE_TIMEOUT, self.change_lock.lock())
@@ -173,6 +180,8 @@ impl Members {
                 self.apply(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await
             }
             None if self.is_gone(node).await? => Err(MembershipError::IdInUse { node }),
+            // A node that joined now could miss a step of the rotation.
+            None if self.peers.security().is_rotating() => Err(MembershipError::Rotating),
             None => {
                 tracing::info!(node, %member, "member admitted");
                 self.apply(ChangeMembers::AddNodes(BTreeMap::from([(node, member)])), true).await

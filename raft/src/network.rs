@@ -400,10 +400,16 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let member = Member { peer_addr: listener.local_addr().unwrap().to_string(), ..Member::default() };
         let slow = Arc::new(Slow { taken: AtomicUsize::new(0), answers: Arc::new(Semaphore::new(0)) });
-        let server = Server::start(listener, local(2), slow.clone());
+        let server = Server::start(listener, local(2), Default::default(), slow.clone());
         let fatal: FatalHandler = Arc::new(|fatal| panic!("{fatal}"));
-        let mut network =
-            Network::new(Peers::new(local(1)), Gate::new(), log, fatal, Promises::default(), BACK_OFF);
+        let mut network = Network::new(
+            Peers::new(local(1), Default::default()),
+            Gate::new(),
+            log,
+            fatal,
+            Promises::default(),
+            BACK_OFF,
+        );
         (network.new_client(2, &member).await, slow, server)
     }
 

@@ -68,6 +68,8 @@ pub(super) struct Core {
     pub handing_over: tokio::sync::Mutex<()>,
     /// Whether this node has applied all entries that were committed before it started.
     pub caught_up: AtomicBool,
+    /// Whether this node has founded its cluster, and has yet to switch access on.
+    pub is_founding: AtomicBool,
     /// A random id that changes each time the node starts.
     pub process: Uuid,
     pub promises: Promises,

@@ -23,7 +23,7 @@ use crate::{
     error::{EXIT_DATA, EXIT_REFUSED, REJOIN},
     store::files,
     transport::{
-        CallError, Refusal, ask_once,
+        CallError, Refusal,
         message::{Request, Response},
     },
 };
@@ -177,8 +177,9 @@ impl Checks {
         let local = self.core.peers.local();
         let mut calls = JoinSet::new();
         for address in self.joins.iter().cloned() {
+            let peers = self.core.peers.clone();
             calls.spawn(async move {
-                (ask_once(&address, local, &Request::Status, SURVEY_TIMEOUT).await, address)
+                (peers.ask_once(&address, &Request::Status, SURVEY_TIMEOUT).await, address)
             });
         }
         let mut foreign = None;

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use orc_runtime::tls::ClusterKey;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
@@ -12,8 +13,9 @@ use super::{
 use crate::{
     membership::{Change, MembershipError},
     transport::{
-        CallError, Local, Refusal, ask_once,
+        CallError, InvitationError, Local, Peers, Redeem, Refusal, Security,
         message::{Joiner, Request, Response},
+        redeem_at,
     },
 };
 
@@ -26,18 +28,49 @@ const LOG_AFTER: Duration = Duration::from_secs(1);
 const LOG_EVERY: Duration = Duration::from_secs(15);
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
 
+/// Exchanges an invitation for the cluster key, at the first address whose key has this pin.
+pub async fn redeem(
+    addresses: &[String],
+    pin: &str,
+    request: &Redeem,
+    time_limit: Duration,
+) -> Result<ClusterKey, StartFailure> {
+    let mut attempts = Attempts::new(time_limit);
+    loop {
+        let mut other_keys = 0;
+        for address in addresses {
+            let reason = match redeem_at(address, pin, request).await {
+                Ok(Ok(text)) => match ClusterKey::parse(&text.0) {
+                    Ok(key) => return Ok(key),
+                    Err(error) => return Err(StartFailure::NotJoined(format!("{address}: {error}"))),
+                },
+                Ok(Err(error @ InvitationError::OtherKey)) if other_keys + 1 < addresses.len() => {
+                    other_keys += 1;
+                    error.to_string()
+                }
+                Ok(Err(error @ InvitationError::Unavailable)) => error.to_string(),
+                Ok(Err(error)) => return Err(error.into()),
+                Err(error) => error.to_string(),
+            };
+            attempts.failed(address, &reason);
+        }
+        attempts.pause().await?;
+    }
+}
+
 /// Asks the nodes at these addresses for their cluster id. Fails at once if the cluster already knows this
 /// node id.
 pub(super) async fn discover(
     addresses: &[String],
     node: u64,
+    security: &Security,
     time_limit: Duration,
 ) -> Result<Uuid, StartFailure> {
-    let unjoined = Local { node, incarnation: Uuid::nil(), cluster: None };
+    let unjoined = Peers::new(Local { node, incarnation: Uuid::nil(), cluster: None }, security.clone());
     let mut attempts = Attempts::new(time_limit);
     loop {
         for address in addresses {
-            match ask_once(address, unjoined, &Request::Cluster { node }, JOIN_REQUEST_TIMEOUT).await {
+            match unjoined.ask_once(address, &Request::Cluster { node }, JOIN_REQUEST_TIMEOUT).await {
                 Ok(Response::Cluster { known: true, .. }) => {
                     return Err(StartFailure::Refused(MembershipError::IdInUse { node }));
                 }
@@ -66,7 +99,7 @@ pub(super) async fn join(
             if core.members.has_applied(node, &core.me) {
                 return Ok(());
             }
-            match ask_once(address, core.peers.local(), &request, ADMISSION_TIMEOUT).await {
+            match core.peers.ask_once(address, &request, ADMISSION_TIMEOUT).await {
                 Ok(Response::Changed(Ok(()))) => return Ok(()),
                 Ok(Response::Changed(Err(error @ MembershipError::IdInUse { .. }))) => {
                     return Err(StartFailure::Refused(error));
@@ -126,7 +159,7 @@ impl Attempts {
     }
 }
 
-fn reason(address: &str, error: CallError) -> String {
+pub(super) fn reason(address: &str, error: CallError) -> String {
     match error {
         CallError::Unreachable { reason, .. } => {
             reason.trim_start_matches(&format!("{address}: ")).to_owned()
@@ -154,7 +187,7 @@ pub(super) async fn announce(core: Arc<Core>, joins: Vec<String>) {
         }
         let others = core.members.others(node).into_keys().filter_map(|other| core.peers.address(other));
         for address in others.chain(joins.iter().cloned()) {
-            match ask_once(&address, core.peers.local(), &request, ADMISSION_TIMEOUT).await {
+            match core.peers.ask_once(&address, &request, ADMISSION_TIMEOUT).await {
                 Ok(Response::Changed(Ok(()))) => break,
                 Ok(Response::Changed(Err(error @ MembershipError::IdInUse { .. }))) => {
                     return tracing::error!(%error, "this node does not belong to the cluster");

@@ -4,6 +4,7 @@ mod core;
 mod exclusion;
 mod handover;
 mod join;
+mod keys;
 mod leadership;
 mod options;
 mod service;
@@ -11,6 +12,7 @@ mod start;
 mod status;
 mod submit;
 mod survey;
+mod tls_policy;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -31,6 +33,8 @@ use self::{
 pub use self::{
     exclusion::Exclusion,
     handover::TransferError,
+    join::redeem,
+    keys::{InvitationHandler, KeyCallError, KeyRequest, KeyStatus},
     leadership::Leadership,
     options::{DiskRoom, Limits, Mode, ReplicaOptions, StartFailure, Timings},
     survey::{Report, Standing},

@@ -4,6 +4,7 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use openraft::{Config, SnapshotPolicy};
 use orc_domain::NodeId;
+use orc_runtime::tls::Trust;
 
 use super::Exclusion;
 use crate::{
@@ -11,6 +12,7 @@ use crate::{
     error::{EXIT_DATA, EXIT_REFUSED, FatalHandler, StartError, exit_when_fatal},
     membership::MembershipError,
     store::EventRetention,
+    transport::InvitationError,
 };
 
 /// Returns how many more bytes the node may write to its disk, if that is known.
@@ -35,6 +37,10 @@ pub struct ReplicaOptions {
     /// Called with the error that stops this node.
     pub fatal: FatalHandler,
     pub disk_room: DiskRoom,
+    /// The cluster key. Without it, all peer connections are plain.
+    pub trust: Option<Trust>,
+    /// Requires TLS from the start, because the node is about to switch access on in its new cluster.
+    pub founds_with_access: bool,
 }
 
 impl ReplicaOptions {
@@ -51,6 +57,8 @@ impl ReplicaOptions {
             limits: Limits::default(),
             fatal: exit_when_fatal(),
             disk_room: Arc::new(|| None),
+            trust: None,
+            founds_with_access: false,
         }
     }
 }
@@ -173,6 +181,13 @@ pub enum StartFailure {
     Raft(String),
     #[error(transparent)]
     Excluded(#[from] Exclusion),
+    #[error(
+        "access is on, and this node has no cluster key: copy cluster.pem from another node into {0}, or pass \
+         --cluster-key"
+    )]
+    NoKey(PathBuf),
+    #[error(transparent)]
+    Invitation(#[from] InvitationError),
 }
 
 impl StartFailure {
@@ -180,9 +195,9 @@ impl StartFailure {
         match self {
             StartFailure::Data(error) => error.exit_code(),
             StartFailure::Raft(_) => EXIT_DATA,
-            StartFailure::Refused(_) => EXIT_REFUSED,
+            StartFailure::Refused(_) | StartFailure::Invitation(_) => EXIT_REFUSED,
             StartFailure::Excluded(exclusion) => exclusion.exit_code(),
-            StartFailure::Config(_) | StartFailure::NoData(_) => 64,
+            StartFailure::Config(_) | StartFailure::NoData(_) | StartFailure::NoKey(_) => 64,
             StartFailure::Listen { .. } | StartFailure::NotJoined(_) => 69,
         }
     }

@@ -18,9 +18,9 @@ use tokio::{sync::Mutex, time::sleep};
 use uuid::Uuid;
 
 use super::{
-    AskHandler, BulkHandler,
+    AskHandler, BulkHandler, InvitationHandler,
     core::{Core, LeaderRoute},
-    handover, status, submit, survey,
+    handover, keys, status, submit, survey,
 };
 use crate::{
     membership::{Change, MembershipError},
@@ -29,7 +29,7 @@ use crate::{
     reads::SharedRead,
     store::verify_snapshot,
     transport::{
-        BoxFuture, Class, Hello, Refusal, Service,
+        BoxFuture, Class, Hello, Redeem, Redeemed, Refusal, Service,
         message::{Joiner, Request, Response},
         snapshot::{Chunk, Offer, Receiving},
     },
@@ -44,6 +44,7 @@ pub(super) struct NodeService {
     pub proofs: SharedRead,
     pub ask: RwLock<Option<AskHandler>>,
     pub bulk: RwLock<Option<BulkHandler>>,
+    pub invitations: RwLock<Option<InvitationHandler>>,
     pub receiving: Mutex<Option<Receiving>>,
     /// Whether the last offered snapshot did not fit on the disk.
     lacked_room: AtomicBool,
@@ -56,6 +57,7 @@ impl NodeService {
             proofs,
             ask: RwLock::default(),
             bulk: RwLock::default(),
+            invitations: RwLock::default(),
             receiving: Mutex::default(),
             lacked_room: AtomicBool::new(false),
         })
@@ -78,6 +80,10 @@ impl Service for PeerService {
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    fn redeem(&self, request: Redeem) -> BoxFuture<Redeemed> {
+        Box::pin(keys::redeem(self.0.core.clone(), self.0.invitations.read().clone(), request))
     }
 
     fn serve(&self, from: &Hello, request: Request) -> BoxFuture<Response> {
@@ -167,6 +173,7 @@ impl NodeService {
                 Some(time) => Response::Time(time),
                 None => Response::Guess(self.core.clock.guess()),
             },
+            Request::Key(request) => Response::Key(keys::serve(&self.core, request).await),
             Request::Status => Response::Status(Box::new(status::own(&self.core).await)),
             Request::Cluster { node } => {
                 let cluster = self.core.peers.local().cluster.ok_or(io::ErrorKind::NotConnected)?;
@@ -211,6 +218,10 @@ impl NodeService {
     /// Handles a request to join the cluster. The leader admits the new node directly. Other nodes forward
     /// the request to the leader, unless the request has already been forwarded.
     async fn admit_joiner(&self, from: u64, joiner: Joiner) -> Result<(), MembershipError> {
+        // A node that joined now would serve an open cluster if the founder crashed.
+        if self.core.is_founding.load(Ordering::Relaxed) {
+            return Err(MembershipError::Busy);
+        }
         match self.core.leader_route() {
             LeaderRoute::To(leader) if from == joiner.node && leader != joiner.node => {
                 let request = Request::Join(joiner);

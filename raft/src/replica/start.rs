@@ -10,7 +10,7 @@ use std::{
 };
 
 use openraft::error::Fatal as RaftFatal;
-use orc_runtime::net::TcpListener;
+use orc_runtime::{net::TcpListener, tls::KeySource};
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
@@ -23,10 +23,11 @@ use super::{
     BackgroundTasks, Inner, Leadership, Mode, Replica, ReplicaOptions, StartFailure,
     core::{Core, LeaderRoute},
     exclusion::{Checks, check_marker},
-    join,
+    join, keys,
     leadership::{Observer, TIME_REQUEST_TIMEOUT},
     options::{Limits, raft_config},
     service::{NodeService, PeerService},
+    tls_policy,
 };
 use crate::{
     batcher::Batcher,
@@ -42,7 +43,7 @@ use crate::{
     store::{self, OpenOptions, Opened},
     ticker::{self, CLOCK_READ_INTERVAL},
     transport::{
-        Local, Peers, Server,
+        Local, Peers, Security, Server,
         message::{Request, Response},
         snapshot::ABANDONED_AFTER,
     },
@@ -58,7 +59,7 @@ const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailure> {
     check_marker(&options.data_dir)?;
     let is_new = Identity::read(&options.data_dir)?.is_none();
-    let replica = assemble(&options).await?;
+    let replica = assemble(&options, tls_policy::initial(&options, is_new)).await?;
     if let Err(failure) = take_part(&replica.inner, &options, is_new).await {
         replica.shutdown().await;
         return Err(failure);
@@ -67,19 +68,20 @@ pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailu
 }
 
 /// Returns a node that answers its peers' survey requests, but does not vote or accept log entries yet.
-async fn assemble(options: &ReplicaOptions) -> Result<Replica, StartFailure> {
+async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replica, StartFailure> {
     let config = raft_config(&options.timings, &options.limits)?;
     let address = options.peer_listen;
     let listen = |source| StartFailure::Listen { address, source };
     let listener = TcpListener::bind(address).await.map_err(listen)?;
     let address = listener.local_addr().map_err(listen)?;
-    let opened = open(options).await?;
+    let opened = open(options, &security).await?;
+    tls_policy::load(&security, &opened.reader, &options.data_dir)?;
     let Identity { cluster_id, node_id, incarnation, .. } = opened.identity;
     let local = Local { node: node_id, incarnation, cluster: Some(cluster_id) };
     let peer_addr = options.peer_advertise.clone().unwrap_or_else(|| address.to_string());
     let me = Member { peer_addr, http_addr: options.http_addr.clone(), incarnation };
 
-    let (peers, gate, promises) = (Peers::new(local), Gate::new(), Promises::default());
+    let (peers, gate, promises) = (Peers::new(local, security.clone()), Gate::new(), Promises::default());
     let (log, fatal, heartbeat) = (opened.log.clone(), options.fatal.clone(), options.timings.heartbeat);
     let network = Network::new(peers.clone(), gate.clone(), log.clone(), fatal, promises.clone(), heartbeat);
     let raft = Raft::new(node_id, config, network, opened.log, opened.machine).await;
@@ -111,6 +113,7 @@ async fn assemble(options: &ReplicaOptions) -> Result<Replica, StartFailure> {
         handing_off: AtomicBool::new(false),
         handing_over: Default::default(),
         caught_up: AtomicBool::new(false),
+        is_founding: AtomicBool::new(options.founds_with_access),
         process: Uuid::new_v4(),
         promises,
         advertised: Mutex::default(),
@@ -124,7 +127,7 @@ async fn assemble(options: &ReplicaOptions) -> Result<Replica, StartFailure> {
     let observer = Observer { raft, log, gate, peers, clock, applied, leader_silent, leadership: observed };
     tasks.spawn(observer.run());
     let (service, barrier) = spawn_shared_reads(&core, &mut tasks);
-    let server = Server::start(listener, local, Arc::new(PeerService(service.clone())));
+    let server = Server::start(listener, local, security, Arc::new(PeerService(service.clone())));
     tasks.spawn(service.clone().discard_abandoned(ABANDONED_AFTER));
     let alive = Mutex::new(Some(BackgroundTasks { _server: server, tasks }));
     Ok(Replica { inner: Arc::new(Inner { core, barrier, service, address, alive }) })
@@ -156,12 +159,12 @@ async fn run_elections(core: Arc<Core>, checks: Checks) {
     }
 }
 
-async fn open(options: &ReplicaOptions) -> Result<Opened, StartFailure> {
+async fn open(options: &ReplicaOptions, security: &Security) -> Result<Opened, StartFailure> {
     let data = options.data_dir.clone();
     let cluster_id: Option<Uuid> = match (Identity::read(&data)?, &options.mode) {
         (Some(_), _) | (None, Mode::Bootstrap) => None,
         (None, Mode::Join(addresses)) => {
-            Some(join::discover(addresses, options.node.0, options.timings.join_timeout).await?)
+            Some(join::discover(addresses, options.node.0, security, options.timings.join_timeout).await?)
         }
         (None, Mode::Restart) => return Err(StartFailure::NoData(data)),
     };
@@ -197,6 +200,10 @@ fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mu
     tasks.spawn(watch_consensus(core.clone(), options.fatal.clone()));
     tasks.spawn(make_snapshots(core.clone(), options.limits.clone()));
     tasks.spawn(catch_up(core.clone()));
+    tasks.spawn(tls_policy::follow(core.clone(), options.data_dir.clone()));
+    if let Some(trust) = options.trust.clone().filter(|trust| trust.source() == KeySource::External) {
+        tasks.spawn(keys::reload(core.clone(), trust));
+    }
     tasks.spawn(join::announce(core.clone(), options.mode.joins().to_vec()));
 }
 

@@ -15,7 +15,7 @@ use super::core::Core;
 use crate::{
     promises::Promise,
     transport::{
-        Hello, ask_once,
+        Hello,
         message::{Request, Response},
     },
     types::LogId,
@@ -101,9 +101,9 @@ pub(super) async fn ask_all(core: &Core, addresses: BTreeSet<String>) -> Reports
     let mut calls = JoinSet::new();
     // A restored node has no address until it has announced one.
     for address in addresses.into_iter().filter(|address| !address.is_empty()) {
-        let (local, request) = (core.peers.local(), Request::Survey { address: core.me.peer_addr.clone() });
+        let (peers, request) = (core.peers.clone(), Request::Survey { address: core.me.peer_addr.clone() });
         calls.spawn(async move {
-            match ask_once(&address, local, &request, SURVEY_TIMEOUT).await {
+            match peers.ask_once(&address, &request, SURVEY_TIMEOUT).await {
                 Ok(Response::Survey(report)) => Some((address, *report)),
                 Ok(_) | Err(_) => None,
             }

@@ -17,6 +17,8 @@ pub enum Refusal {
     WrongNode(u64),
     #[error("this node id belongs to another data folder: node ids are never reused")]
     WrongIncarnation,
+    #[error("it requires TLS: join with an invitation from `orc cluster invite`, or copy its cluster.pem")]
+    TlsRequired,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! Nodes exchange data in frames. A frame consists of the body length, the kind, the request number and the
 //! body.
 
-use std::{io, time::Duration};
+use std::{future::poll_fn, io, pin::Pin, task::Poll, time::Duration};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::{
@@ -97,5 +97,9 @@ pub async fn flush(writer: &mut (impl AsyncWrite + Unpin), buffer: &mut BytesMut
             return Err(io::ErrorKind::WriteZero.into());
         }
     }
-    Ok(())
+    // TLS may still hold the last records. Usually it does not, and then no timer is needed.
+    match poll_fn(|cx| Poll::Ready(Pin::new(&mut *writer).poll_flush(cx))).await {
+        Poll::Ready(flushed) => flushed,
+        Poll::Pending => timeout(WRITE_TIMEOUT, writer.flush()).await?,
+    }
 }

@@ -32,6 +32,8 @@ pub enum Class {
     Join,
     /// The content of artifacts. Older releases do not know this class.
     Bulk,
+    /// Requests about the cluster key. Both sides require mutual TLS for this class.
+    Key,
 }
 
 /// The identity of this node.
@@ -112,7 +114,7 @@ pub async fn reply(writer: &mut (impl AsyncWrite + Unpin), answer: Result<(), Re
     timeout(HANDSHAKE_TIMEOUT, send(writer, &answer)).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
-async fn send(writer: &mut (impl AsyncWrite + Unpin), content: &impl Serialize) -> io::Result<()> {
+pub async fn send(writer: &mut (impl AsyncWrite + Unpin), content: &impl Serialize) -> io::Result<()> {
     let body = codec::encode_message(content);
     let length = u16::try_from(body.len()).expect("a greeting is short");
     let mut message = Vec::with_capacity(8 + body.len());
@@ -120,11 +122,14 @@ async fn send(writer: &mut (impl AsyncWrite + Unpin), content: &impl Serialize) 
     message.extend_from_slice(&PROTOCOL.to_le_bytes());
     message.extend_from_slice(&length.to_le_bytes());
     message.extend_from_slice(&body);
-    writer.write_all(&message).await
+    writer.write_all(&message).await?;
+    writer.flush().await
 }
 
 /// Returns the sender's protocol version. Also returns the message if both nodes use the same version.
-async fn receive<T: DeserializeOwned>(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<(u16, Option<T>)> {
+pub async fn receive<T: DeserializeOwned>(
+    reader: &mut (impl AsyncRead + Unpin),
+) -> io::Result<(u16, Option<T>)> {
     let garbled = || io::Error::new(io::ErrorKind::InvalidData, "this is not the peer protocol");
     if reader.read_u32_le().await? != MAGIC {
         return Err(garbled());

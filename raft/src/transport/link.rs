@@ -1,5 +1,5 @@
 //! One outgoing connection. It is opened when needed, shared by many requests, and closed when the other side
-//! is silent.
+//! is silent. When better TLS keys are available, a new connection replaces it without failing a request.
 
 use std::{
     collections::HashMap,
@@ -16,14 +16,14 @@ use parking_lot::{Mutex, RwLock};
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinHandle,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
-    CallError, Class, Hello, Local, Refusal,
+    CallError, Class, Hello, Local, Refusal, Security,
     frame::{Frame, Kind, flush, gather},
-    hello::greet,
-    socket::{Reader, Writer, connect},
+    security::{Direction, Keys},
+    socket::{self, Connection, Reader, Writer},
 };
 use crate::ticker;
 
@@ -43,6 +43,9 @@ const DEAD_AFTER: Duration = Duration::from_millis(2500);
 /// but only while other connections show that the peer is alive.
 const TRANSFER_BYTES_PER_MS_MIN: usize = 100;
 const COALESCE: usize = 64;
+/// The first and the longest pause before an attempt to replace an outdated connection.
+const RENEW_PAUSE_MIN: Duration = Duration::from_millis(100);
+const RENEW_PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// Receives the body of the answer.
 pub type Reply = oneshot::Sender<Result<Bytes, CallError>>;
@@ -60,6 +63,7 @@ pub struct Target {
     /// When data last arrived from the target node, in milliseconds since `epoch`. Zero means never.
     pub last_received: AtomicU64,
     pub epoch: Instant,
+    pub security: Security,
 }
 
 impl Target {
@@ -92,7 +96,7 @@ impl Link {
     pub fn start(target: Arc<Target>, class: Class, local: Local) -> Link {
         let (queue, requests) = mpsc::channel(QUEUE);
         let hello = Hello::new(local, class, Some(target.node));
-        tokio::spawn(Driver { target, hello, requests, logged_refusal: None }.run());
+        tokio::spawn(Driver { target, hello, requests, logged_refusal: None, logged_denial: false }.run());
         Link { queue }
     }
 
@@ -108,6 +112,8 @@ struct Driver {
     requests: mpsc::Receiver<Outgoing>,
     /// The last refusal that was logged. It is stored to avoid logging the same refusal repeatedly.
     logged_refusal: Option<Refusal>,
+    /// Whether it was logged that the peer has another key.
+    logged_denial: bool,
 }
 
 impl Driver {
@@ -115,9 +121,9 @@ impl Driver {
         let mut pause = PAUSE_MIN;
         while let Some(first) = self.requests.recv().await {
             match self.open().await {
-                Ok((reader, writer)) => {
+                Ok(connection) => {
                     pause = PAUSE_MIN;
-                    Session::new(self.target.clone(), reader, writer).run(first, &mut self.requests).await;
+                    self.serve(connection, first).await;
                 }
                 Err(error) => {
                     let _ = first.reply.send(Err(error.clone()));
@@ -130,18 +136,37 @@ impl Driver {
         }
     }
 
-    async fn open(&mut self) -> Result<(Reader, Writer), CallError> {
+    /// Sends requests over a connection and its replacements, until one of them breaks.
+    async fn serve(&mut self, mut connection: Connection, first: Outgoing) {
+        let mut batch = vec![first];
+        loop {
+            let Connection { reader, writer, keys } = connection;
+            let _counted = self.target.security.count(Direction::Outgoing, keys);
+            let mut session = Session::new(self.target.clone(), reader, writer);
+            let replaced = replacement(&self.target, &self.hello, keys);
+            let Some(next) = session.run(&mut batch, &mut self.requests, replaced).await else { return };
+            session.wait_until_received().await;
+            tokio::spawn(session.drain());
+            connection = next;
+        }
+    }
+
+    async fn open(&mut self) -> Result<Connection, CallError> {
         let node = self.target.node;
         let address = self.target.address.read().clone();
-        let unreachable =
-            |error: io::Error| CallError::Unreachable { node, reason: format!("{address}: {error}") };
-        let (mut reader, mut writer) = connect(&address, CONNECT_TIMEOUT).await.map_err(unreachable)?;
-        match greet(&mut reader, &mut writer, &self.hello).await.map_err(unreachable)? {
-            Ok(()) => {
-                self.logged_refusal = None;
-                Ok((reader, writer))
+        match socket::open(&address, &self.hello, &self.target.security, CONNECT_TIMEOUT).await {
+            Ok(Ok(connection)) => {
+                (self.logged_refusal, self.logged_denial) = (None, false);
+                Ok(connection)
             }
-            Err(refusal) => {
+            Err(error) => {
+                if error.kind() == io::ErrorKind::PermissionDenied && !self.logged_denial {
+                    self.logged_denial = true;
+                    tracing::warn!(peer = node, %address, %error, "a peer cannot be reached");
+                }
+                Err(CallError::Unreachable { node, reason: format!("{address}: {error}") })
+            }
+            Ok(Err(refusal)) => {
                 if self.logged_refusal.replace(refusal) != Some(refusal) {
                     tracing::warn!(peer = node, %address, class = ?self.hello.class, %refusal, "peer rejects the connection");
                 }
@@ -163,6 +188,30 @@ impl Driver {
                 }
             }
         }
+    }
+}
+
+/// Opens a connection with other keys once `keys` are outdated. Returns `None` if they are revoked first.
+async fn replacement(target: &Target, hello: &Hello, keys: Keys) -> Option<Connection> {
+    let renewed = async {
+        target.security.outdated(keys).await;
+        let mut pause = RENEW_PAUSE_MIN;
+        loop {
+            sleep(pause).await;
+            pause = RENEW_PAUSE_MAX.min(pause * 2);
+            let address = target.address.read().clone();
+            if let Ok(Ok(connection)) = socket::open(&address, hello, &target.security, CONNECT_TIMEOUT).await
+                && connection.keys.is_some()
+                && connection.keys != keys
+            {
+                return connection;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        () = target.security.revoked(keys) => None,
+        connection = renewed => Some(connection),
     }
 }
 
@@ -195,21 +244,28 @@ impl Session {
         Session { target, writer, pending, answers, next_id: 0, buffer, transfer_time }
     }
 
-    async fn run(mut self, first: Outgoing, requests: &mut mpsc::Receiver<Outgoing>) {
-        let mut batch = vec![first];
+    /// Returns the replacement of the connection, or `None` if the connection has ended.
+    async fn run(
+        &mut self,
+        batch: &mut Vec<Outgoing>,
+        requests: &mut mpsc::Receiver<Outgoing>,
+        replaced: impl Future<Output = Option<Connection>>,
+    ) -> Option<Connection> {
+        tokio::pin!(replaced);
         let (mut tick, mut busy) = (ticker::every(TICK), false);
         loop {
-            self.take(&mut batch);
+            self.take(batch);
             if flush(&mut self.writer, &mut self.buffer).await.is_err() {
                 break;
             }
             tokio::select! {
-                taken = gather(requests, &mut batch, COALESCE, &mut busy) => {
+                taken = gather(requests, batch, COALESCE, &mut busy) => {
                     if taken == 0 {
                         break;
                     }
                 }
                 _ = &mut self.answers => break,
+                next = &mut replaced => return next,
                 _ = tick.tick() => {
                     if self.is_dead() {
                         tracing::info!(peer = self.target.node, "a peer does not respond: closing the connection");
@@ -218,9 +274,22 @@ impl Session {
                 }
             }
         }
-        self.answers.abort();
-        for (_, reply) in self.pending.replies.lock().drain() {
-            let _ = reply.send(Err(self.target.lost()));
+        None
+    }
+
+    /// Waits until the peer has read all requests, so that those on the next connection cannot overtake them.
+    async fn wait_until_received(&mut self) {
+        let (reply, pong) = oneshot::channel();
+        self.take(&mut vec![Outgoing { kind: Kind::Ping, body: Bytes::new(), reply }]);
+        if flush(&mut self.writer, &mut self.buffer).await.is_ok() {
+            let _ = timeout(DEAD_AFTER, pong).await;
+        }
+    }
+
+    /// Keeps a replaced connection open while callers wait for its answers. Each caller has a time limit.
+    async fn drain(self) {
+        while !self.answers.is_finished() && !self.pending.replies.lock().values().all(Reply::is_closed) {
+            sleep(TICK).await;
         }
     }
 
@@ -257,6 +326,15 @@ impl Session {
         }
         let is_alive = self.target.since(self.target.last_received.load(Ordering::Relaxed)) < DEAD_AFTER;
         quiet >= if is_alive { DEAD_AFTER + self.transfer_time } else { DEAD_AFTER }
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.answers.abort();
+        for (_, reply) in self.pending.replies.lock().drain() {
+            let _ = reply.send(Err(self.target.lost()));
+        }
     }
 }
 

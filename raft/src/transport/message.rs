@@ -15,7 +15,7 @@ use crate::{
     codec,
     election::PreVote,
     membership::{Change, MembershipError},
-    replica::{Report, TransferError},
+    replica::{KeyCallError, KeyRequest, KeyStatus, Report, TransferError},
     status::NodeStatus,
     types::{Member, TypeConfig, Vote},
 };
@@ -61,12 +61,23 @@ pub enum Request {
     Time,
     /// Asks what the receiver knows about the sender. `address` is the sender's advertised address. Older
     /// releases close the connection instead of answering, so send this request only with
-    /// [`ask_once`](super::ask_once).
+    /// [`Peers::ask_once`](super::Peers::ask_once).
     Survey {
         address: String,
     },
     /// A request for the [`BulkHandler`](crate::replica::BulkHandler). It requires the rules of version 3.
     Bulk(Bulk),
+    Key(KeyRequest),
+}
+
+/// A key file or an invitation, which must not appear in logs.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct SecretText(pub String);
+
+impl std::fmt::Debug for SecretText {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("***")
+    }
 }
 
 /// A message with a large payload. Only the handler interprets its two parts.
@@ -89,6 +100,7 @@ impl Request {
             Request::Append(_) | Request::Vote(_) | Request::PreVote(_) => Class::Raft,
             Request::Cluster { .. } => Class::Join,
             Request::Bulk(_) => Class::Bulk,
+            Request::Key(_) => Class::Key,
             Request::SnapshotBegin(_) | Request::SnapshotChunk(_) | Request::SnapshotEnd { .. } => {
                 Class::Snapshot
             }
@@ -139,6 +151,7 @@ pub enum Response {
     Guess(Timestamp),
     Survey(Box<Report>),
     Bulk(Bulk),
+    Key(Result<KeyStatus, KeyCallError>),
 }
 
 pub fn encode<T: Serialize>(message: &T) -> Bytes {

@@ -6,16 +6,20 @@ mod error;
 #[doc(hidden)]
 pub mod frame;
 mod hello;
+mod invitation;
 mod link;
 pub mod message;
 mod peers;
+mod security;
 mod server;
 pub mod snapshot;
 mod socket;
 
 pub use error::{CallError, Refusal};
 pub use hello::{Class, Hello, Local};
-pub use peers::{Answer, Peers, ask_once};
+pub use invitation::{InvitationError, Redeem, Redeemed, redeem_at};
+pub use peers::{Answer, Peers};
+pub use security::{LinkCounts, Security};
 pub use server::{BoxFuture, Server, Service};
 
 /// The maximum size of a frame body, in bytes. If a peer sends a larger body, its connection is closed.

@@ -18,12 +18,11 @@ use tokio::{
 };
 
 use super::{
-    CallError, Class, FRAME_MAX, Hello, Local,
+    CallError, Class, FRAME_MAX, Hello, Local, Security,
     frame::{Frame, Kind, flush},
-    hello::greet,
     link::{Link, Outgoing, Target},
     message::{Request, Response, decode, encode},
-    socket::connect,
+    socket::{Connection, open},
 };
 
 /// Raft requests above this size use a separate connection, so that heartbeats and votes can overtake them.
@@ -39,6 +38,7 @@ pub struct Peers {
 
 struct Inner {
     local: Local,
+    security: Security,
     epoch: Instant,
     peers: RwLock<BTreeMap<u64, Arc<Peer>>>,
     transfers: tokio::sync::RwLock<()>,
@@ -81,14 +81,18 @@ impl Answer {
 
 impl Peers {
     /// Creates an empty set of peers.
-    pub fn new(local: Local) -> Peers {
+    pub fn new(local: Local, security: Security) -> Peers {
         let (peers, transfers) = Default::default();
-        Peers { inner: Arc::new(Inner { local, epoch: Instant::now(), peers, transfers }) }
+        Peers { inner: Arc::new(Inner { local, security, epoch: Instant::now(), peers, transfers }) }
     }
 
     /// Each outgoing snapshot transfer holds a read guard on this lock until the snapshot is installed.
     pub fn transfers(&self) -> &tokio::sync::RwLock<()> {
         &self.inner.transfers
+    }
+
+    pub fn security(&self) -> &Security {
+        &self.inner.security
     }
 
     pub fn local(&self) -> Local {
@@ -104,6 +108,7 @@ impl Peers {
                 address: RwLock::new(address.to_owned()),
                 last_received: AtomicU64::new(0),
                 epoch: self.inner.epoch,
+                security: self.inner.security.clone(),
             };
             let peer = Peer {
                 target: Arc::new(target),
@@ -159,6 +164,42 @@ impl Peers {
         self.send(node, request)?.within(time_limit).await
     }
 
+    /// Sends one request over a temporary connection, to any node that listens at the address.
+    pub async fn ask_once(
+        &self,
+        address: &str,
+        request: &Request,
+        time_limit: Duration,
+    ) -> Result<Response, CallError> {
+        self.call_once(address, None, request, time_limit).await
+    }
+
+    /// Like [`Peers::ask_once`]. If `to` is given, any other node refuses the connection.
+    pub async fn call_once(
+        &self,
+        address: &str,
+        to: Option<u64>,
+        request: &Request,
+        time_limit: Duration,
+    ) -> Result<Response, CallError> {
+        let node = to.unwrap_or_default();
+        let unreachable =
+            |error: std::io::Error| CallError::Unreachable { node, reason: format!("{address}: {error}") };
+        let dialogue = async {
+            let hello = Hello::new(self.local(), request.class(), to);
+            let opened =
+                open(address, &hello, self.security(), CONNECT_TIMEOUT).await.map_err(unreachable)?;
+            let Connection { mut reader, mut writer, .. } =
+                opened.map_err(|refusal| CallError::Refused { node, refusal })?;
+            let mut buffer = bytes::BytesMut::new();
+            Frame { kind: Kind::Request, id: 1, body: encode(request) }.put(&mut buffer);
+            flush(&mut writer, &mut buffer).await.map_err(|_| CallError::Lost { node })?;
+            let frame = Frame::read(&mut reader).await.map_err(|_| CallError::Lost { node })?;
+            decode(&frame.body).ok_or(CallError::Garbled { node })
+        };
+        timeout(time_limit, dialogue).await.map_err(|_| CallError::Lost { node })?
+    }
+
     /// Whether a node answers a ping. It may do so even if its Raft core is stuck.
     pub async fn ping(&self, node: u64, time_limit: Duration) -> bool {
         let Ok(answer) = self.queue(node, Class::Raft, Kind::Ping, Bytes::new()) else { return false };
@@ -188,28 +229,4 @@ impl Peers {
         }
         Ok(Answer { node, body: answer })
     }
-}
-
-/// Sends one request to an address over a temporary connection.
-pub async fn ask_once(
-    address: &str,
-    local: Local,
-    request: &Request,
-    time_limit: Duration,
-) -> Result<Response, CallError> {
-    let node = 0;
-    let unreachable =
-        |error: std::io::Error| CallError::Unreachable { node, reason: format!("{address}: {error}") };
-    let dialogue = async {
-        let (mut reader, mut writer) = connect(address, CONNECT_TIMEOUT).await.map_err(unreachable)?;
-        let hello = Hello::new(local, request.class(), None);
-        let greeted = greet(&mut reader, &mut writer, &hello).await.map_err(unreachable)?;
-        greeted.map_err(|refusal| CallError::Refused { node, refusal })?;
-        let mut buffer = bytes::BytesMut::new();
-        Frame { kind: Kind::Request, id: 1, body: encode(request) }.put(&mut buffer);
-        flush(&mut writer, &mut buffer).await.map_err(|_| CallError::Lost { node })?;
-        let frame = Frame::read(&mut reader).await.map_err(|_| CallError::Lost { node })?;
-        decode(&frame.body).ok_or(CallError::Garbled { node })
-    };
-    timeout(time_limit, dialogue).await.map_err(|_| CallError::Lost { node })?
 }

@@ -12,11 +12,13 @@ use tokio::{
 };
 
 use super::{
-    FRAME_MAX, Hello, Local, Refusal,
+    Class, FRAME_MAX, Hello, InvitationError, Local, Redeem, Redeemed, Refusal, Security,
     frame::{Frame, Kind, flush, gather},
     hello::{listen, reply},
+    invitation,
     message::{Request, Response, decode, encode},
-    socket::{Reader, Writer, split},
+    security::Direction,
+    socket::{self, Accepted, Connection, Reader, Writer},
 };
 
 /// The maximum number of open connections. Each peer needs five, plus a few while it reconnects.
@@ -36,6 +38,10 @@ pub trait Service: Send + Sync + 'static {
     fn admit(&self, hello: &Hello) -> Result<(), Refusal>;
     /// Called for each request in order of arrival. Slow work must be done in the returned future.
     fn serve(&self, from: &Hello, request: Request) -> BoxFuture<Response>;
+    /// Answers a caller that has no certificate.
+    fn redeem(&self, _request: Redeem) -> BoxFuture<Redeemed> {
+        Box::pin(async { Err(InvitationError::Unavailable) })
+    }
 }
 
 /// Serves a [`Service`] on a port. Dropping the server closes every connection.
@@ -45,8 +51,13 @@ pub struct Server {
 
 impl Server {
     /// Starts accepting connections on a bound socket.
-    pub fn start(listener: TcpListener, local: Local, service: Arc<dyn Service>) -> Server {
-        let server = Arc::new(PeerServer { local, service, logged_refusals: Mutex::default() });
+    pub fn start(
+        listener: TcpListener,
+        local: Local,
+        security: Security,
+        service: Arc<dyn Service>,
+    ) -> Server {
+        let server = Arc::new(PeerServer { local, security, service, logged_refusals: Mutex::default() });
         Server { task: tokio::spawn(accept(listener, server)) }
     }
 }
@@ -59,6 +70,7 @@ impl Drop for Server {
 
 struct PeerServer {
     local: Local,
+    security: Security,
     service: Arc<dyn Service>,
     logged_refusals: Mutex<BTreeSet<(u64, Refusal)>>,
 }
@@ -99,10 +111,15 @@ async fn take(
 }
 
 async fn serve_connection(stream: TcpStream, server: &PeerServer) -> io::Result<()> {
-    let (mut reader, mut writer) = split(stream)?;
+    let Connection { mut reader, mut writer, keys } = match socket::accept(stream, &server.security).await? {
+        Accepted::Peer(connection) => connection,
+        Accepted::Invitee(stream) => return invitation::serve(stream, &*server.service).await,
+    };
     let greeting = listen(&mut reader).await?;
     let verdict = greeting.and_then(|hello| {
-        hello.check(server.local).and_then(|()| server.service.admit(&hello)).inspect_err(|refusal| {
+        let lacks_tls = keys.is_none() && (server.security.requires_tls() || hello.class == Class::Key);
+        let checked = if lacks_tls { Err(Refusal::TlsRequired) } else { hello.check(server.local) };
+        checked.and_then(|()| server.service.admit(&hello)).inspect_err(|refusal| {
             let mut logged_refusals = server.logged_refusals.lock();
             if logged_refusals.len() < LOGGED_REFUSALS_MAX && logged_refusals.insert((hello.node, *refusal)) {
                 tracing::warn!(peer = hello.node, class = ?hello.class, ?refusal, "peer refused");
@@ -113,8 +130,17 @@ async fn serve_connection(stream: TcpStream, server: &PeerServer) -> io::Result<
     reply(&mut writer, verdict.map(|_| ())).await?;
     let Ok(hello) = verdict else { return Ok(()) };
     let (answers, outgoing) = mpsc::channel(IN_FLIGHT_MAX);
+    let _counted = server.security.count(Direction::Incoming, keys);
+    let reading = async {
+        tokio::select! {
+            biased;
+            () = server.security.revoked(keys) => Ok(()),
+            end = read_requests(reader, &hello, server, answers) => end,
+        }
+    };
+    // A revoked connection closes as soon as the requests that it delivered earlier are answered.
     tokio::select! {
-        end = read_requests(reader, &hello, server, answers) => end,
+        Err(error) = reading => Err(error),
         end = write_answers(writer, outgoing) => end,
     }
 }

@@ -1,5 +1,7 @@
 //! Transport tests with two nodes. One node runs an echo service.
 
+mod tls;
+
 use std::{
     sync::{
         Arc,
@@ -63,8 +65,8 @@ impl Service for Echo {
 async fn served_by(service: Arc<Echo>) -> (Server, Peers, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let server = Server::start(listener, local(THEM), service);
-    let peers = Peers::new(local(US));
+    let server = Server::start(listener, local(THEM), Default::default(), service);
+    let peers = Peers::new(local(US), Default::default());
     peers.set_address(THEM, &address);
     (server, peers, address)
 }
@@ -117,10 +119,12 @@ async fn unsent_requests_are_distinguished_from_lost_ones() {
     assert_eq!(lost.within(TIMEOUT).await.err(), Some(CallError::Lost { node: THEM }));
     let refused = echo(&peers, "second").await.unwrap_err();
     assert!(refused.is_certainly_not_sent(), "{refused}");
-    assert!(echo(&Peers::new(local(US)), "third").await.unwrap_err().is_certainly_not_sent());
+    assert!(
+        echo(&Peers::new(local(US), Default::default()), "third").await.unwrap_err().is_certainly_not_sent()
+    );
 
     let listener = TcpListener::bind(&address).await.unwrap();
-    let _server = Server::start(listener, local(THEM), service);
+    let _server = Server::start(listener, local(THEM), Default::default(), service);
     let until = Instant::now() + TIMEOUT;
     while echo(&peers, "again").await.is_err() {
         assert!(Instant::now() < until, "the connection is opened again");
@@ -131,7 +135,7 @@ async fn unsent_requests_are_distinguished_from_lost_ones() {
 #[tokio::test]
 async fn the_connection_to_a_silent_peer_is_closed() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let peers = Peers::new(local(US));
+    let peers = Peers::new(local(US), Default::default());
     peers.set_address(THEM, &listener.local_addr().unwrap().to_string());
     let silent = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -151,7 +155,7 @@ async fn refusals_are_typed_and_requests_stay_in_their_class() {
     let service = Arc::new(Echo::default());
     let (_server, _, address) = served_by(service.clone()).await;
     let refused = async |local: Local, node: u64| {
-        let peers = Peers::new(local);
+        let peers = Peers::new(local, Default::default());
         peers.set_address(node, &address);
         match peers.call(node, &ask("x"), TIMEOUT).await {
             Err(CallError::Refused { refusal, .. }) => refusal,
@@ -164,7 +168,7 @@ async fn refusals_are_typed_and_requests_stay_in_their_class() {
     assert_eq!(refused(foreign, THEM).await, Refusal::ForeignCluster);
     assert_eq!(service.served.load(Ordering::Relaxed), 0, "rejected peers are not served");
     let long = Request::Ask(Bytes::from(vec![0; super::FRAME_MAX + 1]));
-    let peers = Peers::new(local(US));
+    let peers = Peers::new(local(US), Default::default());
     peers.set_address(THEM, &address);
     assert!(matches!(peers.send(THEM, &long), Err(CallError::TooLong { .. })));
 }

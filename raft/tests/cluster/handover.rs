@@ -14,7 +14,7 @@ use orc_raft::{
     election::PreVote,
     replica::{Replica, TransferError},
     transport::{
-        BoxFuture, Hello, Local, Refusal, Server, Service, ask_once,
+        BoxFuture, Hello, Local, Peers, Refusal, Server, Service,
         message::{Joiner, Request, Response},
     },
     types::{LeaderId, LogId, Member},
@@ -145,13 +145,15 @@ async fn a_leader_whose_successor_stalls_lets_another_voter_stand() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let member = Member { peer_addr: listener.local_addr().unwrap().to_string(), ..Member::default() };
     let local = Local { node: 2, incarnation: member.incarnation, cluster: Some(leader.cluster()) };
-    let _server = Server::start(listener, local, Arc::new(Stalled));
+    let _server = Server::start(listener, local, Default::default(), Arc::new(Stalled));
     leader.add(Joiner { node: 2, member }).await.unwrap();
     eventually("the successor votes", async || leader.promote(NodeId(2)).await.ok()).await;
 
     let request = Request::PreVote(PreVote { last_log: Some(LogId::new(LeaderId::new(99, 3), 99)) });
     let granted = async || {
-        let answer = ask_once(leader.advertised(), local, &request, Duration::from_secs(5)).await;
+        let answer = Peers::new(local, Default::default())
+            .ask_once(leader.advertised(), &request, Duration::from_secs(5))
+            .await;
         matches!(answer, Ok(Response::PreVote(true))).then_some(())
     };
     assert_eq!(granted().await, None);

@@ -7,6 +7,7 @@ mod handover;
 mod harness;
 mod reachability;
 mod standing;
+mod tls;
 mod warnings;
 
 use std::{
@@ -25,7 +26,7 @@ use orc_raft::{
     replica::{Mode, NotReady, Replica, StartFailure},
     status::Role,
     store::OpenOptions,
-    transport::{CallError, Local, Refusal, ask_once, message::Request},
+    transport::{CallError, Local, Peers, Refusal, message::Request},
     types::Vote,
 };
 use uuid::Uuid;
@@ -322,8 +323,12 @@ async fn nodes_of_other_clusters_are_rejected() {
     let address = cluster.addresses().remove(0);
     let us = cluster.places[0].node();
     let stranger = Local { node: 7, incarnation: Uuid::from_u128(7), cluster: Some(Uuid::from_u128(7)) };
-    let ask =
-        async |local| ask_once(&address, local, &Request::Status, Duration::from_secs(5)).await.map(|_| ());
+    let ask = async |local| {
+        Peers::new(local, Default::default())
+            .ask_once(&address, &Request::Status, Duration::from_secs(5))
+            .await
+            .map(|_| ())
+    };
     let refused = |refusal| Err(CallError::Refused { node: 0, refusal });
     assert_eq!(ask(stranger).await, refused(Refusal::ForeignCluster));
     assert_eq!(ask(Local { cluster: None, ..stranger }).await, refused(Refusal::ForeignCluster));
