@@ -1,0 +1,62 @@
+//! Redeems invitations: a new node presents one on the peer port, and receives the cluster key.
+
+use std::sync::Arc;
+
+use orc_api::credential::{Credential, Kind};
+use orc_domain::{AccessCommand, NodeId, TokenKind};
+use orc_raft::{
+    replica::{self, StartFailure, Timings},
+    transport::{InvitationError, Redeem, message::SecretText},
+};
+use orc_runtime::tls::ClusterKey;
+
+use super::credentials;
+use crate::Gateway;
+
+/// Asks the nodes at these peer addresses for the cluster key. This uses up the invitation.
+pub async fn fetch_key(
+    addresses: &[String],
+    node: NodeId,
+    invitation: &str,
+) -> Result<ClusterKey, StartFailure> {
+    let pin = parse(invitation)?.suffix();
+    let request = Redeem { node: node.0, invitation: SecretText(invitation.to_owned()) };
+    replica::redeem(addresses, pin, &request, Timings::default().join_timeout).await
+}
+
+/// Lets this node accept invitations.
+pub fn serve(gateway: &Arc<Gateway>) {
+    // The gateway owns the replica, which owns the handler.
+    let weak = Arc::downgrade(gateway);
+    gateway.cluster.replica().set_invitation_handler(Arc::new(move |request| {
+        let gateway = weak.upgrade().ok_or(InvitationError::Unavailable);
+        Box::pin(async move { accept(gateway?, request).await })
+    }));
+}
+
+async fn accept(gateway: Arc<Gateway>, request: Redeem) -> Result<(), InvitationError> {
+    let (cluster, node, text) = (&gateway.cluster, NodeId(request.node), request.invitation.0);
+    let invitation = parse(&text)?;
+    let id = invitation.id().parse().map_err(|_| InvitationError::Malformed)?;
+    cluster.read_barrier().await.map_err(|_| InvitationError::Unavailable)?;
+    cluster
+        .token(&id)
+        .filter(|row| row.kind == TokenKind::Invite && row.is_valid(cluster.now()))
+        .filter(|row| credentials::matches(&text, &row.hash.0))
+        .ok_or(InvitationError::Ended)?;
+    cluster.replica().check_invitee(node).await?;
+    // A rotation ends all earlier invitations, even for a caller that ignores their pin.
+    if cluster.replica().trust().is_none_or(|trust| trust.key().pin() != invitation.suffix()) {
+        return Err(InvitationError::OtherKey);
+    }
+    let outcome = gateway.propose(None, AccessCommand::UseInvite { id, node }.into()).await;
+    outcome.map_err(|_| InvitationError::Unavailable)?.result.map_err(|_| InvitationError::Ended)?;
+    tracing::info!(%node, invitation = %id, "an invited node receives the cluster key");
+    Ok(())
+}
+
+fn parse(text: &str) -> Result<Credential<'_>, InvitationError> {
+    Credential::parse(text)
+        .filter(|parsed| parsed.kind() == Kind::Invitation)
+        .ok_or(InvitationError::Malformed)
+}
