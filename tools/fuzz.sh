@@ -7,12 +7,12 @@ cd "$(dirname "$0")/.."
 
 seconds="${SECONDS_EACH:-60}"
 targets=("$@")
-[ ${#targets[@]} -gt 0 ] || targets=(expression cron frames message batch row workflow body)
+[ ${#targets[@]} -gt 0 ] || targets=(expression cron frames message batch row cluster_key certificate workflow body credential)
 command -v cargo-fuzz >/dev/null || cargo install cargo-fuzz --locked
 # Lets the stable compiler accept cargo-fuzz's nightly flags. Coverage needs no other nightly feature.
 export RUSTC_BOOTSTRAP=1
 fuzz() {
-  case "$1" in workflow | body) node=(--features node) ;; *) node=() ;; esac
+  case "$1" in workflow | body | credential) node=(--features node) ;; *) node=() ;; esac
   cargo fuzz run --sanitizer none ${node[@]+"${node[@]}"} "$@"
 }
 
