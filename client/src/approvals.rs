@@ -23,6 +23,16 @@ impl Approvals {
         self.client.call(Call::get(paths::APPROVALS).query(query)).await
     }
 
+    /// Lists the pending approvals of one workflow. A token that is limited to workflows needs this filter.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn list_of(&self, workflow: &str, query: &PageQuery) -> Result<Page<ApprovalView>, Error> {
+        let mut query = serde_json::json!(query);
+        query["workflow"] = workflow.into();
+        self.client.call(Call::get(paths::APPROVALS).query(&query)).await
+    }
+
     /// Grants an approval. The `words` argument can contain the user's name, a comment and the answers to the
     /// approval's form.
     ///

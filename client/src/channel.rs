@@ -12,10 +12,11 @@ use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use parking_lot::Mutex;
 use reqwest::Method;
+use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
-use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::{Message, protocol::frame::coding::CloseCode};
 
 use crate::http::read_problem;
 use crate::progress::Progress;
@@ -74,6 +75,9 @@ pub(crate) enum NoAnswer {
     Refused(Box<Problem>, Option<Duration>),
     /// The node, or a proxy in front of it, does not support channels.
     ChannelsUnsupported,
+    /// The node refused or ended the channel because of its credential, and did not execute the call. The call
+    /// is sent as an HTTP request, which the node judges by the call's own route.
+    Unauthorized,
     /// The connection broke before the answer arrived. The node may have executed the call.
     Lost,
 }
@@ -196,7 +200,7 @@ async fn drive(
 }
 
 /// Classifies a failure to open a channel. An HTTP status of 429 or above is a temporary refusal. Any other
-/// status means that the server does not support channels.
+/// status means that the server does not support channels, unless a node has refused the credential.
 fn classify_open_error(error: &OpenError) -> NoAnswer {
     match error.answer() {
         Some(response) if response.status().as_u16() >= 429 => {
@@ -206,11 +210,20 @@ fn classify_open_error(error: &OpenError) -> NoAnswer {
             let problem = read_problem(response.status().as_u16(), body);
             NoAnswer::Refused(Box::new(problem), seconds.map(Duration::from_secs))
         }
+        Some(response)
+            if matches!(response.status().as_u16(), 401 | 403) && is_from_node(response.headers()) =>
+        {
+            NoAnswer::Unauthorized
+        }
         Some(_) => NoAnswer::ChannelsUnsupported,
         #[cfg(feature = "tls")]
         None if crate::tls::is_untrusted(error) => NoAnswer::Untrusted(error.to_string()),
         None => NoAnswer::Unreachable { reason: error.to_string().into(), is_refused: error.is_refused() },
     }
+}
+
+fn is_from_node(answer: &HeaderMap) -> bool {
+    answer.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(headers::PROBLEM_JSON.as_bytes()))
 }
 
 fn unreachable(reason: &str) -> NoAnswer {
@@ -220,6 +233,8 @@ fn unreachable(reason: &str) -> NoAnswer {
 /// The state shared by the reader task and the writer task.
 struct Shared {
     pending: Mutex<HashMap<u64, PendingCall>>,
+    /// Whether the node has closed the channel because its credential ended.
+    is_unauthorized: AtomicBool,
     progress: Progress,
 }
 
@@ -247,7 +262,7 @@ struct OpenChannel {
 impl OpenChannel {
     fn new(socket: Socket, progress: Progress) -> Self {
         let (sink, stream) = socket.split();
-        let shared = Shared { pending: Mutex::default(), progress };
+        let shared = Shared { pending: Mutex::default(), is_unauthorized: AtomicBool::new(false), progress };
         let shared = Arc::new(shared);
         let answers = tokio::spawn(read_answers(stream, shared.clone()));
         Self { sink, answers, shared, next_id: 0, last_write: Instant::now() }
@@ -272,11 +287,13 @@ impl OpenChannel {
             }
         }
         self.answers.abort();
+        let is_unauthorized = self.shared.is_unauthorized.load(Ordering::Relaxed);
+        let failed = |why| Err(if is_unauthorized { NoAnswer::Unauthorized } else { why });
         for unsent in batch {
-            let _ = unsent.reply.send(Err(unreachable("the connection broke")));
+            let _ = unsent.reply.send(failed(unreachable("the connection broke")));
         }
         for (_, PendingCall { reply, .. }) in self.shared.pending.lock().drain() {
-            let _ = reply.send(Err(NoAnswer::Lost));
+            let _ = reply.send(failed(NoAnswer::Lost));
         }
     }
 
@@ -359,6 +376,13 @@ fn message(id: u64, request: &Request) -> Message {
 async fn read_answers(mut stream: SplitStream<Socket>, shared: Arc<Shared>) {
     while let Some(Ok(message)) = stream.next().await {
         shared.progress.end_message();
+        if let Message::Close(frame) = &message {
+            // Proxies use this close code too, so the reason must match as well.
+            let is_unauthorized = frame
+                .as_ref()
+                .is_some_and(|frame| frame.code == CloseCode::Policy && frame.reason == "unauthorized");
+            return shared.is_unauthorized.store(is_unauthorized, Ordering::Relaxed);
+        }
         let Message::Binary(message) = message else { continue };
         let Ok((AnswerHead { id, status, headers }, body)) = split(&message) else {
             tracing::warn!("ignored an answer that cannot be read");

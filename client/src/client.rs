@@ -1,12 +1,14 @@
 //! The client holds the node addresses and the settings. It provides access to each group of API methods.
 
-#[cfg(feature = "tls")]
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::channel::Channel;
+use crate::contexts::{Context, Contexts};
+use crate::credential::{Credential, Token, TokenSource, withhold_reason};
 use crate::http::Call;
 use crate::socket::Endpoint;
 use crate::wire::{SystemStatus, paths};
@@ -46,8 +48,9 @@ pub struct Client {
 #[derive(Debug)]
 struct Inner {
     http: reqwest::Client,
-    #[cfg(feature = "tls")]
-    tls: Arc<rustls::ClientConfig>,
+    ca: Option<OsString>,
+    has_token: bool,
+    endpoints: Vec<Endpoint>,
     nodes: Vec<String>,
     /// One channel per node. Empty if the client uses only plain HTTP requests.
     channels: Vec<Channel>,
@@ -72,8 +75,9 @@ pub struct ClientBuilder {
     timeout: Duration,
     attempt_timeout: Duration,
     transfer_timeout: Duration,
-    #[cfg(feature = "tls")]
     ca: Option<OsString>,
+    token: Option<TokenSource>,
+    context: Option<Context>,
     plain_http: bool,
     retries: bool,
     fails_when_refused: bool,
@@ -96,6 +100,47 @@ impl ClientBuilder {
     pub fn ca(mut self, ca: impl Into<OsString>) -> Self {
         self.ca = Some(ca.into());
         self
+    }
+
+    /// Sets the token that identifies the caller. The default is the value of `ORC_TOKEN`, or else the content
+    /// of the file that `ORC_TOKEN_FILE` names.
+    ///
+    /// The token is sent only to `https://` addresses and to this machine. The client follows no redirects and
+    /// ignores proxy variables. It reports a 401 or 403 at once, without trying other nodes.
+    #[must_use]
+    pub fn token(mut self, token: impl Into<String>) -> Self {
+        self.token = Some(TokenSource::Text { token: Token::new(&token.into()), origin: "the token" });
+        self
+    }
+
+    /// Reads the [token](ClientBuilder::token) from a file. After a 401, the client reads the file again, and
+    /// repeats the call if the token has changed. A token can therefore be replaced without a restart.
+    #[must_use]
+    pub fn token_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.token = Some(TokenSource::File(path.into()));
+        self
+    }
+
+    /// Sends no token, even if the environment or the context has one.
+    #[must_use]
+    pub fn without_token(mut self) -> Self {
+        self.token = Some(TokenSource::Anonymous);
+        self
+    }
+
+    /// Uses the addresses, the token and the authority of a context in place of those in the environment.
+    /// [`ClientBuilder::nodes`] can choose among the context's addresses, but cannot add others.
+    #[must_use]
+    pub fn context(mut self, context: &Context) -> Self {
+        self.context = Some(context.clone());
+        self
+    }
+
+    /// Like [`ClientBuilder::context`], but `ORC_TOKEN` and `ORC_TOKEN_FILE` come before the context's token.
+    #[must_use]
+    pub fn default_context(mut self, context: &Context) -> Self {
+        self.token = self.token.or_else(TokenSource::from_env);
+        self.context(context)
     }
 
     /// Sets the total time limit of a call, including all retries (default 30 s).
@@ -149,8 +194,13 @@ impl ClientBuilder {
     /// Creates the client. No connection is opened until the first call.
     ///
     /// # Errors
-    /// Returns [`Error::Usage`] if there is no address, or if an address is not valid.
-    pub fn build(self) -> Result<Client, Error> {
+    /// Returns [`Error::Usage`] if there is no address, if an address or the token is malformed, or if the
+    /// token file cannot be read.
+    pub fn build(mut self) -> Result<Client, Error> {
+        self.apply_context()?;
+        let token = self.token.or_else(TokenSource::from_env).unwrap_or(TokenSource::Anonymous);
+        let credential = token.load()?.map(Arc::new);
+        let ca = self.ca.or_else(|| std::env::var_os("ORC_CA"));
         let nodes: Vec<String> = self.nodes.iter().map(|node| base_url(node)).collect::<Result<_, _>>()?;
         if nodes.is_empty() {
             return Err(Error::Usage("a client needs the address of at least one node".to_owned()));
@@ -162,13 +212,13 @@ impl ClientBuilder {
         let http = reqwest::Client::builder();
         #[cfg(feature = "tls")]
         let (http, tls) = {
-            let tls = crate::tls::config(self.ca);
+            let tls = crate::tls::config(ca.clone());
             (http.tls_backend_preconfigured(tls.clone()), Arc::new(tls))
         };
         let http = http
             // Do not request gzip. Compression by a proxy would delay events and hide the length of backups.
             .no_gzip()
-.http1_only()
+            .http1_only()
             .no_proxy()
             .tcp_nodelay(true)
             .connect_timeout(if uses_tls { TLS_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT })
@@ -177,18 +227,20 @@ impl ClientBuilder {
             .map_err(|error| Error::Usage(format!("no HTTP client could be made: {error}")))?;
         let (timeout, attempt_timeout) = (self.timeout, self.attempt_timeout);
         let (preferred, index_seen) = (AtomicUsize::new(0), AtomicU64::new(0));
-        let channel = |node: &String| {
-            Channel::new(Endpoint {
-                base: node.clone(),
-                #[cfg(feature = "tls")]
-                tls: tls.clone(),
-            })
+        let endpoint = |node: &String| Endpoint {
+            base: node.clone(),
+            credential: credential.clone().filter(|_| withhold_reason(node).is_none()),
+            #[cfg(feature = "tls")]
+            tls: tls.clone(),
         };
-        let channels = if self.plain_http { Vec::new() } else { nodes.iter().map(channel).collect() };
+        let endpoints: Vec<Endpoint> = nodes.iter().map(endpoint).collect();
+        let channels =
+            if self.plain_http { Vec::new() } else { endpoints.iter().cloned().map(Channel::new).collect() };
         let inner = Inner {
             http,
-            #[cfg(feature = "tls")]
-            tls,
+            ca,
+            has_token: credential.is_some(),
+            endpoints,
             nodes,
             channels,
             preferred,
@@ -202,17 +254,33 @@ impl ClientBuilder {
         };
         Ok(Client { inner: Arc::new(inner) })
     }
+
+    /// Fills the settings that are still unset from the context.
+    fn apply_context(&mut self) -> Result<(), Error> {
+        let Some(context) = self.context.take() else { return Ok(()) };
+        if !context.covers(&self.nodes) {
+            let own = context.addresses.join(",");
+            return Err(Error::Usage(format!(
+                "the saved token is only for {own}: leave out the other addresses"
+            )));
+        }
+        if self.nodes.is_empty() {
+            self.nodes = context.addresses;
+        }
+        let saved = |token| TokenSource::Text { token, origin: "the saved token" };
+        self.token.get_or_insert(context.token.map_or(TokenSource::Anonymous, saved));
+        self.ca = self.ca.take().or(context.ca.map(Into::into));
+        Ok(())
+    }
 }
 
-/// Splits a comma-separated list of addresses and skips empty entries. Returns the default address if the
-/// list is empty.
+/// Splits a comma-separated list of addresses and skips empty entries.
 fn addresses(list: &str) -> Vec<&str> {
-    let named: Vec<&str> = list.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
-    if named.is_empty() { vec![DEFAULT_ADDRESS] } else { named }
+    list.split(',').map(str::trim).filter(|part| !part.is_empty()).collect()
 }
 
 /// Turns `host:port` and `http://host:port/` into `http://host:port`.
-fn base_url(node: &str) -> Result<String, Error> {
+pub(crate) fn base_url(node: &str) -> Result<String, Error> {
     let node = node.trim();
     let url = if node.contains("://") { node.to_owned() } else { format!("http://{node}") };
     let parsed = reqwest::Url::parse(&url)
@@ -226,18 +294,36 @@ fn base_url(node: &str) -> Result<String, Error> {
     Ok(url.trim_end_matches('/').to_owned())
 }
 
+/// Returns the PEM text of each certificate in `text`.
+pub(crate) fn pem_certificates(text: &str) -> impl Iterator<Item = String> {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    const END: &str = "-----END CERTIFICATE-----";
+    text.split(BEGIN).skip(1).filter_map(|rest| Some(format!("{BEGIN}{}{END}\n", rest.split_once(END)?.0)))
+}
+
 impl Client {
-    /// Creates a client for the comma-separated addresses in the `ORC_ADDR` environment variable. If the
-    /// variable is unset or empty, the client uses `http://127.0.0.1:7420`.
+    /// Creates a client from the environment and the [context](Contexts::select) that `orc login` has saved.
+    ///
+    /// | setting | first source that is not empty |
+    /// |---|---|
+    /// | addresses | `ORC_ADDR` (separated by commas), the context, `http://127.0.0.1:7420` |
+    /// | token | `ORC_TOKEN`, the file `ORC_TOKEN_FILE`, the context |
+    /// | certificate authority | the context, `ORC_CA` |
+    ///
+    /// A context applies only to its own addresses.
     ///
     /// # Errors
-    /// Returns [`Error::Usage`] if an address is not valid.
+    /// Returns [`Error::Usage`] if an address or the token is malformed, or if a file cannot be read.
     pub fn from_env() -> Result<Self, Error> {
         let named = std::env::var("ORC_ADDR").unwrap_or_default();
-        Self::builder().nodes(addresses(&named)).build().map_err(|error| match error {
-            Error::Usage(why) => Error::Usage(format!("ORC_ADDR: {why}")),
-            other => other,
-        })
+        let nodes: Result<Vec<_>, _> = addresses(&named).into_iter().map(base_url).collect();
+        let nodes = nodes.map_err(|error| Error::Usage(format!("ORC_ADDR: {error}")))?;
+        let builder = match Contexts::active(&nodes)? {
+            Some((_, context)) => Self::builder().default_context(&context),
+            None if nodes.is_empty() => Self::builder().nodes([DEFAULT_ADDRESS]),
+            None => Self::builder(),
+        };
+        builder.nodes(nodes).build()
     }
 
     /// Returns a builder with the default settings. Add at least one address with [`ClientBuilder::nodes`].
@@ -248,8 +334,9 @@ impl Client {
             timeout: TIMEOUT,
             attempt_timeout: ATTEMPT_TIMEOUT,
             transfer_timeout: Duration::ZERO,
-            #[cfg(feature = "tls")]
             ca: None,
+            token: None,
+            context: None,
             plain_http: false,
             retries: true,
             fails_when_refused: false,
@@ -341,7 +428,7 @@ impl Client {
     /// Returns the reason if the node does not answer.
     pub async fn probe(&self, path: &str) -> Result<(u16, String), crate::TransportError> {
         let request = self.http().get(format!("{}{path}", self.node(0)));
-        let mut response = request.timeout(self.timeout()).send().await?;
+        let mut response = self.send_http(0, request.timeout(self.timeout())).await?;
         let mut body = Vec::new();
         while body.len() < PROBE_BYTES_MAX
             && let Some(piece) = response.chunk().await?
@@ -356,6 +443,58 @@ impl Client {
     #[must_use]
     pub fn nodes(&self) -> &[String] {
         &self.inner.nodes
+    }
+
+    /// Whether the client has a token.
+    #[must_use]
+    pub fn has_token(&self) -> bool {
+        self.inner.has_token
+    }
+
+    /// The additional certificate authorities in the form of `ORC_CA`: PEM text or the path of a PEM file.
+    #[must_use]
+    pub fn ca(&self) -> Option<&OsStr> {
+        self.inner.ca.as_deref().filter(|ca| !ca.is_empty())
+    }
+
+    /// The certificates of [`Client::ca`] as PEM text, without any key that their file holds. Returns `None` if
+    /// no certificate can be read.
+    #[must_use]
+    pub fn ca_pem(&self) -> Option<String> {
+        let ca = self.ca()?;
+        let text = match ca.to_str().filter(|text| text.contains("-----BEGIN")) {
+            Some(text) => text.to_owned(),
+            None => std::fs::read_to_string(ca).ok()?,
+        };
+        Some(pem_certificates(&text).collect::<String>()).filter(|pem| !pem.is_empty())
+    }
+
+    /// Returns a client with the same nodes and connection pool, but with another token and without channels.
+    pub(crate) fn with_token(&self, token: &str) -> Client {
+        let source = TokenSource::Text { token: Token::new(token), origin: "the token" };
+        let credential = source.load().ok().flatten().map(Arc::new);
+        let mut endpoints = self.inner.endpoints.clone();
+        for endpoint in &mut endpoints {
+            endpoint.credential = credential.clone().filter(|_| withhold_reason(&endpoint.base).is_none());
+        }
+        let inner = Inner {
+            http: self.inner.http.clone(),
+            ca: self.inner.ca.clone(),
+            has_token: credential.is_some(),
+            endpoints,
+            nodes: self.inner.nodes.clone(),
+            channels: Vec::new(),
+            preferred: self.preferred().into(),
+            index_seen: self.index_seen().into(),
+            answered: true.into(),
+            ..*self.inner
+        };
+        Client { inner: Arc::new(inner) }
+    }
+
+    /// The token for the node at `position`, unless that node must not receive it.
+    pub(crate) fn credential(&self, position: usize) -> Option<&Credential> {
+        self.inner.endpoints[position % self.inner.nodes.len()].credential.as_deref()
     }
 
     pub(crate) fn http(&self) -> &reqwest::Client {
@@ -375,11 +514,7 @@ impl Client {
     }
 
     pub(crate) fn endpoint(&self, position: usize) -> Endpoint {
-        Endpoint {
-            base: self.node(position).to_owned(),
-            #[cfg(feature = "tls")]
-            tls: self.inner.tls.clone(),
-        }
+        self.inner.endpoints[position % self.inner.nodes.len()].clone()
     }
 
     pub(crate) fn retries(&self) -> bool {
@@ -444,9 +579,7 @@ mod tests {
 
     #[test]
     fn empty_parts_of_an_address_list_are_ignored() {
-        for (list, expected) in
-            [("", DEFAULT_ADDRESS), (" , ", DEFAULT_ADDRESS), ("a:1,", "a:1"), (",a:1, b:2 ,", "a:1 b:2")]
-        {
+        for (list, expected) in [("", ""), (" , ", ""), ("a:1,", "a:1"), (",a:1, b:2 ,", "a:1 b:2")] {
             assert_eq!(addresses(list).join(" "), expected, "{list:?}");
         }
     }

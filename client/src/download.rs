@@ -66,7 +66,9 @@ impl Download {
         let node = client.node(position).to_owned();
         let request = client.http().get(format!("{node}{target}"));
         let silent = || TransportError::Silent { node: node.clone(), timeout: within };
-        let response = timeout(within, request.send()).await.map_err(|_| Failure::Transport(silent()))?;
+        let response = timeout(within, client.send_http(position, request))
+            .await
+            .map_err(|_| Failure::Transport(silent()))?;
         let response = response.map_err(|error| Failure::Transport(error.into()))?;
         client.record_answer();
         if !response.status().is_success() {

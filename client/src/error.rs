@@ -194,5 +194,5 @@ impl Error {
 pub(crate) fn is_retryable(problem: &Problem) -> bool {
     let is_transient =
         matches!(problem.status, 429 | 502..=504) && problem.code != crate::wire::codes::COMPONENT_TIMEOUT;
-    is_transient || problem.retryable
+    is_transient || (problem.retryable && !matches!(problem.status, 401 | 403))
 }

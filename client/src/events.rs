@@ -163,6 +163,20 @@ pub(crate) fn subscribe(client: Client, target: String, since: Option<u64>) -> E
     EventStream { inner: unfold(Some(subscription), Subscription::step).boxed() }
 }
 
+/// Returns the sequence number at which a new stream at `target` starts. A node sends it as the first id.
+pub(crate) async fn start_of_stream(client: &Client, target: String) -> Result<u64, Error> {
+    let (mut feed, timeout) = (Feed::new(client.clone(), target), client.timeout());
+    let first_id = async {
+        loop {
+            if let Some(seq) = feed.read("").await?.iter().find_map(|event| event.id.parse().ok()) {
+                return Ok(seq);
+            }
+        }
+    };
+    let late = Error::DeadlineExceeded { timeout, attempts: 1, executed: Some(false), last: None };
+    tokio::time::timeout(timeout, first_id).await.unwrap_or(Err(late))
+}
+
 /// A stream of events in log order. The stream reconnects automatically and delivers each event exactly once.
 ///
 /// If events were deleted before they could be read, the stream yields [`Error::EventsReset`] and continues

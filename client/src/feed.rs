@@ -75,17 +75,19 @@ impl Feed {
         if !last.is_empty() {
             request = request.header(headers::LAST_EVENT_ID, last);
         }
-        let response = match timeout(self.client.attempt_timeout(), request.send()).await {
-            Ok(Ok(response)) => response,
-            Ok(Err(error)) if self.is_refused_by_all(&error) => {
-                let (attempts, last) = (self.failures, error.into());
-                return Err(Error::Unreachable { attempts, executed: Some(false), last });
-            }
-            Ok(Err(_)) | Err(_) => {
-                self.position += 1;
-                return Ok(());
-            }
-        };
+        let response =
+            match timeout(self.client.attempt_timeout(), self.client.send_http(self.position, request)).await
+            {
+                Ok(Ok(response)) => response,
+                Ok(Err(error)) if self.is_refused_by_all(&error) => {
+                    let (attempts, last) = (self.failures, error.into());
+                    return Err(Error::Unreachable { attempts, executed: Some(false), last });
+                }
+                Ok(Err(_)) | Err(_) => {
+                    self.position += 1;
+                    return Ok(());
+                }
+            };
         self.client.record_answer();
         let status = response.status();
         if status.is_success() {

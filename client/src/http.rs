@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 use crate::backoff;
 use crate::channel::{Answer, NoAnswer, Request};
+use crate::credential::{Credential, withhold_reason};
 use crate::error::{TransportError, is_retryable};
 use crate::wire::{self, Problem, headers};
 use crate::{Client, Error, socket};
@@ -25,7 +26,7 @@ const CHANNEL_BODY_MAX: usize = 1 << 20;
 pub(crate) type BoxedCall<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
 /// A request with its timeout and retry settings.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Call {
     method: Method,
     target: String,
@@ -250,7 +251,14 @@ impl Client {
         self.record_answer();
         let Answer { status, index, retry_after, body } = answer;
         if !(200..300).contains(&status) {
-            return Err(Failure::Problem { problem: Box::new(read_problem(status, &body)), retry_after });
+            let mut problem = Box::new(read_problem(status, &body));
+            if status == 401
+                && self.has_token()
+                && let Some(reason) = withhold_reason(self.node(position))
+            {
+                problem.hint = Some(reason.to_owned());
+            }
+            return Err(Failure::Problem { problem, retry_after });
         }
         if call.is_mutation() {
             self.record_index(index.unwrap_or(0));
@@ -294,8 +302,14 @@ impl Client {
         let error = match answered {
             // The answer is too long for a channel.
             Ok(Ok(Answer { status: 413, .. })) if !call.is_mutation() => return None,
+            // A channel keeps the token with which it was opened, but the token file may hold a newer one.
+            Ok(Ok(Answer { status: 401, .. }))
+                if self.credential(position).is_some_and(Credential::can_change) =>
+            {
+                return None;
+            }
             Ok(Ok(answer)) => return Some(Ok(answer)),
-            Ok(Err(NoAnswer::ChannelsUnsupported)) => return None,
+            Ok(Err(NoAnswer::ChannelsUnsupported | NoAnswer::Unauthorized)) => return None,
             Ok(Err(NoAnswer::Refused(problem, retry_after))) => {
                 self.record_answer();
                 return Some(Err(Failure::Problem { problem, retry_after }));
@@ -333,7 +347,9 @@ impl Client {
             }
             request = request.body(body.clone());
         }
-        let Ok(response) = timeout_at(limits.deadline(None), request.send()).await else {
+        // The box keeps the future of a call small, which matters for the calls that use a channel.
+        let sending = Box::pin(self.send_http(position, request));
+        let Ok(response) = timeout_at(limits.deadline(None), sending).await else {
             return Err(self.http_timeout(position, call, limits).await);
         };
         let (mut response, mut body) = (response?, Vec::new());

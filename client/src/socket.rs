@@ -4,12 +4,15 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use reqwest::Url;
+use reqwest::header::{AUTHORIZATION, HeaderValue};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{self, http::Response, protocol::WebSocketConfig};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
+use crate::credential::Credential;
 use crate::progress::{Progress, TrackedStream};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -64,25 +67,52 @@ pub(crate) fn is_refused(error: &std::io::Error) -> bool {
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     pub(crate) base: String,
+    /// `None` if the client has no token, or if this address must not receive it.
+    pub(crate) credential: Option<std::sync::Arc<Credential>>,
     #[cfg(feature = "tls")]
     pub(crate) tls: std::sync::Arc<rustls::ClientConfig>,
 }
 
 impl Endpoint {
     /// Opens a WebSocket to the node. `path` is appended to any path prefix in the node's address.
+    /// After a 401, it tries once more if the token file holds another token.
     pub(crate) async fn open(&self, path: &str, progress: &Progress) -> Result<Socket, OpenError> {
+        let Some(credential) = &self.credential else { return self.connect(path, progress, None).await };
+        let header = credential.header();
+        let opened = self.connect(path, progress, Some(header.clone())).await;
+        if opened.as_ref().err().and_then(OpenError::answer).is_some_and(|answer| answer.status() == 401)
+            && let Some(header) = credential.reload(&header).await
+        {
+            return self.connect(path, progress, Some(header)).await;
+        }
+        opened
+    }
+
+    async fn connect(
+        &self,
+        path: &str,
+        progress: &Progress,
+        authorization: Option<HeaderValue>,
+    ) -> Result<Socket, OpenError> {
         let url = Url::parse(&self.base).map_err(std::io::Error::other)?;
         let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or(80));
         let connect = TcpStream::connect(format!("{host}:{port}"));
         let stream = timeout(CONNECT_TIMEOUT, connect).await.map_err(|_| OpenError::Silent)??;
         stream.set_nodelay(true)?;
-        let upgrade = self.upgrade(&url, path, TrackedStream { stream, progress: progress.clone() });
+        let upgrade =
+            self.upgrade(&url, path, TrackedStream { stream, progress: progress.clone() }, authorization);
         let upgraded = timeout(UPGRADE_TIMEOUT, upgrade).await;
         progress.end_message();
         upgraded.map_err(|_| OpenError::Silent)?
     }
 
-    async fn upgrade(&self, url: &Url, path: &str, stream: TrackedStream) -> Result<Socket, OpenError> {
+    async fn upgrade(
+        &self,
+        url: &Url,
+        path: &str,
+        stream: TrackedStream,
+        authorization: Option<HeaderValue>,
+    ) -> Result<Socket, OpenError> {
         let host = url.host_str().unwrap_or_default();
         let (scheme, stream): (_, Box<dyn Transport>) = match url.scheme() {
             #[cfg(feature = "tls")]
@@ -99,7 +129,9 @@ impl Endpoint {
         let target = format!("{scheme}://{host}{port}{}{path}", url.path().trim_end_matches('/'));
         let config =
             WebSocketConfig::default().max_frame_size(Some(MESSAGE_MAX)).max_message_size(Some(MESSAGE_MAX));
-        match client_async_with_config(target, stream, Some(config)).await {
+        let mut request = target.into_client_request().map_err(|error| OpenError::Socket(Box::new(error)))?;
+        request.headers_mut().extend(authorization.map(|value| (AUTHORIZATION, value)));
+        match client_async_with_config(request, stream, Some(config)).await {
             Ok((socket, _)) => Ok(socket),
             Err(error) => Err(OpenError::Socket(Box::new(error))),
         }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use crate::events::subscribe;
+use crate::events::{start_of_stream, subscribe};
 use crate::http::{BoxedCall, Call};
 use crate::snapshots::Snapshots;
 use crate::wire::{
@@ -130,7 +130,10 @@ impl State {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn watch(&self, pattern: &str) -> Result<Changes, Error> {
-        let since = self.client.events().last_seq().await?;
+        let since = match self.client.has_limited_token().await {
+            true => start_of_stream(&self.client, watch_target(pattern, None)).await?,
+            false => self.client.events().last_seq().await?,
+        };
         Ok(self.watch_since(pattern, since))
     }
 
@@ -151,11 +154,15 @@ impl State {
     }
 
     fn changes(&self, pattern: &str, rev: Option<u64>, since: Option<u64>) -> Changes {
-        let query = WatchQuery { pattern: pattern.to_owned(), since: None, rev };
-        let target = format!("{}{}", paths::STATE_WATCH, wire::write_query(&query));
+        let target = watch_target(pattern, rev);
         let changes = subscribe(self.client.clone(), target, since).map(|event| Change::from_event(event?));
         Changes { inner: changes.boxed() }
     }
+}
+
+fn watch_target(pattern: &str, rev: Option<u64>) -> String {
+    let query = WatchQuery { pattern: pattern.to_owned(), since: None, rev };
+    format!("{}{}", paths::STATE_WATCH, wire::write_query(&query))
 }
 
 /// A write that has not been sent yet.

@@ -10,6 +10,13 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, OtherError, SignatureScheme};
 use rustls_platform_verifier::Verifier;
+use sha2::{Digest, Sha256};
+
+use crate::client::{base_url, pem_certificates};
+use crate::{Error, wire::paths};
+
+const FETCH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+const FETCH_BYTES_MAX: usize = 64 << 10;
 
 /// Returns an HTTP client builder that trusts the system's certificate authorities and those in `ORC_CA`.
 pub fn http_builder() -> reqwest::ClientBuilder {
@@ -31,6 +38,34 @@ pub fn is_untrusted(error: &(dyn std::error::Error + 'static)) -> bool {
             None => error.source().is_some_and(is_untrusted),
         },
     }
+}
+
+/// Returns `sha256:` and the hash of the first certificate in `pem`, in hexadecimal digits.
+#[must_use]
+pub fn fingerprint(pem: &str) -> Option<String> {
+    let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+    Some(format!("sha256:{:x}", Sha256::digest(certificate)))
+}
+
+/// Asks a node for the authorities of its cluster, and returns one PEM text for each. The request carries no
+/// token. **The node is not verified:** compare the [`fingerprint`] before you trust an authority.
+///
+/// # Errors
+/// Returns an [`Error`] if the address is malformed or does not answer.
+pub async fn fetch_unverified_authorities(address: &str) -> Result<Vec<String>, Error> {
+    let url = format!("{}{}", base_url(address)?, paths::ACCESS_CA);
+    let http = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
+    let fetch = async {
+        let http = http.tls_danger_accept_invalid_certs(true).timeout(FETCH_TIMEOUT).build()?;
+        let (mut response, mut body) = (http.get(url).send().await?, Vec::new());
+        while body.len() < FETCH_BYTES_MAX
+            && let Some(piece) = response.chunk().await?
+        {
+            body.extend_from_slice(&piece);
+        }
+        Ok(pem_certificates(&String::from_utf8_lossy(&body)).collect())
+    };
+    fetch.await.map_err(|last| Error::Unreachable { attempts: 1, executed: Some(false), last })
 }
 
 /// Creates the TLS settings of a client. If `ca` is given, it replaces `ORC_CA`.
@@ -82,9 +117,15 @@ impl LazyVerifier {
 /// Reads the certificates from `ca`, which is either PEM text or the path of a PEM file.
 fn read_authorities(ca: &OsStr) -> Result<Vec<CertificateDer<'static>>, AuthorityError> {
     let text = ca.to_string_lossy();
+    let parse = |pem: &[u8]| {
+        let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
+        CertificateDer::pem_slice_iter(pem.trim_ascii()).collect()
+    };
     let (origin, read): (&str, Result<Vec<_>, _>) = match text.contains("-----BEGIN") {
-        true => ("its text", CertificateDer::pem_slice_iter(text.trim().as_bytes()).collect()),
-        false => (&text, CertificateDer::pem_file_iter(ca).and_then(Iterator::collect)),
+        true => ("its text", parse(text.as_bytes())),
+        false => {
+            (&text, std::fs::read(ca).map_err(rustls::pki_types::pem::Error::Io).and_then(|pem| parse(&pem)))
+        }
     };
     let error = match read {
         Ok(certificates) if !certificates.is_empty() => return Ok(certificates),

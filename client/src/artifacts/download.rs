@@ -77,7 +77,7 @@ impl ArtifactDownload {
     async fn request(&self) -> Result<Response, Error> {
         let url = format!("{}{}", self.failover.node(), paths::fill(paths::ARTIFACT_CONTENT, &self.file.id));
         let request = self.failover.client.http().get(url).header(RANGE, format!("bytes={}-", self.received));
-        let response = self.failover.check(request.send().await).await?;
+        let response = self.failover.send(request).await?;
         if self.received > 0 && response.status() != StatusCode::PARTIAL_CONTENT {
             let reason = "a proxy ignores the Range header, so the download cannot resume".to_owned();
             return Err(self

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reqwest::Response;
+use reqwest::{RequestBuilder, Response};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::http::read_problem;
@@ -57,8 +57,9 @@ impl Failover {
         Ok(())
     }
 
-    /// Turns an unsuccessful response into an error.
-    pub(super) async fn check(&self, response: reqwest::Result<Response>) -> Result<Response, Error> {
+    /// Sends a request to the current node, and turns an unsuccessful response into an error.
+    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response, Error> {
+        let response = self.client.send_http(self.position, request).await;
         let response = response.map_err(|error| self.broken(error.into()))?;
         self.client.record_answer();
         let status = response.status();

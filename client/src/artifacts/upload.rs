@@ -117,7 +117,7 @@ async fn send(
     let request =
         failover.client.http().post(url).header(CONTENT_TYPE, "application/octet-stream").body(body);
     let mut exchange = pin!(async {
-        let response = failover.check(request.send().await).await?;
+        let response = failover.send(request).await?;
         response.bytes().await.map_err(|error| failover.broken(error.into()))
     });
     let deadline = || sent.lock().last_piece + SILENCE_MAX;

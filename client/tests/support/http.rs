@@ -117,7 +117,8 @@ async fn read(stream: &mut BufReader<TcpStream>) -> Option<Request> {
             line => lines.push(line.to_owned()),
         }
     }
-    let line = lines.first()?.trim_end_matches(" HTTP/1.1").to_owned();
+    // A chunked body is not read, so its lines end the connection.
+    let line = lines.first()?.strip_suffix(" HTTP/1.1")?.to_owned();
     let headers: BTreeMap<String, String> = lines
         .iter()
         .filter_map(|line| line.split_once(": "))
