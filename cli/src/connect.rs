@@ -1,8 +1,11 @@
-//! Creates the client that commands use, and enforces the command timeout.
+//! Selects the cluster and the token, creates the client that commands use, and enforces the command timeout.
 
-use std::{future::Future, time::Duration};
+use std::{future::Future, path::Path, time::Duration};
 
-use orc_client::{Client, ClientBuilder, Error};
+use orc_client::{
+    Client, ClientBuilder,
+    contexts::{Context, Contexts, NONE},
+};
 
 use crate::{Failure, Global};
 
@@ -11,27 +14,90 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a client for interactive commands. A request fails immediately if all nodes refuse the connection.
 pub(super) fn client(global: &Global) -> Result<Client, Failure> {
-    build(global, builder(global).give_up_when_refused())
+    Ok(builder(global)?.give_up_when_refused().build()?)
+}
+
+/// Like [`client`], but with another token.
+pub(super) fn client_with_token(global: &Global, token: &str) -> Result<Client, Failure> {
+    Ok(builder(global)?.token(token).give_up_when_refused().build()?)
 }
 
 /// Creates a client that retries connecting. Use it for programs that may start before the cluster does.
 pub(super) fn retrying_client(global: &Global) -> Result<Client, Failure> {
-    build(global, builder(global))
+    Ok(builder(global)?.build()?)
 }
 
-fn builder(global: &Global) -> ClientBuilder {
+fn builder(global: &Global) -> Result<ClientBuilder, Failure> {
+    let target = Target::select(global)?;
+    Ok(with_time_limits(global, target.credentials.nodes(target.addresses)))
+}
+
+pub(super) fn with_time_limits(global: &Global, builder: ClientBuilder) -> ClientBuilder {
     // API requests give up slightly before `--timeout` expires. If the cluster is unreachable, the user
     // therefore sees a connection error instead of a generic timeout.
     let timeout = global.timeout.map_or(CALL_TIMEOUT, |timeout| timeout.mul_f64(0.9).min(CALL_TIMEOUT));
     let transfer_timeout = global.timeout.map_or(Duration::MAX, |timeout| timeout.mul_f64(0.9));
-    Client::builder().nodes(global.addr.iter().cloned()).timeout(timeout).transfer_timeout(transfer_timeout)
+    builder.timeout(timeout).transfer_timeout(transfer_timeout)
 }
 
-fn build(global: &Global, builder: ClientBuilder) -> Result<Client, Failure> {
-    builder.build().map_err(|error| match error {
-        Error::Usage(why) => Failure::Usage(format!("{}: {why}", global.addr_origin)),
-        other => other.into(),
-    })
+/// The cluster that the flags, the environment and the saved contexts select.
+pub(super) struct Target {
+    pub(super) addresses: Vec<String>,
+    /// Has the token and the authority, but no address.
+    pub(super) credentials: ClientBuilder,
+    pub(super) context: Option<String>,
+}
+
+impl Target {
+    pub(super) fn select(global: &Global) -> Result<Target, Failure> {
+        let of = |context: Context, name, credentials, addresses: &[String]| Target {
+            addresses: if addresses.is_empty() { context.addresses } else { addresses.to_vec() },
+            credentials,
+            context: name,
+        };
+        if let Some(context) = explicit_context(global)? {
+            let addresses = if global.addr_origin == "--addr" { named_addresses(global)? } else { &[] };
+            let credentials = Client::builder().context(&context);
+            return Ok(of(context, global.context.clone(), credentials, addresses));
+        }
+        let addresses = named_addresses(global)?;
+        if global.context.is_none()
+            && let Some((name, context)) = Contexts::active(addresses)?
+        {
+            let credentials = Client::builder().default_context(&context);
+            return Ok(of(context, Some(name), credentials, addresses));
+        }
+        Ok(Target { addresses: global.addr.clone(), credentials: Client::builder(), context: None })
+    }
+}
+
+/// Returns the context of `--local` or `--context`. It replaces the addresses and the token in the environment.
+pub(super) fn explicit_context(global: &Global) -> Result<Option<Context>, Failure> {
+    match (global.local.as_deref(), global.context.as_deref()) {
+        (Some(_), Some(_)) => {
+            Err(Failure::Usage("--local and --context both name a cluster: use one of them".to_owned()))
+        }
+        (Some(folder), None) => local_context(folder).map(Some),
+        (None, Some(NONE) | None) => Ok(None),
+        (None, Some(name)) => Ok(Some(Contexts::load()?.get(name)?.clone())),
+    }
+}
+
+fn local_context(folder: &Path) -> Result<Context, Failure> {
+    let advice =
+        "--local and ORC_LOCAL take the data folder of a running node; run the command as the node's user";
+    Context::local(folder).map_err(|error| Failure::from(error).advise(advice.to_owned()))
+}
+
+/// Checks and returns the addresses of `--addr` or `ORC_ADDR`. The default address does not count.
+pub(super) fn named_addresses(global: &Global) -> Result<&[String], Failure> {
+    if global.addr_origin.is_empty() {
+        return Ok(&[]);
+    }
+    match Client::builder().nodes(&global.addr).without_token().build() {
+        Ok(_) => Ok(&global.addr),
+        Err(why) => Err(Failure::Usage(format!("{}: {why}", global.addr_origin))),
+    }
 }
 
 /// Awaits `work`, and fails if `--timeout` expires first.

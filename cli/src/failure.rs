@@ -30,6 +30,9 @@ pub enum Failure {
     Config(Vec<String>),
     #[error("{0}")]
     NotFound(String),
+    /// The authority of a cluster is not the expected one.
+    #[error("{0}")]
+    Untrusted(String),
     /// The current status does not allow this action.
     #[error("{0}")]
     Conflict(String),
@@ -126,6 +129,8 @@ impl Failure {
         ExitCode::from(match self {
             Failure::Call(error) => code_of(error),
             Failure::Usage(_) | Failure::Config(_) => 2,
+            Failure::Untrusted(_) => 4,
+            Failure::Worker(WorkerError::Refused(problem)) if matches!(problem.status, 401 | 403) => 4,
             Failure::NotFound(_) => 5,
             Failure::Conflict(_) => 6,
             Failure::Definition => 8,
@@ -156,6 +161,7 @@ impl Failure {
             }
             Failure::Config(errors) => errors.iter().for_each(|error| headline("CONFIG", error)),
             Failure::Usage(message) => headline("USAGE", message),
+            Failure::Untrusted(message) => headline("UNTRUSTED", message),
             Failure::NotFound(message) => headline("NOT_FOUND", message),
             Failure::Conflict(message) => headline("INVALID_TRANSITION", message),
             Failure::Timeout(_) => headline("TIMEOUT", &self.to_string()),
@@ -170,6 +176,10 @@ impl Failure {
             Failure::Unexpected(message) => headline("UNEXPECTED", message),
         }
     }
+}
+
+pub(super) fn is_forbidden(error: &Error) -> bool {
+    error.problem().is_some_and(|problem| problem.status == 403)
 }
 
 fn code_of(error: &Error) -> u8 {
@@ -215,6 +225,7 @@ fn print_call_error(error: &Error, format: Format) {
             hint(
                 "the certificate must name this host, and come from an authority of the system or of ORC_CA",
             );
+            hint("`orc login ADDRESS` shows and saves the cluster's own authority");
         } else if matches!(error, Error::Unreachable { .. }) {
             hint("is a node running there? `orc dev` starts one; --addr or ORC_ADDR say where nodes are");
         }
@@ -235,6 +246,8 @@ fn print_call_error(error: &Error, format: Format) {
 /// by commands.
 fn problem_lines(problem: &Problem) -> Vec<String> {
     let detail = if problem.detail.is_empty() { &problem.title } else { &problem.detail };
+    let detail =
+        &if problem.status == 403 { detail.replace("?workflow=", "--workflow ") } else { detail.clone() };
     let location = |error: &ProblemError| match (error.line, error.column) {
         (Some(line), Some(column)) => format!("{line}:{column}"),
         _ => error.pointer.clone(),

@@ -31,7 +31,12 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
         2 => "debug".to_owned(),
         3.. => "trace".to_owned(),
     };
-    let filter = EnvFilter::new(wanted.unwrap_or(directives));
+    // At the level `trace`, tungstenite logs whole requests and messages, with their tokens and secrets.
+    let private = ["tungstenite::handshake", "tungstenite::protocol"].map(|module| format!("{module}=off"));
+    let filter = private
+        .iter()
+        .flat_map(|text| text.parse())
+        .fold(EnvFilter::new(wanted.unwrap_or(directives)), EnvFilter::add_directive);
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     // If stderr is closed, drop log lines silently. Otherwise, the logger would panic while reporting the
     // write error on stderr.

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use orc_client::{
-    Client,
+    Client, Error,
     wire::{RunSummary, RunsQuery, TasksQuery, Timestamp, codes},
 };
 use orc_domain::RunId;
@@ -44,8 +44,17 @@ pub(crate) async fn run(client: &Client, word: &str, access: Access<'_>) -> Resu
     }
     let Some((since, until)) = time_range(word, "run_") else { return Ok(word.to_owned()) };
     let query = RunsQuery { limit: Some(SEARCHED_IDS_MAX), since, until, ..RunsQuery::default() };
-    let page = client.runs().list(&query).await?;
+    let page = client.runs().list(&query).await.map_err(suggest_full_id)?;
     unique_match(word, "run_", page.items.into_iter().map(|run| run.id))
+}
+
+fn suggest_full_id(mut error: Error) -> Error {
+    if let Error::Problem(problem) = &mut error
+        && problem.status == 403
+    {
+        problem.hint = Some("this token cannot search all runs: give the full id of the run".to_owned());
+    }
+    error
 }
 
 /// Returns the full id of a task.
@@ -105,7 +114,11 @@ async fn last(client: &Client, access: Access<'_>) -> Result<String, Failure> {
             Err(error) => return Err(error.into()),
         }
     }
-    let page = client.runs().list(&RunsQuery { limit: Some(1), ..RunsQuery::default() }).await?;
+    let page = client
+        .runs()
+        .list(&RunsQuery { limit: Some(1), ..RunsQuery::default() })
+        .await
+        .map_err(suggest_full_id)?;
     let Some(newest) = page.items.into_iter().next() else {
         return Err(Failure::NotFound("there is no run yet".to_owned()));
     };

@@ -75,7 +75,11 @@ impl Types {
             return Ok(Types::Unknown);
         }
         let (name, version) = name_and_version(workflow)?;
-        let text = client.workflows().definition(name, version).await?;
+        let text = match client.workflows().definition(name, version).await {
+            // A task may be allowed to start a workflow that it cannot read.
+            Err(error) if crate::failure::is_forbidden(&error) => return Ok(Types::Unknown),
+            text => text?,
+        };
         // A newer node may store workflows that this version of the CLI cannot compile. The CLI can continue
         // without the input types, because the node also validates the inputs.
         let compiled = Compiler::new(&ClusterConfig::default()).text(&text);

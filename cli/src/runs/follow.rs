@@ -30,8 +30,11 @@ pub(super) async fn follow(
     id: &str,
     mut draw: impl FnMut(&RunReport, Duration),
 ) -> Result<RunView, Failure> {
+    // A limited token cannot read the cluster's events, so the run is polled more often instead.
+    let has_events = !client.has_limited_token().await;
+    let poll_interval = if has_events { READ_INTERVAL_MAX } else { REDRAW_INTERVAL };
     // Subscribe to events before fetching the run, so that no change is missed between the two requests.
-    let mut events = subscribe(client).await;
+    let mut events = if has_events { subscribe(client).await } else { None };
     let mut view = client.runs().report(id).await?;
     let (mut read_at, mut answered_at, mut due) = (Instant::now(), Instant::now(), false);
     loop {
@@ -49,7 +52,7 @@ pub(super) async fn follow(
             () = tokio::time::sleep(pause) => {}
         }
         let should_read =
-            (due && read_at.elapsed() >= READ_INTERVAL_MIN) || read_at.elapsed() >= READ_INTERVAL_MAX;
+            (due && read_at.elapsed() >= READ_INTERVAL_MIN) || read_at.elapsed() >= poll_interval;
         if !should_read {
             continue;
         }
@@ -67,7 +70,7 @@ pub(super) async fn follow(
             Err(error) => return Err(error.into()),
         }
         read_at = Instant::now();
-        if events.is_none() {
+        if has_events && events.is_none() {
             events = subscribe(client).await;
         }
     }

@@ -1,15 +1,12 @@
 //! `orc run`: starts a run from a workflow file or a stored workflow, and optionally watches the run until it
 //! ends. A file is validated before it is sent.
 
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use orc_client::{
     Client, RunStatus, Workflow,
-    wire::{Priority, RunStarted, RunView, WorkflowValidated, codes},
+    wire::{Priority, RunStarted, RunView, codes},
 };
 use orc_domain::Labels;
 use serde_json::{Value, json};
@@ -35,9 +32,6 @@ use crate::{
     },
 };
 use orc_workflow::definition::{Compiled, duration::format_duration};
-
-/// How long to wait for a node to report which secrets exist.
-const SECRETS_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts a run from a workflow file or a stored workflow.
 #[derive(Debug, Args)]
@@ -90,7 +84,7 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
             if args.dry_run {
                 workflow::show_plan(out, &compiled)?;
                 workflow::check_rules(&client, &compiled).await?;
-                return check_secrets(&client, &compiled).await;
+                return crate::secret::check_declared(&client, &compiled).await;
             }
             let source: Value =
                 serde_json::from_str(compiled.definition.source.as_str()).map_err(Failure::serialization)?;
@@ -172,28 +166,6 @@ fn compile_with_inputs(args: &RunArgs) -> Result<(Compiled, Inputs), Failure> {
         return Err(Failure::Definition);
     }
     Ok((compiled, inputs))
-}
-
-/// Asks a node whether the workflow's secrets exist, because a missing secret would cause the run to be
-/// rejected.
-async fn check_secrets(client: &Client, compiled: &Compiled) -> Result<(), Failure> {
-    if compiled.secrets.is_empty() {
-        return Ok(());
-    }
-    let source: Value =
-        serde_json::from_str(compiled.definition.source.as_str()).map_err(Failure::serialization)?;
-    match tokio::time::timeout(SECRETS_CHECK_TIMEOUT, client.workflows().validate(&source)).await {
-        Ok(Ok(WorkflowValidated { missing_secrets, .. })) if missing_secrets.is_empty() => Ok(()),
-        Ok(Ok(WorkflowValidated { missing_secrets, .. })) => {
-            let names = missing_secrets.join(", ");
-            Err(Failure::Conflict(format!("a run would be refused: no node has the secret {names}")))
-        }
-        Ok(Err(_)) | Err(_) => {
-            let names = compiled.secrets.join(", ");
-            note(&format!("no node was reached, so it is not known whether there is a secret {names}"));
-            Ok(())
-        }
-    }
 }
 
 /// Watches a run until it ends. The progress goes to stderr, the result to stdout.
