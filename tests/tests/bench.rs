@@ -46,3 +46,14 @@ fn invalid_bench_options_are_a_usage_error() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn a_secured_bench_makes_its_own_tokens() -> Result<()> {
+    let words = "bench w1 --access on --nodes 1 --workers 1 --in-flight 2 --seconds 2 -o json".split(' ');
+    let output =
+        Command::new(binary()?).args(words).env_remove("ORC_ADDR").env("ORC_TOKEN", "foreign").output()?;
+    ensure!(output.status.success(), "{output:?}");
+    let report: Value = serde_json::from_slice(&output.stdout)?;
+    ensure!(report["errors"] == 0, "{report}");
+    Ok(())
+}

@@ -6,11 +6,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use orc_client::Client;
-use tokio::process::Child;
+use orc_client::{Client, ClientBuilder};
+use tokio::process::{Child, Command};
 
 use super::{BenchError, Options};
-use crate::dev::{DevOptions, NodePlan, Plan, SupervisedNode, formed};
+use crate::dev::{
+    DevOptions, NodePlan, Plan, SupervisedNode,
+    access::{self, Access, Credentials},
+    formed,
+};
 use orc_runtime::proc_bytes;
 
 /// Interval at which the processes are checked.
@@ -37,6 +41,10 @@ pub(super) struct StartupTimes {
 pub(super) struct TemporaryCluster {
     nodes: Vec<Node>,
     begun: Instant,
+    plan: Plan,
+    is_secured: bool,
+    /// Present once a secured cluster is ready.
+    credentials: Option<Credentials>,
 }
 
 struct Node {
@@ -57,8 +65,13 @@ impl TemporaryCluster {
             server_flags: options.server_flags.clone(),
             restart_delay: Duration::ZERO,
             verbose: false,
+            access: options.access,
         };
         let plan = Plan::make(&dev)?;
+        let is_secured = options.access == Some(Access::On);
+        if is_secured {
+            access::distribute_key(&plan)?;
+        }
         let program = std::env::current_exe().map_err(BenchError::io("finding this program"))?;
         let begun = Instant::now();
         let mut nodes = Vec::new();
@@ -73,18 +86,40 @@ impl TemporaryCluster {
             let process = Some(start.start()?);
             nodes.push(Node { start, process });
         }
-        Ok(TemporaryCluster { nodes, begun })
+        Ok(TemporaryCluster { nodes, begun, plan, is_secured, credentials: None })
     }
 
     pub(super) fn urls(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| node.start.plan.http_url()).collect()
+        self.plan.urls(self.is_secured)
+    }
+
+    /// Returns a builder with the token and the authority, but without addresses.
+    pub(super) fn credentials(&self) -> ClientBuilder {
+        self.credentials.as_ref().map_or_else(|| Client::builder().without_token(), Credentials::admin)
+    }
+
+    /// Replaces the user's credentials in the environment of a worker process.
+    pub(super) fn authorize(&self, worker: &mut Command) {
+        worker
+            .env_remove("ORC_TOKEN")
+            .env_remove("ORC_TOKEN_FILE")
+            .env("ORC_CONTEXT", orc_client::contexts::NONE);
+        if let Some(credentials) = &self.credentials {
+            worker.env("ORC_TOKEN_FILE", &credentials.worker_token).env("ORC_CA", &credentials.ca);
+        }
     }
 
     /// Waits until every node is up.
     pub(super) async fn ready(&mut self) -> Result<StartupTimes, BenchError> {
+        if self.is_secured && self.credentials.is_none() {
+            self.credentials = tokio::select! {
+                credentials = access::prepare(&self.plan, Some(Access::On)) => credentials?,
+                ended = Self::any_exited(&mut self.nodes) => return Err(ended),
+            };
+        }
         let (urls, begun) = (self.urls(), self.begun);
         let count = urls.len();
-        let client = Client::builder().nodes(urls).timeout(FIRST_WRITE).build()?;
+        let client = self.credentials().nodes(urls).timeout(FIRST_WRITE).build()?;
         let all = async {
             while client.state().set("bench.first", 1).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(2)).await;
@@ -97,14 +132,14 @@ impl TemporaryCluster {
         };
         tokio::select! {
             ready = all => ready,
-            ended = self.any_node_exited() => Err(ended),
+            ended = Self::any_exited(&mut self.nodes) => Err(ended),
         }
     }
 
     /// Waits until any node exits.
-    async fn any_node_exited(&mut self) -> BenchError {
+    async fn any_exited(nodes: &mut [Node]) -> BenchError {
         loop {
-            for node in &mut self.nodes {
+            for node in &mut *nodes {
                 if let Some(Ok(Some(ended))) = node.process.as_mut().map(Child::try_wait) {
                     return BenchError::Missing(format!("node-{} ended: {ended}", node.start.plan.number));
                 }

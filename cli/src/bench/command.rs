@@ -8,14 +8,15 @@ use super::{BenchError, Options, Report, StateOp, WATCH_RATE, Workload};
 use crate::{
     Failure, Global, Out,
     args::values,
-    dev::DevError,
+    connect::{Target, explicit_context},
+    dev::{DevError, access::Access},
     interrupted,
     output::{Column, column, note},
 };
 use orc_workflow::definition::duration::format_duration;
 
-/// Measures throughput and latency of a cluster under load. Without --addr (or ORC_ADDR), it starts a
-/// temporary cluster and stops it afterwards.
+/// Measures throughput and latency of a cluster under load. Without --addr (or ORC_ADDR), --context or
+/// --local, it starts a temporary cluster and stops it afterwards.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  orc bench w1 --in-flight 64 --seconds 10\n  orc bench w3 --op watch --addr http://a:7420,http://b:7420 -o json\n  orc bench w2 --rate 200 --repeat 3\n  orc bench w5"
@@ -43,6 +44,9 @@ pub struct BenchArgs {
     /// Number of nodes in the temporary cluster [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: Option<u16>,
+    /// Access mode of the temporary cluster [default: open]
+    #[arg(long, value_enum, value_name = "MODE")]
+    access: Option<Access>,
     /// Setting for the nodes of the temporary cluster
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
@@ -92,8 +96,7 @@ enum WorkloadName {
 }
 
 pub(crate) async fn run(global: &Global, out: &Out, args: BenchArgs) -> Result<(), Failure> {
-    let addresses = if !global.addr_origin.is_empty() { global.addr.clone() } else { Vec::new() };
-    let options = options(args, addresses, !global.quiet).map_err(Failure::Usage)?;
+    let options = select_cluster(global, args)?;
     let begun = Instant::now();
     let stop = async {
         match global.timeout {
@@ -113,12 +116,26 @@ pub(crate) async fn run(global: &Global, out: &Out, args: BenchArgs) -> Result<(
     out.item(&report, &rate, || report_text(&report, out))
 }
 
+/// The current context alone selects no cluster, so a benchmark cannot load production by accident.
+fn select_cluster(global: &Global, args: BenchArgs) -> Result<Options, Failure> {
+    if global.addr_origin.is_empty() && explicit_context(global)?.is_none() {
+        return options(args, Vec::new(), !global.quiet).map_err(Failure::Usage);
+    }
+    let Target { addresses, credentials, .. } = Target::select(global)?;
+    let local = global.local.iter().flat_map(|folder| ["--local".into(), folder.into()]);
+    let context = global.context.iter().flat_map(|name| ["--context".into(), name.into()]);
+    let options = options(args, addresses, !global.quiet).map_err(Failure::Usage)?;
+    Ok(Options { credentials, worker_flags: local.chain(context).collect(), ..options })
+}
+
 /// Builds the options from the flags. If flags contradict each other, the error names them.
 fn options(args: BenchArgs, addresses: Vec<String>, progress: bool) -> Result<Options, String> {
     let work = work(&args)?;
     let is_temporary = addresses.is_empty();
-    if !is_temporary && (args.nodes.is_some() || !args.set.is_empty()) {
-        return Err("--nodes and --set apply only to a temporary cluster: leave out --addr".to_owned());
+    if !is_temporary && (args.nodes.is_some() || args.access.is_some() || !args.set.is_empty()) {
+        return Err(
+            "--nodes, --access and --set apply only to a temporary cluster: leave out --addr".to_owned()
+        );
     }
     if !is_temporary && args.work == WorkloadName::W5 {
         return Err("w5 kills the leader, so it needs a temporary cluster: leave out --addr".to_owned());
@@ -134,6 +151,9 @@ fn options(args: BenchArgs, addresses: Vec<String>, progress: bool) -> Result<Op
     Ok(Options {
         work,
         addresses,
+        credentials: orc_client::Client::builder().without_token(),
+        worker_flags: Vec::new(),
+        access: args.access,
         nodes,
         server_flags: args.set.into_iter().flat_map(|pair| ["--set".to_owned(), pair]).collect(),
         in_flight: usize::from(args.in_flight),
@@ -200,7 +220,9 @@ fn failure(error: BenchError) -> Failure {
             note(logs.trim_end());
             failure(*error)
         }
-        BenchError::Dev(DevError::Folder { .. } | DevError::Program(_) | DevError::Node { .. })
+        BenchError::Dev(
+            DevError::Folder { .. } | DevError::Access(_) | DevError::Program(_) | DevError::Node { .. },
+        )
         | BenchError::Io { .. }
         | BenchError::Missing(_)
         | BenchError::NoSamples(_) => Failure::Unexpected(error.to_string()),

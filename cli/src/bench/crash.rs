@@ -40,8 +40,7 @@ pub(super) async fn measure(
     let recorder = Recorder::starting(options);
     let mut writers = JoinSet::new();
     for writer in 0..options.in_flight {
-        let nodes = environment.urls_from(writer);
-        let client = Client::builder().nodes(nodes).attempt_timeout(ATTEMPT_TIMEOUT).build()?;
+        let client = environment.client_from(writer).attempt_timeout(ATTEMPT_TIMEOUT).build()?;
         let (recorder, step) = (recorder.clone(), options.in_flight);
         writers.spawn(async move { write(&client, &recorder, (writer as u64..).step_by(step)).await });
     }

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use orc_client::Client;
+use orc_client::{Client, ClientBuilder};
 use serde_json::{Map, Value};
 use tokio::process::Child;
 
@@ -27,6 +27,8 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Environment {
     urls: Vec<String>,
+    credentials: ClientBuilder,
+    /// Empty until the cluster is ready.
     clients: Arc<[Client]>,
     temporary: Option<TemporaryCluster>,
     workers: Vec<Child>,
@@ -48,7 +50,7 @@ impl Drop for Folder {
 }
 
 impl Environment {
-    /// Creates the folder and the clients. If a temporary cluster is needed, its nodes are started but may
+    /// Creates the folder. If a temporary cluster is needed, its nodes are started but may
     /// not be ready yet.
     pub(super) fn new(options: &Options) -> Result<Environment, BenchError> {
         let path = std::env::temp_dir().join(format!("orc-bench-{}", std::process::id()));
@@ -60,17 +62,10 @@ impl Environment {
             false => None,
         };
         let urls = temporary.as_ref().map_or_else(|| options.addresses.clone(), TemporaryCluster::urls);
-        let client = |index| {
-            let builder = Client::builder().nodes(rotated(&urls, index));
-            // In a fixed-rate benchmark, rejected requests are counted but not retried, because retries would
-            // add load.
-            if options.rate.is_some() { builder.without_retries() } else { builder }.build()
-        };
-        let clients = (0..urls.len()).map(client);
-        let clients = clients.collect::<Result<Arc<[Client]>, _>>()?;
         Ok(Environment {
             urls,
-            clients,
+            credentials: options.credentials.clone(),
+            clients: Arc::default(),
             temporary,
             workers: Vec::new(),
             component_ids: Vec::new(),
@@ -83,19 +78,24 @@ impl Environment {
     /// times of the temporary cluster.
     pub(super) async fn prepare(&mut self, options: &Options) -> Result<StartupTimes, BenchError> {
         let started = match &mut self.temporary {
-            Some(temporary) => temporary.ready().await?,
+            Some(temporary) => {
+                let started = temporary.ready().await?;
+                self.credentials = temporary.credentials();
+                started
+            }
             None => {
                 // Fail early if the cluster is unreachable.
-                Client::builder()
-                    .nodes(self.urls.clone())
-                    .timeout(STATUS_TIMEOUT)
-                    .build()?
-                    .cluster()
-                    .status()
-                    .await?;
+                self.client_from(0).timeout(STATUS_TIMEOUT).build()?.cluster().status().await?;
                 StartupTimes::default()
             }
         };
+        let client = |index| {
+            let builder = self.client_from(index);
+            // In a fixed-rate benchmark, rejected requests are counted but not retried, because retries would
+            // add load.
+            if options.rate.is_some() { builder.without_retries() } else { builder }.build()
+        };
+        self.clients = (0..self.urls.len()).map(client).collect::<Result<_, _>>()?;
         if !matches!(options.work, Workload::Runs { .. } | Workload::Tasks { .. }) {
             return Ok(started);
         }
@@ -129,7 +129,7 @@ impl Environment {
             return workers::require_echo_worker(&self.clients[0]).await;
         }
         let mut ids = Vec::new();
-        for (id, process) in workers::start(&self.urls, options, &self.folder.0)? {
+        for (id, process) in workers::start(&self.urls, options, &self.folder.0, self.temporary.as_ref())? {
             self.component_ids.push(id.clone());
             self.workers.push(process);
             ids.push(id);
@@ -142,9 +142,9 @@ impl Environment {
         self.clients.clone()
     }
 
-    /// The addresses of the nodes, rotated so that the address at `index` comes first.
-    pub(super) fn urls_from(&self, index: usize) -> Vec<String> {
-        rotated(&self.urls, index)
+    /// Returns the builder of a client that prefers the node at `index`.
+    pub(super) fn client_from(&self, index: usize) -> ClientBuilder {
+        self.credentials.clone().nodes(rotated(&self.urls, index))
     }
 
     /// Returns an id for a component, and records the id so that the cleanup deregisters the component.
@@ -211,7 +211,7 @@ impl Environment {
     }
 
     async fn restore_cluster(&self) -> Result<(), orc_client::Error> {
-        let client = &self.clients[0];
+        let Some(client) = self.clients.first() else { return Ok(()) };
         if !self.limits.is_empty() {
             client.cluster().set_config(&self.limits).await?;
         }

@@ -55,7 +55,7 @@ pub(super) async fn measure(
     for sent in (0..burst).step_by(BATCH_MAX) {
         client.tasks().schedule_paced_batch(vec![bulk.clone(); BATCH_MAX.min(burst - sent)]).await?;
     }
-    let worker = Worker::new(Client::builder().nodes(environment.urls_from(0)).build()?);
+    let worker = Worker::new(environment.client_from(0).build()?);
     let worker = worker.slots(SLOTS).handler(&action, Arc::new(Handler(recorder.clone())));
     let local = LocalComponents::start(&client, vec![(environment.component_id("fair"), worker)]).await?;
     sleep(options.warm_up).await;

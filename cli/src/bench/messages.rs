@@ -3,7 +3,7 @@
 //! benchmark process.
 
 use orc_client::{
-    Client, Worker,
+    Worker,
     wire::{self, Raw},
 };
 
@@ -30,7 +30,7 @@ pub(super) async fn measure(
     let mut workers = Vec::new();
     let mut ids = Vec::new();
     for number in 0..nodes * each_node {
-        let client = Client::builder().nodes(environment.urls_from(number)).build()?;
+        let client = environment.client_from(number).build()?;
         let worker = Worker::new(client).slots(0).on_message(KIND, async |payload: Raw| Ok(payload));
         let id = environment.component_id(&format!("b{number}"));
         ids.push(id.clone());

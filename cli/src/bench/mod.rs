@@ -25,7 +25,7 @@ use progress::Progress;
 pub use report::Report;
 use report::{RoundResult, report};
 
-use crate::dev::DevError;
+use crate::dev::{DevError, access::Access};
 
 /// The default number of writes per second for `--op watch`.
 pub const WATCH_RATE: u32 = 200;
@@ -35,6 +35,12 @@ pub struct Options {
     pub work: Workload,
     /// The nodes of an existing cluster. If empty, a temporary cluster is started.
     pub addresses: Vec<String>,
+    /// The token and the authority for an existing cluster.
+    pub credentials: orc_client::ClientBuilder,
+    /// The flags that give worker processes the same credentials.
+    pub worker_flags: Vec<std::ffi::OsString>,
+    /// The access mode of the temporary cluster.
+    pub access: Option<Access>,
     /// Number of nodes of the temporary cluster.
     pub nodes: u16,
     /// Additional flags for the nodes of the temporary cluster.

@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures::{FutureExt, future::BoxFuture};
-use orc_client::{Client, TaskCtx, TaskError, TaskHandler, Worker, wire::Raw};
+use orc_client::{TaskCtx, TaskError, TaskHandler, Worker, wire::Raw};
 use tokio::time::sleep;
 
 use super::{
@@ -55,7 +55,7 @@ pub(super) async fn measure(
     let clock = Arc::new(clock);
     let mut workers = Vec::new();
     for index in 0..2 {
-        let client = Client::builder().nodes(environment.urls_from(index)).build()?;
+        let client = environment.client_from(index).build()?;
         let worker = Worker::new(client).slots(SLOTS).handler(&action, clock.clone());
         workers.push((environment.component_id(&format!("clock{index}")), worker));
     }

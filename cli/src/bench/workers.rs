@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{BenchError, Options, environment::rotated};
+use super::{BenchError, Options, cluster::TemporaryCluster, environment::rotated};
 
 /// How long to wait for a component to connect.
 const COMPONENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -26,13 +26,19 @@ pub(super) fn start(
     urls: &[String],
     options: &Options,
     folder: &Path,
+    temporary: Option<&TemporaryCluster>,
 ) -> Result<Vec<(String, Child)>, BenchError> {
     let program = std::env::current_exe().map_err(BenchError::io("finding this program"))?;
     let mut started = Vec::new();
     for number in 0..options.workers {
         let id = format!("bench-{}-w{number}", std::process::id());
         let log = File::create(folder.join(format!("{id}.log"))).map_err(BenchError::io("a worker's log"))?;
-        let process = Command::new(&program)
+        let mut command = Command::new(&program);
+        if let Some(cluster) = temporary {
+            cluster.authorize(&mut command);
+        }
+        let process = command
+            .args(&options.worker_flags)
             .args(["worker", "--allow", "echo", "--name", &id, "--slots", &options.slots.to_string()])
             .args(["--addr", &rotated(urls, usize::from(number)).join(",")])
             .stdin(Stdio::null())

@@ -3,10 +3,10 @@
 
 use std::{io::Write, process::ExitStatus, time::Duration};
 
-use orc_client::wire::ClusterStatus;
+use orc_client::{contexts::Contexts, wire::ClusterStatus};
 
 use super::{
-    DevOptions,
+    Credentials, DevOptions,
     plan::{NodePlan, Plan},
 };
 
@@ -31,7 +31,12 @@ pub(super) fn node_excluded(node: &NodePlan) {
 }
 
 /// Shows the cluster's addresses. `status` is `None` if the cluster did not form in time.
-pub(super) fn show(plan: &Plan, options: &DevOptions, status: Option<&ClusterStatus>) {
+pub(super) fn show(
+    plan: &Plan,
+    options: &DevOptions,
+    status: Option<&ClusterStatus>,
+    credentials: Option<&Credentials>,
+) {
     let leader = match status {
         Some(status) => format!("{} leader (term {})", status.leader.as_deref().unwrap_or("no"), status.term),
         None => "no leader yet".to_owned(),
@@ -43,9 +48,10 @@ pub(super) fn show(plan: &Plan, options: &DevOptions, status: Option<&ClusterSta
         plan.folder.display()
     ));
     plan.notes.iter().for_each(|note| print_line(&format!("   Note       {note}")));
-    let urls: Vec<String> = plan.nodes.iter().map(|node| format!("{}/api/v1", node.http_url())).collect();
+    let addresses = plan.urls(credentials.is_some());
+    let urls: Vec<String> = addresses.iter().map(|address| format!("{address}/api/v1")).collect();
     print_line(&format!("   API        {}", urls.join("  ")));
-    let first = plan.nodes.first().map(NodePlan::http_url).unwrap_or_default();
+    let first = addresses.first().cloned().unwrap_or_default();
     print_line(&format!(
         "   Metrics    {first}/metrics      Logs {}",
         plan.folder.join("node-*.log").display()
@@ -59,8 +65,19 @@ pub(super) fn show(plan: &Plan, options: &DevOptions, status: Option<&ClusterSta
             orc_executors::BUILTIN.join(", ")
         ));
     }
-    let addr = match plan.nodes.first() {
-        Some(node) if node.http_port != 7420 => format!(" --addr {first}"),
+    if let Some(Credentials { ca, admin_token, .. }) = credentials {
+        print_line("   Access     use the administrator's token in another shell:");
+        print_line(&format!("     export ORC_ADDR={}", addresses.join(",")));
+        for (name, path) in [("ORC_TOKEN_FILE", admin_token), ("ORC_CA", ca)] {
+            print_line(&format!("     export {name}='{}'", path.to_string_lossy().replace('\'', r"'\''")));
+        }
+    }
+    let context = Contexts::active(&[]).ok().flatten();
+    if let Some((name, _)) = &context {
+        print_line(&format!("   Note       commands without an address use the context {name}"));
+    }
+    let addr = match plan.nodes.first().filter(|_| credentials.is_none()) {
+        Some(node) if node.http_port != 7420 || context.is_some() => format!(" --addr {first}"),
         Some(_) | None => String::new(),
     };
     let example = "orc run examples/data-processing.yaml --watch";

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{DevError, DevOptions};
+use super::{Access, DevError, DevOptions};
 use crate::{Failure, Global, args::values, stop_requested};
 
 /// Starts a cluster on this machine, in the foreground: one process per node, and a worker with the built-in
@@ -44,6 +44,9 @@ pub struct DevArgs {
     /// Delay before a crashed node is restarted; make it longer than an election to see a failover
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "2s")]
     restart_delay: std::time::Duration,
+    /// Whether calls need a token [default: open, or the mode of the existing data]
+    #[arg(long, value_enum, value_name = "MODE")]
+    access: Option<Access>,
     /// Preset of settings: development, production or testing
     #[arg(long)]
     preset: Option<String>,
@@ -85,6 +88,7 @@ pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
         server_flags,
         restart_delay: args.restart_delay,
         verbose: global.verbose > 0,
+        access: args.access,
     };
     let engine = match args.containers {
         true => Some(crate::worker::connect_engine(args.container_engine.as_deref()).await?),
@@ -92,7 +96,7 @@ pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
     };
     super::run(options, engine, stop_requested()).await.map_err(|error| match error {
         DevError::Plan(message) => Failure::Usage(message),
-        DevError::Folder { .. } | DevError::Program(_) | DevError::Node { .. } => {
+        DevError::Folder { .. } | DevError::Access(_) | DevError::Program(_) | DevError::Node { .. } => {
             Failure::Unexpected(error.to_string())
         }
     })

@@ -1,5 +1,6 @@
 //! `orc dev`: a local cluster of several node processes under one supervisor, with a built-in worker.
 
+pub(crate) mod access;
 mod banner;
 pub(crate) mod command;
 mod node;
@@ -14,6 +15,7 @@ use orc_client::{
 use orc_executors::{ContainerEngine, Workdir, Workspaces};
 use tokio::{sync::watch, task::JoinSet};
 
+use access::{Access, Credentials};
 pub(crate) use node::{SupervisedNode, tail};
 pub use plan::default_data_dir;
 pub(crate) use plan::{NodePlan, Plan};
@@ -38,6 +40,8 @@ pub struct DevOptions {
     pub restart_delay: Duration,
     /// Whether the nodes write their logs to stderr.
     pub verbose: bool,
+    /// With `None`, a new cluster is open, and an existing one keeps its mode.
+    pub access: Option<Access>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +56,8 @@ pub enum DevError {
     /// There are too few free ports, or the options do not match the existing data.
     #[error("{0}")]
     Plan(String),
+    #[error("access to the cluster cannot be set up: {0}")]
+    Access(#[from] orc_client::Error),
     /// The `orc` executable cannot be found or started.
     #[error("this program cannot be started again: {0}")]
     Program(#[source] std::io::Error),
@@ -70,6 +76,7 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), DevError> {
     let plan = Plan::make(&options)?;
+    access::distribute_key(&plan)?;
     let program = std::env::current_exe().map_err(DevError::Program)?;
     let ((stop, stopped), (drain, draining)) = (watch::channel(false), watch::channel(false));
     let mut nodes = JoinSet::new();
@@ -83,14 +90,11 @@ pub async fn run(
         };
         nodes.spawn(node.keep_running(stopped.clone()));
     }
-    let client = Client::builder()
-        .nodes(plan.nodes.iter().map(|node_plan| node_plan.http_url()))
-        .timeout(Duration::from_secs(5))
-        .build();
-    let client = client.map_err(|error| DevError::Plan(error.to_string()))?;
-    let worker =
-        tokio::spawn(work(client.clone(), options.clone(), plan.folder.join("workspaces"), engine, draining));
+    let mut worker = JoinSet::new();
     let announce = async {
+        let credentials = access::prepare(&plan, options.access).await?;
+        let (client, worker_client) = clients(&plan, credentials.as_ref())?;
+        worker.spawn(work(worker_client, options.clone(), plan.folder.join("workspaces"), engine, draining));
         let status = formed(&client, plan.nodes.len()).await;
         // Data from an older release may still use an older version of the cluster's rules. Upgrading the
         // rules is safe, because all nodes run the same executable.
@@ -99,22 +103,35 @@ pub async fn run(
         {
             tracing::warn!(%error, "the cluster goes on with older rules");
         }
-        banner::show(&plan, &options, status.as_ref());
+        banner::show(&plan, &options, status.as_ref(), credentials.as_ref());
         std::future::pending().await
     };
     let ended = tokio::select! {
         () = shutdown => Ok(()),
         failed = first_failure(&mut nodes) => failed,
-        () = announce => Ok(()),
+        failed = announce => failed,
     };
     // Stop the worker first, while the nodes can still receive task results.
     drain.send(true).ok();
-    tokio::time::timeout(Duration::from_secs(3), worker).await.ok();
+    tokio::time::timeout(Duration::from_secs(3), worker.join_next()).await.ok();
     // Sending fails only if all node supervisors have already ended.
     stop.send(true).ok();
     while nodes.join_next().await.is_some() {}
     plan.clean_up();
     ended
+}
+
+/// Returns the clients of the supervisor and of the built-in worker. A token in the environment is meant for
+/// another cluster.
+fn clients(plan: &Plan, credentials: Option<&Credentials>) -> Result<(Client, Client), DevError> {
+    let builder = credentials.map_or_else(|| Client::builder().without_token(), Credentials::admin);
+    let builder = builder.nodes(plan.urls(credentials.is_some())).timeout(Duration::from_secs(5));
+    let admin = builder.clone().build()?;
+    let worker = match credentials {
+        Some(credentials) => builder.token_file(&credentials.worker_token).build()?,
+        None => admin.clone(),
+    };
+    Ok((admin, worker))
 }
 
 /// Waits until a node fails permanently. Crashes are ignored as long as the node can be restarted.
@@ -176,6 +193,6 @@ async fn work(
         worker = worker.handler("run", orc_executors::container_handler(engine, workdir, true));
     }
     if let Err(error) = worker.run(node::stop_requested(&mut stopped)).await {
-        tracing::warn!(%error, "the built-in worker ended");
+        tracing::warn!(%error, "the built-in worker ended; restart `orc dev` to get a new one");
     }
 }

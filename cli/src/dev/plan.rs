@@ -9,7 +9,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{DevError, DevOptions};
+use super::{Access, DevError, DevOptions};
 
 /// Distance from a node's HTTP port to its peer port.
 const PEER_OFFSET: u16 = 100;
@@ -26,6 +26,7 @@ pub(crate) struct Plan {
     /// Notes for the startup banner. Each describes how the plan differs from the requested options.
     pub(super) notes: Vec<String>,
     temporary: bool,
+    is_new: bool,
 }
 
 /// The ports and files of one node.
@@ -104,7 +105,7 @@ impl Plan {
                 log_file: folder.join(format!("node-{number}.log")),
             })
             .collect();
-        Ok(Plan { nodes, folder, notes, temporary })
+        Ok(Plan { nodes, folder, notes, temporary, is_new: stored.is_none() })
     }
 
     /// The command-line flags of a node. The first node bootstraps the cluster; the others join through any
@@ -129,8 +130,16 @@ impl Plan {
                 self.nodes.iter().filter(|other| other.number != node.number).map(NodePlan::peer_address);
             flags.extend(["--join".to_owned(), others.collect::<Vec<_>>().join(",")]);
         }
+        if self.is_new && options.access == Some(Access::On) {
+            flags.extend(["--access", "on"].map(str::to_owned));
+        }
         flags.extend(options.server_flags.iter().cloned());
         flags
+    }
+
+    pub(crate) fn urls(&self, with_tls: bool) -> Vec<String> {
+        let scheme = if with_tls { "https" } else { "http" };
+        self.nodes.iter().map(|node| format!("{scheme}://127.0.0.1:{}", node.http_port)).collect()
     }
 
     /// Removes the data folder if it is temporary.
@@ -239,6 +248,7 @@ mod tests {
             server_flags: Vec::new(),
             restart_delay: std::time::Duration::from_secs(1),
             verbose: false,
+            access: None,
         }
     }
 
