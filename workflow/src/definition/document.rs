@@ -14,6 +14,7 @@ use super::{
     inputs::InputSchema,
     limits,
     names::{Ids, NameScope},
+    permissions,
     read::Reader,
     step::{Draft, read_steps},
     suggest::did_you_mean,
@@ -46,8 +47,8 @@ const FIELDS: [&str; 22] = [
     "retention",
 ];
 
-/// The fields that need version 3 of the rules.
-const PIPELINE_FIELDS: [&str; 5] = ["templates", "workspace", "vars", "rateLimit", "fairness"];
+/// The fields that need version 3 of the rules, or a later one.
+const PIPELINE_FIELDS: [&str; 6] = ["templates", "workspace", "vars", "rateLimit", "fairness", "permissions"];
 
 pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, DefinitionErrors> {
     if !check_fields(&mut reader, root) {
@@ -62,7 +63,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     reader.inputs = inputs.clone();
     reader.secrets = secrets.clone();
     let labels = reader.labels(root, "labels");
-    let vars = vars::read(&mut reader, root);
+    let (vars, permissions) = (vars::read(&mut reader, root), permissions::read(&mut reader, root));
     let defaults = Defaults::of_workflow(&mut reader, root, &workflow);
     let timeout = limits::of_run(&mut reader, root);
     let priority = reader.priority(root).unwrap_or_default();
@@ -108,7 +109,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
         concurrency,
         priority,
         retention,
-        options: WorkflowOptions { vars, uses_pipeline_forms: reader.uses_pipeline_forms },
+        options: WorkflowOptions { vars, uses_pipeline_forms: reader.uses_pipeline_forms, permissions },
     });
     let has_id = root.get("id").is_some();
     Ok(Compiled { definition, workflow, has_id, mode, labels, title, inputs, warnings, triggers, secrets })

@@ -23,6 +23,7 @@ mod limits;
 mod names;
 mod normalize;
 pub mod outline;
+mod permissions;
 mod read;
 mod script;
 mod setup;

@@ -70,7 +70,7 @@ pub(super) struct Reader<'c> {
     /// definition's id. As a result, reapplying a workflow from an older release creates a new version. Never
     /// reword a tag, because that would change the id.
     pub(super) revisions: BTreeSet<&'static str>,
-    /// Whether the document needs version 3 of the rules.
+    /// Whether the document needs version 3 of the rules, or a later one.
     pub(super) uses_pipeline_forms: bool,
     /// The declared variables. Without any, `vars` is an ordinary name.
     pub(super) vars: Vec<String>,

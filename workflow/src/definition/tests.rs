@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Compiled, Compiler, DefinitionErrors, Mode};
 
+mod access;
 mod blocks;
 mod examples;
 mod forms;

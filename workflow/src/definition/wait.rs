@@ -111,7 +111,7 @@ fn is_time(text: &str) -> bool {
 pub(super) fn approval(reader: &mut Reader<'_>, node: &Node, options: &mut Options) -> StepKind {
     let (mut request, mut templated) = (Map::new(), false);
     let (mut approvers, mut on_timeout) = (Vec::new(), OnTimeout::default());
-    let known = ["prompt", "approvers", "form", "timeout", "onTimeout"];
+    let known = ["prompt", "approvers", "selfApproval", "form", "timeout", "onTimeout"];
     if let Some(approval) = reader.required(node, "approval", "an approval step")
         && reader.fields(approval, "`approval`", &known, &[])
     {
@@ -130,6 +130,11 @@ pub(super) fn approval(reader: &mut Reader<'_>, node: &Node, options: &mut Optio
         if !approvers.is_empty() {
             let names: Vec<&str> = approvers.iter().map(|name| &**name).collect();
             request.insert("approvers".to_owned(), json!(names));
+        }
+        options.extra.self_approval = reader.boolean(approval, "selfApproval");
+        if let Some(is_allowed) = options.extra.self_approval {
+            reader.uses_pipeline_forms = true;
+            request.insert("selfApproval".to_owned(), is_allowed.into());
         }
         inner_limit(reader, node, approval, options);
         on_timeout = read_on_timeout(reader, approval, options);

@@ -1,0 +1,33 @@
+//! Reads `permissions`, which widens the rights of the workflow's running tasks.
+
+use orc_domain::{Permissions, Text};
+
+use super::{error::code, read::Reader, tree::Node};
+use crate::pattern::Pattern;
+
+/// The maximum number of patterns in each list.
+const PATTERNS_MAX: usize = 32;
+
+pub(super) fn read(reader: &mut Reader<'_>, root: &Node) -> Option<Box<Permissions>> {
+    let node = root.get("permissions")?;
+    let known = ["state", "events", "start"];
+    reader.fields(node, "`permissions`", &known, &[]);
+    let [state, events, start] = known.map(|field| patterns(reader, node, field));
+    Some(Box::new(Permissions { state, events, start }))
+}
+
+fn patterns(reader: &mut Reader<'_>, permissions: &Node, field: &str) -> Vec<Text> {
+    let (given, what) = (reader.text_list(permissions, field), format!("`permissions.{field}`"));
+    if let Some((extra, _)) = given.get(PATTERNS_MAX) {
+        reader.report.at(extra, code::LIMIT, format!("{what} has more than {PATTERNS_MAX} patterns"));
+    }
+    let mut patterns = Vec::new();
+    for (node, _) in given {
+        let Some(text) = reader.word(node, &format!("a pattern in {what}")) else { continue };
+        match text.parse::<Pattern>() {
+            Ok(_) => patterns.push(Text::from(text)),
+            Err(error) => reader.report.at(node, code::BAD_VALUE, error.to_string()),
+        }
+    }
+    patterns
+}

@@ -1,0 +1,59 @@
+//! Tests of `permissions` and `selfApproval`.
+
+use orc_domain::{Rules, StepKind};
+
+use super::{compile, compiled, schema, workflow};
+
+const ASK: &str = "id: ask, approval: { prompt: Go, selfApproval: false }";
+
+#[test]
+fn self_approval_stays_on_the_approval_inside_blocks_and_templates() {
+    for text in [
+        "- { ASK }",
+        "- { ASK, foreach: { items: '[1]' } }",
+        "- { ASK, repeat: { max: 2 } }",
+        "- { ASK, concurrency: { group: g } }",
+        "- { ASK, manual: true }",
+        "- { id: b, parallel: [{ ASK }] }",
+        "- { id: b, steps: [{ ASK }] }",
+        "- { id: b }\nfinally: [{ ASK }]",
+        "- { id: b, uses: t }\ntemplates: { t: { steps: [{ ASK }] } }",
+    ] {
+        let text = workflow(&text.replace("ASK", ASK));
+        let definition = compiled(&text).definition;
+        let mut steps = definition.steps.iter().chain(definition.blocks.iter().flatten());
+        let ask = steps.find(|step| matches!(step.kind, StepKind::Approval { .. })).expect("an approval");
+        assert_eq!((ask.options.self_approval, definition.rules_min()), (Some(false), Rules::V4), "{text}");
+        assert!(definition.options.uses_pipeline_forms, "{text}");
+        assert_eq!(schema::mistakes(&text), [""; 0]);
+    }
+}
+
+#[test]
+fn each_form_that_older_releases_cannot_read_needs_the_new_rules() {
+    for text in [
+        "- { id: a }\npermissions: {}",
+        "- { id: a }\npermissions: { state: a.**, events: [b.*, c], start: [] }",
+        "- { id: a, approval: { prompt: Go, selfApproval: true } }",
+    ] {
+        let definition = compiled(&workflow(text)).definition;
+        assert!(definition.rules_min() == Rules::V4 && definition.options.uses_pipeline_forms, "{text}");
+        assert_eq!(schema::mistakes(&workflow(text)), [""; 0]);
+    }
+}
+
+#[test]
+fn invalid_permissions_are_explained() {
+    let many = format!("permissions: {{ start: [{}] }}", ["a"; 33].join(","));
+    for (text, part) in [
+        ("permissions: all", "must be a map"),
+        ("permissions: { event: a }", "`events`"),
+        ("permissions: { state: a..b }", "a part is empty"),
+        ("permissions: { state: '${{inputs.key}}' }", "without expressions"),
+        (&many, "more than 32 patterns"),
+        ("- { id: b, uses: t }\ntemplates: { t: { permissions: {}, steps: [{ id: c }] } }", "`permissions`"),
+    ] {
+        let errors = compile(&workflow(&format!("- {{ id: a }}\n{text}"))).expect_err(text).render("file");
+        assert!(errors.contains(part), "{errors}");
+    }
+}
