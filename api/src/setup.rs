@@ -1,11 +1,13 @@
-//! The parts of the worker protocol that serve pipelines: the setup of a task, workspaces and variables.
-//! These types extend the messages in [`crate::session`] with optional fields.
+//! Extends the messages in [`crate::session`] with optional fields: the setup and the credential of a task,
+//! workspaces and variables.
+
+use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::{
-    Raw,
+    Problem, Raw,
     session::{ComponentMessage, NodeMessage},
 };
 
@@ -49,7 +51,43 @@ impl WorkspaceOrder {
     }
 }
 
-/// A message from a node, together with the setup if the message is a task.
+/// The credential with which an attempt calls the API. Its `Debug` form hides it.
+#[derive(Clone)]
+pub struct TaskCredential(Arc<str>);
+
+impl TaskCredential {
+    /// Wraps the text of a credential.
+    #[must_use]
+    pub fn new(text: &str) -> Self {
+        Self(text.into())
+    }
+
+    /// The secret text.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Nodes write the credential last and without escapes, so it needs no second pass of the parser.
+    fn at_end_of(line: &str) -> Option<Self> {
+        let (before, text) = line.trim_end().strip_suffix("\"}")?.rsplit_once('"')?;
+        before.ends_with(r#","credential":"#).then(|| Self::new(text))
+    }
+}
+
+impl Serialize for TaskCredential {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.0)
+    }
+}
+
+impl fmt::Debug for TaskCredential {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("***")
+    }
+}
+
+/// A message from a node, together with the optional fields of a task or a `bye`.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct WithSetup<M> {
@@ -59,12 +97,18 @@ pub struct WithSetup<M> {
     /// Absent if the task needs no preparation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub setup: Option<Box<Setup>>,
+    /// The explanation of a `bye`, if the component's token does not allow its `hello`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Box<Problem>>,
+    /// The credential of a task, unless access is open. This must stay the last field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credential: Option<TaskCredential>,
 }
 
 impl<M> WithSetup<M> {
     /// Adds a setup to a message.
     pub fn new(message: M, setup: Option<Box<Setup>>) -> Self {
-        Self { message, setup }
+        Self { message, setup, problem: None, credential: None }
     }
 }
 
@@ -83,13 +127,19 @@ impl WithSetup<NodeMessage> {
         #[derive(Deserialize)]
         struct Field {
             setup: Option<Box<Setup>>,
+            problem: Option<Box<Problem>>,
         }
-        let message = NodeMessage::from_line(line)?;
-        // Most tasks have no setup. The text search saves them a second pass of the parser.
-        if !matches!(message, NodeMessage::Task(_)) || !line.contains("\"setup\"") {
-            return Ok(message.into());
+        let mut read = Self::from(NodeMessage::from_line(line)?);
+        if matches!(read.message, NodeMessage::Task(_)) {
+            read.credential = TaskCredential::at_end_of(line);
+            // Most tasks have no setup. The text search saves them a second pass of the parser.
+            if line.contains("\"setup\"") {
+                read.setup = serde_json::from_str::<Field>(line)?.setup;
+            }
+        } else if matches!(read.message, NodeMessage::Bye(_)) {
+            read.problem = serde_json::from_str::<Field>(line)?.problem;
         }
-        Ok(Self::new(message, serde_json::from_str::<Field>(line)?.setup))
+        Ok(read)
     }
 }
 
@@ -136,9 +186,21 @@ mod tests {
     use crate::session::encode_frame;
 
     #[test]
+    fn a_payload_or_name_cannot_pose_as_the_credential() {
+        for end in [r#""payload":{"a":1,"credential":"x"}"#, r#""name":",\"credential\":\"x""#] {
+            let line = format!(r#"{{"type":"task","taskId":"t","token":1,"action":"a",{end}}}"#);
+            assert!(WithSetup::from_line(&line).unwrap().credential.is_none(), "{line}");
+        }
+    }
+
+    #[test]
     fn older_readers_ignore_the_setup_and_the_variables() {
         let task = r#"{"type":"task","taskId":"t","token":1,"attempt":1,"attemptsMax":3,"action":"a","name":"n","payload":{"setup" : 1}"#;
-        for end in ["}", r#","setup":{"workspace":{"id":"w","create":true,"clusterId":"c"},"files":[]}}"#] {
+        for end in [
+            "}",
+            r#","setup":{},"credential":"orck_1"}"#,
+            r#","setup":{"workspace":{"id":"w","create":true,"clusterId":"c"},"files":[]}}"#,
+        ] {
             let line = format!("{task}{end}");
             assert_eq!(encode_frame([&WithSetup::from_line(&line).unwrap()]), line);
             assert_eq!(encode_frame([&NodeMessage::from_line(&line).unwrap()]), format!("{task}}}"));

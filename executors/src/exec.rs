@@ -18,7 +18,8 @@ const OUTPUT_BYTES_MAX: usize = RESULT_BYTES_MAX + 1024;
 
 /// Returns a handler that runs `command` (a program and its arguments) for every attempt. The program reads
 /// the payload as JSON from its standard input. It inherits the worker's environment and also gets
-/// `ORC_TASK_ID`, `ORC_RUN_ID`, `ORC_ATTEMPT`, `ORC_ATTEMPT_TOKEN` and `ORC_VARS`.
+/// `ORC_TASK_ID`, `ORC_RUN_ID`, `ORC_ATTEMPT`, `ORC_ATTEMPT_TOKEN` and `ORC_VARS`. The attempt's token
+/// replaces the worker's token in `ORC_TOKEN`.
 ///
 /// The result is the standard output, parsed as JSON. If the whole output is not valid JSON, only its last
 /// line is parsed. Empty output means `null`. Standard error goes to the attempt's log. A non-zero exit
@@ -61,7 +62,7 @@ async fn exec(argv: Vec<OsString>, workdir: Workdir, ctx: TaskCtx, payload: Raw)
     let (vars, workspace) = (folder.path().join("vars"), workdir.workspace(&ctx)?);
     let mut env = vec![("ORC_VARS".into(), vars.clone().into())];
     env.extend(workspace.iter().map(|workspace| ("ORC_WORKSPACE".into(), workspace.path().into())));
-    let program = Program {
+    let mut program = Program {
         argv,
         dir: None,
         scrubbed: false,
@@ -72,6 +73,7 @@ async fn exec(argv: Vec<OsString>, workdir: Workdir, ctx: TaskCtx, payload: Raw)
         output_log: OutputLog::Nothing,
         cutter: Cutter::from_json(payload.get()),
     };
+    program.add_access(&ctx, &folder)?;
     let finished = process::run(program, &ctx, &folder).await?;
     if let Some(failure) = finished.failure() {
         return Err(failure);

@@ -151,7 +151,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         let path = if setup.container.is_some() { Path::new(MOUNT) } else { workspace.path() };
         env.push(("ORC_WORKSPACE".into(), path.into()));
     }
-    let program = Program {
+    let mut program = Program {
         argv: shell.argv(&files.script, run.args.into_iter().map(crate::text)),
         dir: Some(dir.path.clone()),
         scrubbed: true,
@@ -162,6 +162,10 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         output_log: OutputLog::Lines,
         cutter,
     };
+    // An image may set its own `ORC_ADDR`, which stays in effect while access is open.
+    if setup.container.is_none() || ctx.credential().is_some() {
+        program.add_access(&ctx, &folder)?;
+    }
     let ended = match scripts.engine.as_ref().zip(setup.container.as_ref()) {
         Some((engine, container)) => {
             let is_root_fixed = scripts.workdir.is_fixed(&dir);

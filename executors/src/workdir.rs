@@ -210,7 +210,7 @@ impl Shared {
             if let Ok(folder) = folder_of(&earlier).canonicalize() {
                 return std::os::unix::fs::symlink(folder, own).ok();
             }
-            let run = ctx.client()?.runs().get(&earlier).await.ok()?;
+            let run = ctx.task_client()?.runs().get(&earlier).await.ok()?;
             earlier = run.origin.filter(|origin| origin.how == "retry")?.run_id;
         }
         None

@@ -19,7 +19,7 @@ use super::logs::Logs;
 use super::time::ClusterTime;
 use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
-use crate::wire::setup::Setup;
+use crate::wire::setup::{Setup, TaskCredential};
 use crate::wire::{self, ErrorBody, LogStream, Raw, codes};
 
 /// The maximum length of an error message in bytes. Longer messages are truncated.
@@ -136,6 +136,7 @@ pub struct TaskCtx {
     heartbeats: Option<mpsc::Sender<AttemptRef>>,
     client: Option<Client>,
     setup: Option<Arc<Setup>>,
+    credential: Option<TaskCredential>,
     report: Arc<Mutex<Report>>,
 }
 
@@ -166,19 +167,50 @@ impl TaskCtx {
         let deadline = order.deadline.map(|deadline| time.instant(deadline));
         let (order, report) = (Arc::new(order), Arc::default());
         (
-            Self { order, deadline, stop, logs, heartbeats, client: None, setup: None, report },
+            Self {
+                order,
+                deadline,
+                stop,
+                logs,
+                heartbeats,
+                client: None,
+                setup: None,
+                credential: None,
+                report,
+            },
             StopHandle(Arc::new(sender)),
         )
     }
 
-    pub(super) fn in_cluster(self, client: Client, setup: Option<Box<Setup>>) -> Self {
-        Self { client: Some(client), setup: setup.map(Arc::from), ..self }
+    pub(super) fn in_cluster(
+        self,
+        client: Client,
+        setup: Option<Box<Setup>>,
+        credential: Option<TaskCredential>,
+    ) -> Self {
+        Self { client: Some(client), setup: setup.map(Arc::from), credential, ..self }
     }
 
-    /// The worker's client. `None` if the context was created by [`TaskCtx::detached`].
+    /// The worker's client, with the worker's token. `None` if the context was created by
+    /// [`TaskCtx::detached`].
     #[must_use]
     pub fn client(&self) -> Option<&Client> {
         self.client.as_ref()
+    }
+
+    /// A client that acts as this attempt. It may read and signal the task's run, and has the workflow's
+    /// `permissions`, until the attempt ends. Without a [`TaskCtx::credential`], this is [`TaskCtx::client`].
+    #[must_use]
+    pub fn task_client(&self) -> Option<Client> {
+        let client = self.client()?;
+        Some(self.credential().map_or_else(|| client.clone(), |credential| client.with_token(credential)))
+    }
+
+    /// The attempt's secret token for the API, which scripts receive as `ORC_TOKEN`. `None` if access to the
+    /// cluster is open.
+    #[must_use]
+    pub fn credential(&self) -> Option<&str> {
+        self.credential.as_ref().map(TaskCredential::as_str)
     }
 
     /// The workspace, files and containers of the task, if it has any.

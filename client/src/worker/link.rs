@@ -124,7 +124,9 @@ impl Incoming {
             while let Some(message) = messages.next() {
                 match message.message {
                     NodeMessage::Welcome(welcome) => return Ok((welcome, messages.collect())),
-                    NodeMessage::Bye(bye) => return Err(LinkError::Bye(bye.reason)),
+                    NodeMessage::Bye(bye) => {
+                        return Err(message.problem.map_or(LinkError::Bye(bye.reason), LinkError::Refused));
+                    }
                     NodeMessage::Unknown(_) => {}
                     other => return Err(LinkError::Protocol(format!("{other:?} came before the welcome"))),
                 }

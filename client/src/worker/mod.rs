@@ -48,7 +48,7 @@ pub enum WorkerError {
     /// A newer session with the same component id has replaced this worker's session.
     #[error("another worker with the same id took over")]
     Superseded,
-    /// The node refused the session, for example because the component id is not valid.
+    /// The node refused the session, for example because the component id or the token is not valid.
     #[error("the node refuses the session: {0}")]
     Refused(Box<Problem>),
     /// The drain timeout expired before all attempts had finished and all results had been accepted.

@@ -23,7 +23,7 @@ use crate::wire::session::{
     AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NodeMessage, Reply,
     TaskOrder, encode_frame,
 };
-use crate::wire::setup::{Setup, WithSetup, WithVars};
+use crate::wire::setup::{Setup, TaskCredential, WithSetup, WithVars};
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -276,7 +276,7 @@ impl Runtime {
     /// Handles a message from the node. Returns `Some` if the message ends the session.
     fn handle_message(&mut self, received: WithSetup<NodeMessage>) -> Option<SessionEnd> {
         match received.message {
-            NodeMessage::Task(order) => self.start(order, received.setup),
+            NodeMessage::Task(order) => self.start(order, received.setup, received.credential),
             NodeMessage::Cancel(order) => self.cancel(order),
             NodeMessage::Message(order) => {
                 if let Some(reply) = self.worker.messages.handle(order, self.time, &self.replies.0) {
@@ -304,6 +304,7 @@ impl Runtime {
                 return Some(match reason {
                     ByeReason::Superseded => SessionEnd::Superseded,
                     ByeReason::Drained => SessionEnd::Drained,
+                    // After `unauthorized`, the next connection rereads the token file or is refused.
                     ByeReason::Shutdown | ByeReason::Protocol | ByeReason::Unknown(_) => SessionEnd::Broken,
                 });
             }
@@ -312,7 +313,7 @@ impl Runtime {
         None
     }
 
-    fn start(&mut self, order: TaskOrder, setup: Option<Box<Setup>>) {
+    fn start(&mut self, order: TaskOrder, setup: Option<Box<Setup>>, credential: Option<TaskCredential>) {
         let (task_id, token) = (order.task_id.clone(), order.token);
         if !self.held.is_newer(&task_id, token) {
             return;
@@ -322,7 +323,7 @@ impl Runtime {
         let (payload, grace) = (order.payload.clone(), self.worker.cancel_grace);
         let (ctx, stop) =
             TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.heartbeats.0.clone()));
-        let ctx = ctx.in_cluster(self.worker.client.clone(), setup);
+        let ctx = ctx.in_cluster(self.worker.client.clone(), setup, credential);
         let (ended, name, handle) = (self.ended.0.clone(), task_id.clone(), stop.clone());
         let work = tokio::spawn(async move {
             let message = attempt::run(handler, ctx.clone(), handle, payload, grace).await;

@@ -98,7 +98,7 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     let mut env = request.environment(std::env::vars_os());
     env.extend(dir.workspace.iter().map(|workspace| ("ORC_WORKSPACE".into(), workspace.path().into())));
     let cutter = Cutter::from_json(payload.get());
-    let program = Program {
+    let mut program = Program {
         argv: provider.argv(&request)?,
         dir: Some(dir.path.clone()),
         scrubbed: true,
@@ -109,6 +109,7 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         output_log: OutputLog::Formatted(stream::readable),
         cutter: cutter.clone(),
     };
+    program.add_access(&ctx, &folder)?;
     let finished = process::run(program, &ctx, &folder).await?;
     let result = ResultMessage::of(&finished.stdout.text());
     // The agent's own report explains a failure better than its exit status does.

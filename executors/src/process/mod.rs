@@ -2,6 +2,7 @@
 //! started by the program are killed when the attempt ends, even if the future is dropped or the worker is
 //! killed.
 
+mod access;
 mod folder;
 mod init;
 mod lines;
@@ -195,6 +196,8 @@ fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskEr
         command
             .env_clear()
             .envs(INHERITED_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+    } else {
+        access::withhold_credentials(&mut command, ctx);
     }
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
     command.envs(attempt_variables(ctx)).env(tree::MARKER, marker);

@@ -1,0 +1,178 @@
+//! Issues and verifies the credentials of running tasks. A credential names its attempt and carries an HMAC, so
+//! it is stored nowhere. Its body is hexadecimal and has no checksum, because one is written for every task.
+
+use std::{iter::successors, sync::Arc};
+
+use hmac::{Hmac, Mac};
+use orc_api::setup::TaskCredential;
+use orc_domain::{AccessMode, Permissions, Repeat, Run, RunId, StepIx, TaskId, Text, Token};
+use orc_runtime::tls::KeyId;
+use parking_lot::Mutex;
+use sha2::Sha256;
+use uuid::Uuid;
+
+use crate::{Gateway, http::problem::Refusal};
+
+const PREFIX: &str = "orck_";
+const PURPOSE: &str = "task credentials";
+const DIGITS: &[u8; 16] = b"0123456789abcdef";
+/// The UUID of the task or its run, the step's index plus one (0 without a run), and the fencing token.
+const CLAIM_BYTES: usize = 16 + 4 + 8;
+const TAG_BYTES: usize = 16;
+const LENGTH: usize = PREFIX.len() + 2 * (CLAIM_BYTES + TAG_BYTES);
+const RETIRED_KEY_MS: u64 = 24 * 3_600_000;
+/// How many retries a task may look back.
+const EARLIER_RUNS_MAX: usize = 100;
+
+/// The rights of a running attempt.
+#[derive(Debug, Clone)]
+pub struct TaskGrant {
+    pub task: TaskId,
+    pub token: Token,
+    /// The task's run and the runs around it, up to the run of the whole workflow.
+    pub runs: Vec<RunId>,
+    /// The patterns in the workflow's `permissions`.
+    pub state: Vec<Text>,
+    pub events: Vec<Text>,
+    pub start: Vec<Text>,
+}
+
+impl TaskGrant {
+    pub fn is_current(&self, gateway: &Gateway) -> bool {
+        gateway.cluster.task(&self.task).is_some_and(|task| task.is_current(self.token))
+    }
+}
+
+/// Caches the signing key, because deriving it costs more than a signature.
+#[derive(Default)]
+pub struct TaskSigner(Mutex<Option<(KeyId, Hmac<Sha256>)>>);
+
+impl Gateway {
+    /// The credential of an attempt, or `None` if access is open or the cluster has no key.
+    pub(crate) fn task_credential(&self, task: TaskId, token: Token) -> Option<TaskCredential> {
+        let key =
+            self.cluster.replica().trust().filter(|_| self.cluster.access_mode() != AccessMode::Open)?.key();
+        let mut cached = self.task_signer.0.lock();
+        cached.take_if(|(id, _)| *id != key.id());
+        let mac = cached.get_or_insert_with(|| (key.id(), keyed(&key.derive(PURPOSE).bytes))).1.clone();
+        drop(cached);
+        Some(sign(mac, task, token))
+    }
+
+    /// Returns `None` if the credential is not authentic or its attempt has ended.
+    pub(crate) async fn verify_task(&self, text: &str) -> Result<Option<TaskGrant>, Refusal> {
+        let Some(trust) = self.cluster.replica().trust() else { return Ok(None) };
+        let signed = trust
+            .key()
+            .derive_all(PURPOSE)
+            .find_map(|key| Some((verify(keyed(&key.bytes), text)?, key.retired_at_ms)));
+        let Some(((task, token), retired_at)) = signed else { return Ok(None) };
+        if let Some(grant) = self.grant(task, token, retired_at) {
+            return Ok(Some(grant));
+        }
+        // Another node may have delivered the attempt a moment ago.
+        self.cluster.read_barrier().await?;
+        Ok(self.grant(task, token, retired_at))
+    }
+
+    fn grant(&self, task: TaskId, token: Token, key_retired_at: Option<u64>) -> Option<TaskGrant> {
+        let row = self.cluster.task(&task).filter(|row| row.is_current(token))?;
+        // A retired key may have leaked, so it does not count for attempts that began later.
+        let began = row.assignment.as_ref()?.assigned_at.0;
+        if key_retired_at
+            .is_some_and(|at| began > at || self.cluster.now().0.saturating_sub(at) > RETIRED_KEY_MS)
+        {
+            return None;
+        }
+        let (mut runs, mut permissions) = (Vec::new(), None);
+        if let Some((run, _)) = task.step() {
+            let run = self.cluster.run(&run)?;
+            permissions = self.cluster.definition(&run.definition)?.options.permissions.clone();
+            let outer =
+                |run: &Arc<Run>| self.cluster.run(&run.parent.as_ref().filter(|_| run.block > 0)?.run);
+            runs.extend(successors(Some(run), outer).map(|run| run.id));
+        }
+        let Permissions { state, events, start } = *permissions.unwrap_or_default();
+        Some(TaskGrant { task, token, runs, state, events, start })
+    }
+
+    /// Whether a run is one of the task's own, or an earlier run that one of these retries.
+    pub(crate) async fn task_may_read(&self, grant: &TaskGrant, wanted: RunId) -> Result<bool, Refusal> {
+        let mut runs = grant.runs.clone();
+        for _ in 0..EARLIER_RUNS_MAX {
+            if runs.is_empty() || runs.contains(&wanted) {
+                break;
+            }
+            for id in std::mem::take(&mut runs) {
+                let run = self.cluster.find_run(id).await?;
+                let earlier = run.as_ref().and_then(|run| run.earlier.as_ref());
+                runs.extend(
+                    earlier.filter(|earlier| earlier.how == Repeat::Retry).map(|earlier| earlier.run),
+                );
+            }
+        }
+        Ok(runs.contains(&wanted))
+    }
+}
+
+fn keyed(key: &[u8]) -> Hmac<Sha256> {
+    Hmac::new_from_slice(key).expect("HMAC takes keys of any length")
+}
+
+fn sign(mac: Hmac<Sha256>, task: TaskId, token: Token) -> TaskCredential {
+    let (id, step) = match task {
+        TaskId::Single(id) => (id, 0),
+        TaskId::Step(run, step) => (run.0, u32::from(step) + 1),
+    };
+    let mut bytes = [0; CLAIM_BYTES + TAG_BYTES];
+    let (claim, tag) = bytes.split_at_mut(CLAIM_BYTES);
+    claim[..16].copy_from_slice(id.as_bytes());
+    claim[16..20].copy_from_slice(&step.to_be_bytes());
+    claim[20..].copy_from_slice(&token.0.to_be_bytes());
+    tag.copy_from_slice(&mac.chain_update(claim).finalize().into_bytes()[..TAG_BYTES]);
+    let mut text = [0; LENGTH];
+    let (prefix, body) = text.split_at_mut(PREFIX.len());
+    prefix.copy_from_slice(PREFIX.as_bytes());
+    for (pair, byte) in body.as_chunks_mut().0.iter_mut().zip(bytes) {
+        *pair = [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
+    }
+    TaskCredential::new(str::from_utf8(&text).expect("the digits are ASCII"))
+}
+
+fn verify(mac: Hmac<Sha256>, text: &str) -> Option<(TaskId, Token)> {
+    let body = text.strip_prefix(PREFIX).filter(|_| text.len() == LENGTH)?;
+    let digit = |digit: u8| char::from(digit).to_digit(16).filter(|_| !digit.is_ascii_uppercase());
+    let byte = |pair: &[u8]| u8::try_from(digit(pair[0])? * 16 + digit(pair[1])?).ok();
+    let bytes: Vec<u8> = body.as_bytes().chunks(2).map(byte).collect::<Option<_>>()?;
+    let (claim, tag) = bytes.split_at(CLAIM_BYTES);
+    mac.chain_update(claim).verify_truncated_left(tag).ok()?;
+    let id = Uuid::from_bytes(*claim.first_chunk()?);
+    let task = match u32::from_be_bytes(*claim[16..].first_chunk()?) {
+        0 => TaskId::Single(id),
+        step => TaskId::Step(RunId(id), StepIx::try_from(step - 1).ok()?),
+    };
+    Some((task, Token(u64::from_be_bytes(*claim.last_chunk()?))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_credential_names_its_attempt_and_survives_no_change() {
+        let id = Uuid::from_u128(u128::MAX / 7);
+        for task in [TaskId::Single(id), TaskId::Step(RunId(id), 0), TaskId::Step(RunId(id), StepIx::MAX)] {
+            let credential = sign(keyed(b"key"), task, Token(17));
+            let text = credential.as_str();
+            assert_eq!(verify(keyed(b"key"), text), Some((task, Token(17))));
+            assert_eq!(verify(keyed(b"other"), text), None);
+            assert_eq!(orc_api::credential::find(text).next(), Some(0..LENGTH), "redaction finds it");
+            for place in 0..LENGTH {
+                for other in ["", "0", "A", "ä"] {
+                    let changed = [&text[..place], other, &text[place + 1..]].concat();
+                    assert!(changed == text || verify(keyed(b"key"), &changed).is_none(), "{place} {other}");
+                }
+            }
+        }
+    }
+}
