@@ -7,8 +7,7 @@ use std::{
 };
 
 use orc_domain::{
-    Answer, Command, ComponentId, HeldAttempt, Outcome, RegisterComponent, Rejection, SessionEnd, SessionId,
-    Unavailable,
+    Answer, Command, ComponentId, HeldAttempt, Outcome, Rejection, SessionEnd, SessionId, Unavailable,
 };
 use tokio::{sync::mpsc, time::timeout};
 use uuid::Uuid;
@@ -125,17 +124,18 @@ impl Drop for SessionHandle {
 impl SessionRegistry {
     pub(super) async fn connect(
         self: &Arc<Self>,
-        info: RegisterComponent,
+        component: ComponentId,
+        register: Command,
         held: Vec<HeldAttempt>,
         orders_max: usize,
     ) -> Result<SessionHandle, ConnectError> {
         let connected = async {
-            let handle = self.open(info.id.clone(), Kind::Stream, orders_max).await?;
+            let handle = self.open(component, Kind::Stream, orders_max).await?;
             for attempt in &held {
                 handle.link.session.record_delivery(attempt.task, attempt.token);
             }
             handle.link.session.claimed.lock().clone_from(&held);
-            self.decided(Command::RegisterComponent(Box::new(info))).await?;
+            self.decided(register).await?;
             self.connect_session(handle, held).await
         };
         timeout(CONNECT_WITHIN, connected).await.map_err(|_| Unavailable::Unknown)?

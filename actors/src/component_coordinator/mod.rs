@@ -20,7 +20,7 @@ use std::{
 
 use actix::prelude::*;
 use orc_domain::{
-    ComponentId, HeldAttempt, Json, Outcome, RegisterComponent, SessionEnd, SessionId, Unavailable,
+    Command, ComponentId, HeldAttempt, Json, Outcome, RegisterComponent, SessionEnd, SessionId, Unavailable,
 };
 
 pub use connect::{ConnectError, SessionHandle, SessionLink};
@@ -73,7 +73,18 @@ impl CoordinatorHandle {
         held: Vec<HeldAttempt>,
         orders_max: usize,
     ) -> Result<SessionHandle, ConnectError> {
-        self.registry.connect(info, held, orders_max).await
+        self.connect_with(info.id.clone(), Command::RegisterComponent(Box::new(info)), held, orders_max).await
+    }
+
+    /// Like [`CoordinatorHandle::connect`], with a registration command that may name its caller.
+    pub async fn connect_with(
+        &self,
+        component: ComponentId,
+        register: Command,
+        held: Vec<HeldAttempt>,
+        orders_max: usize,
+    ) -> Result<SessionHandle, ConnectError> {
+        self.registry.connect(component, register, held, orders_max).await
     }
 
     /// Returns the queued orders of a polling component, with at most `max` tasks. If the queue is empty,

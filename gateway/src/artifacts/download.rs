@@ -18,10 +18,11 @@ use super::{
     copies::{Reader, WINDOW},
     disk::{self, BLOCK},
     error::unavailable,
-    id_of, propose, view,
+    id_of, inspect, propose, view,
 };
 use crate::{
     Gateway,
+    access::{Caller, Need},
     http::{
         call::Call,
         problem::Refusal,
@@ -75,10 +76,26 @@ pub async fn content(gateway: Arc<Gateway>, call: Call) -> Answered {
 async fn find(gateway: &Gateway, call: &Call) -> Result<Arc<Artifact>, Refusal> {
     let id = id_of(call)?;
     gateway.await_consistency(call).await?;
-    gateway.cluster.artifact(id).await?.ok_or_else(|| {
+    let file = gateway.cluster.artifact(id).await?.ok_or_else(|| {
         Refusal::not_found(format!("there is no artifact or cache {id}"))
             .hint("artifacts are deleted with their run, and old caches are evicted: run the step again")
-    })
+    })?;
+    check_worker(gateway, &call.caller, file.clone()).await?;
+    Ok(file)
+}
+
+/// A worker may read only the files that its running attempts need.
+async fn check_worker(gateway: &Gateway, caller: &Caller, file: Arc<Artifact>) -> Result<(), Refusal> {
+    let Some(name) = gateway.claimant(caller).filter(|_| !caller.has(Need::Read)) else { return Ok(()) };
+    let (owner, id) = (name.to_owned(), file.id());
+    if inspect(gateway, move |state| state.worker_needs_artifact(&owner, &file)).await? {
+        return Ok(());
+    }
+    let refusal = Refusal::new(codes::FORBIDDEN, format!("no running task of {name} needs {id}"));
+    gateway.deny(
+        caller,
+        refusal.hint("name the artifact in the step's `files`, or use a token with the role `viewer`"),
+    )
 }
 
 async fn read(gateway: &Arc<Gateway>, file: &Artifact, range: Range<u64>) -> Result<Pieces, Refusal> {

@@ -51,6 +51,7 @@ pub async fn find_cache(gateway: Arc<Gateway>, call: Call) -> Answered {
         ));
     }
     gateway.await_consistency(&call).await?;
+    gateway.check_attempt(&call.caller, task, None)?;
     let (key, prefixes) =
         (Text::from(wanted.key), Vec::from_iter(wanted.restore_keys.into_iter().map(Text::from)));
     let found = inspect(&gateway, move |state| state.find_cache(task, &key, &prefixes).cloned()).await?;

@@ -107,7 +107,7 @@ impl ArtifactStore {
 
 impl Cluster {
     /// Looks up a file whose upload has finished.
-    async fn artifact(&self, id: ArtifactId) -> Result<Option<Arc<Artifact>>, ReadError> {
+    pub(crate) async fn artifact(&self, id: ArtifactId) -> Result<Option<Arc<Artifact>>, ReadError> {
         let find = move |state: &State| {
             state.artifacts.share(&id).filter(|file| file.content.is_some() && state.wants_artifact(file))
         };

@@ -83,6 +83,7 @@ async fn store(
     if gateway.cluster.rules() < Rules::V3 {
         return Err(ArtifactRejection::OldRules.into());
     }
+    gateway.check_attempt(&call.caller, task, Some(Token(query.token)))?;
     let _turn =
         gateway.artifacts.turn(if gateway.artifacts.bucket.is_some() { UPLOAD_WEIGHT } else { 1 }).await?;
     let (id, step) = (ArtifactId(Uuid::now_v7()), view::step_path(&gateway.cluster, task).into());

@@ -84,6 +84,7 @@ pub async fn heartbeat(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     let stale = || Refusal::from(Rejection::StaleAttempt { task: id, token });
     let task = gateway.cluster.task(&id).filter(|task| task.is_current(token)).ok_or_else(stale)?;
+    gateway.check_assignee(&call.caller, &task)?;
     if let Some(assignment) = &task.assignment
         && let Ok(actors) = gateway.actors()
     {

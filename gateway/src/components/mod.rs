@@ -37,6 +37,7 @@ pub async fn register(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     let body: Body = call.json_or_default()?;
     let info = registration(id.clone(), body)?;
+    gateway.check_registration(&call.caller, &info)?;
     let accepted = gateway.command(&call, Command::RegisterComponent(Box::new(info))).await?;
     gateway.component_after(&id, accepted).await
 }
@@ -117,6 +118,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn drain(gateway: Arc<Gateway>, call: Call) -> Answered {
     let component = call.component_id()?;
     let body: DrainComponent = call.json_or_default()?;
+    gateway.check_removal(&call.caller, &component).await?;
     let command =
         Command::DrainComponent { component: component.clone(), within: body.deadline.map(Into::into) };
     let accepted = gateway.command(&call, command).await?;
@@ -126,6 +128,7 @@ pub async fn drain(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `DELETE /components/{id}`
 pub async fn deregister(gateway: Arc<Gateway>, call: Call) -> Answered {
     let component = call.component_id()?;
+    gateway.check_removal(&call.caller, &component).await?;
     let accepted = gateway.command(&call, Command::DeregisterComponent { component }).await?;
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
 }

@@ -46,6 +46,7 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     let row = gateway.cluster.component(&id);
     let row = row.ok_or_else(|| Refusal::from(Rejection::ComponentUnknown { component: id.clone() }))?;
+    gateway.check_poll(&call.caller, &row).await?;
     let max = body.max.unwrap_or(row.slots).max(1) as usize;
     // Wait for at most half of the session timeout, so that the component can poll again before its session
     // expires.
@@ -70,12 +71,13 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
             tracing::warn!(component = %id, "this node is behind the leader: its assigned tasks are returned");
         }
     }
-    Ok(Reply::json(&gateway.show_polled(polled)))
+    Ok(Reply::json(&gateway.show_polled(polled).await))
 }
 
 /// `POST /components/{id}/heartbeat`
 pub async fn heartbeat(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
+    gateway.check_owner(&call.caller, &id)?;
     if gateway.actors()?.coordinator.heartbeat(&id).await {
         return Ok(Reply::nothing());
     }
@@ -95,10 +97,17 @@ pub fn refuse(error: ConnectError) -> Refusal {
 }
 
 impl Gateway {
-    fn show_polled(&self, polled: orc_actors::Polled) -> Polled {
+    async fn show_polled(&self, polled: orc_actors::Polled) -> Polled {
+        let mut tasks = Vec::with_capacity(polled.tasks.len());
+        for delivery in &polled.tasks {
+            if let Some(mut order) = self.task_order(delivery).await {
+                order.credential = self.task_credential(delivery.task.id, delivery.token);
+                tasks.push(order);
+            }
+        }
         Polled {
             time: self.cluster.now().0,
-            tasks: polled.tasks.iter().filter_map(|delivery| self.task_order(delivery)).collect(),
+            tasks,
             messages: polled.messages.iter().map(message_order).collect(),
             cancels: polled.cancels.iter().map(cancel_order).collect(),
             durable: polled.durable.iter().filter_map(|message| durable_order(message)).collect(),

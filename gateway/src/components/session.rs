@@ -15,7 +15,10 @@ use orc_api::{
     session::{AttemptRef, Bye, ByeReason, ComponentMessage, Hello, NodeMessage, Welcome, encode_frame},
     setup::{WithSetup, WithVars},
 };
-use orc_domain::{BadId, ComponentId, HeldAttempt, RegisterComponent, Token, Unavailable};
+use orc_domain::{
+    AccessRejection, BadId, Command, ComponentId, HeldAttempt, RegisterComponent, Rejection, Token,
+    Unavailable,
+};
 use orc_workflow::surrogates;
 use tokio::{sync::mpsc, time::timeout};
 use warp::{
@@ -26,6 +29,7 @@ use warp::{
 
 use crate::{
     Gateway,
+    access::Caller,
     components::{
         frames::messages,
         messages::component_reply,
@@ -57,15 +61,17 @@ const FRAME_BYTES: usize = 256 * 1024;
 const ORDERS_SPARE: usize = 256;
 /// The maximum number of answers that can wait to be sent to the component.
 const ANSWERS_MAX: usize = 256;
+/// The reason of a `bye` if the component's credential does not allow the session.
+const UNAUTHORIZED: &str = "unauthorized";
 
 /// Upgrades the connection to the WebSocket of a session.
 pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     gateway.actors()?;
     let upgrade = upgrade_of(call.upgrade, "scripts use POST /components/{id}/poll")?;
-    let slot = call.slot;
+    let (caller, slot) = (call.caller, call.slot);
     let upgrade = upgrade.max_frame_size(FRAME_MAX).max_message_size(FRAME_MAX);
-    let response = upgrade.on_upgrade(move |socket| serve(gateway, id, socket, slot));
+    let response = upgrade.on_upgrade(move |socket| serve(gateway, caller, id, socket, slot));
     Ok(Reply::ready(response.into_response()))
 }
 
@@ -84,7 +90,13 @@ type Sink = SplitSink<WebSocket, Message>;
 
 /// Runs a session from the `hello` message to the `bye` message. The connection counts against the connection
 /// limits for the whole session.
-async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: Option<Arc<Slot>>) {
+async fn serve(
+    gateway: Arc<Gateway>,
+    caller: Caller,
+    id: ComponentId,
+    socket: WebSocket,
+    slot: Option<Arc<Slot>>,
+) {
     let (sink, frames) = socket.split();
     let mut frames = frames.peekable();
     let mut writer = Writer { sink };
@@ -100,9 +112,9 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
     };
     // Stop opening the session if the component disconnects. The component may have reconnected to another
     // node, and a new session here would replace its session there.
-    let session = match unless_disconnected(&mut frames, open(&gateway, &id, hello)).await {
+    let session = match unless_disconnected(&mut frames, open(&gateway, &caller, &id, hello)).await {
         Some(Ok(session)) => session,
-        Some(Err(reason)) => return writer.bye(reason).await,
+        Some(Err(bye)) => return writer.end_with(*bye).await,
         None => return,
     };
     let link = session.link();
@@ -110,8 +122,8 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
         return;
     }
     let (answers, answered) = mpsc::channel(ANSWERS_MAX);
-    let results = Results::new(gateway.clone(), answers.clone());
-    let mut reader = Reader { link, results, answers, logs: LogIntake::new(gateway.clone()) };
+    let results = Results::new(gateway.clone(), caller.clone(), id, answers.clone());
+    let mut reader = Reader { link, results, answers, logs: LogIntake::new(gateway.clone(), caller.clone()) };
     let read = async {
         for message in first {
             reader.take(message).await?;
@@ -126,6 +138,7 @@ async fn serve(gateway: Arc<Gateway>, id: ComponentId, socket: WebSocket, slot: 
     tokio::select! {
         broken = read => if broken.is_err() { writer.bye(ByeReason::Protocol).await },
         () = writer.run(&gateway, session, answered) => {}
+        () = gateway.access_ended(&caller) => writer.bye(UNAUTHORIZED.into()).await,
     }
     drop(slot);
 }
@@ -172,25 +185,53 @@ async fn unless_disconnected<T>(
     }
 }
 
-async fn open(gateway: &Gateway, id: &ComponentId, hello: Hello) -> Result<SessionHandle, ByeReason> {
-    let held = held(&hello.held).map_err(|Broken| ByeReason::Protocol)?;
+/// Registers and connects the component. The error is the `bye` to send.
+async fn open(
+    gateway: &Gateway,
+    caller: &Caller,
+    id: &ComponentId,
+    hello: Hello,
+) -> Result<SessionHandle, Box<Outgoing>> {
+    let held = held(&hello.held).map_err(|Broken| bye(ByeReason::Protocol))?;
     let info = registration_from_hello(id.clone(), hello).map_err(|refusal| {
         tracing::info!(component = %id, detail = refusal.detail(), "a session was refused");
-        ByeReason::Protocol
+        bye(ByeReason::Protocol)
     })?;
+    gateway.check_registration(caller, &info).map_err(forbidden)?;
+    gateway.confirm(caller).map_err(|_| bye(UNAUTHORIZED.into()))?;
     let orders_max = 2 * info.slots as usize + ORDERS_SPARE;
     let coordinator = match gateway.actors() {
         Ok(actors) => actors.coordinator.clone(),
-        Err(_) => return Err(ByeReason::Shutdown),
+        Err(_) => return Err(bye(ByeReason::Shutdown).into()),
     };
-    coordinator.connect(info, held, orders_max).await.map_err(|error| {
+    let register = gateway.attributed(caller, Command::RegisterComponent(Box::new(info)));
+    coordinator.connect_with(id.clone(), register, held, orders_max).await.map_err(|error| {
         tracing::info!(component = %id, %error, "a component could not connect");
-        match error {
-            ConnectError::Rejected(_) => ByeReason::Protocol,
-            ConnectError::Unavailable(Unavailable::ShuttingDown) => ByeReason::Shutdown,
-            ConnectError::Unavailable(_) => ByeReason::from("unavailable"),
-        }
+        Box::new(match error {
+            ConnectError::Rejected(Rejection::Access(AccessRejection::CallerEnded)) => {
+                bye(UNAUTHORIZED.into())
+            }
+            ConnectError::Rejected(rejection @ Rejection::Access(_)) => {
+                let refusal = Refusal::from(rejection);
+                gateway.count_rejected(caller, &refusal);
+                forbidden(refusal)
+            }
+            ConnectError::Rejected(_) => bye(ByeReason::Protocol),
+            ConnectError::Unavailable(Unavailable::ShuttingDown) => bye(ByeReason::Shutdown),
+            ConnectError::Unavailable(_) => bye("unavailable".into()),
+        })
     })
+}
+
+fn bye(reason: ByeReason) -> Outgoing {
+    NodeMessage::Bye(Bye { reason }).into()
+}
+
+/// A `bye` that tells the component why reconnecting is futile.
+fn forbidden(refusal: Refusal) -> Outgoing {
+    let mut bye = bye(UNAUTHORIZED.into());
+    bye.problem = Some(Box::new(refusal.into_parts().0));
+    bye
 }
 
 fn held(attempts: &[AttemptRef]) -> Result<Vec<HeldAttempt>, Broken> {
@@ -304,7 +345,7 @@ impl Writer {
         loop {
             let first = tokio::select! {
                 order = session.next() => match order {
-                    Some(order) => to_message(gateway, order),
+                    Some(order) => to_message(gateway, order).await,
                     None => return,
                 },
                 Some(answer) = answers.recv() => Some(answer.into()),
@@ -317,7 +358,10 @@ impl Writer {
             let mut frame: Vec<Outgoing> = first.into_iter().collect();
             let mut over = frame.iter().any(is_bye);
             while !over && frame.len() < COALESCE_MAX && size(&frame) < FRAME_BYTES {
-                let next = session.try_next().and_then(|order| to_message(gateway, order));
+                let next = match session.try_next() {
+                    Some(order) => to_message(gateway, order).await,
+                    None => None,
+                };
                 let Some(next) = next.or_else(|| answers.try_recv().ok().map(Outgoing::from)) else { break };
                 over = is_bye(&next);
                 frame.push(next);
@@ -346,7 +390,11 @@ impl Writer {
 
     /// Ends the session with a reason.
     async fn bye(&mut self, reason: ByeReason) {
-        if self.send(&[NodeMessage::Bye(Bye { reason }).into()]).await.is_ok() {
+        self.end_with(bye(reason)).await;
+    }
+
+    async fn end_with(&mut self, bye: Outgoing) {
+        if self.send(&[bye]).await.is_ok() {
             // Ignore errors: a failure to send the close frame means that the component has already
             // disconnected.
             let _ = timeout(WRITE_TIMEOUT, self.sink.close()).await;
@@ -377,11 +425,13 @@ fn size(frame: &[Outgoing]) -> usize {
 }
 
 /// Converts an order to a message of the protocol. Returns `None` for an attempt that has ended.
-fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
+async fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
     let message = match order {
         Order::Task(delivery) => {
-            let order = gateway.task_order(&delivery)?;
-            return Some(WithSetup::new(NodeMessage::Task(order.message), order.setup));
+            let order = gateway.task_order(&delivery).await?;
+            let mut task = WithSetup::new(NodeMessage::Task(order.message), order.setup);
+            task.credential = gateway.task_credential(delivery.task.id, delivery.token);
+            return Some(task);
         }
         Order::Cancel(cancel) => NodeMessage::Cancel(cancel_order(&cancel)),
         Order::Message(message) => NodeMessage::Message(message_order(&message)),

@@ -8,11 +8,14 @@ use orc_api::{
     codes,
     session::{Accepted, Ack, Complete, Fail, Nack, NodeMessage, Refused, RetryResult, Settled},
 };
-use orc_domain::{Command, MessageCommand, MessageId, Outcome, Rejection, TaskId, Token, Unavailable};
+use orc_domain::{
+    AccessRejection, Command, ComponentId, MessageCommand, MessageId, Outcome, Rejection, TaskId, Token,
+    Unavailable,
+};
 use serde_json::value::RawValue;
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::{Gateway, components::attempts::failure, http::problem::Refusal};
+use crate::{Gateway, access::Caller, components::attempts::failure, http::problem::Refusal};
 
 /// The maximum number of pending results of one session.
 const IN_FLIGHT_MAX: usize = 256;
@@ -20,6 +23,8 @@ const IN_FLIGHT_MAX: usize = 256;
 /// Proposes the results of one session.
 pub struct Results {
     gateway: Arc<Gateway>,
+    caller: Caller,
+    component: ComponentId,
     answers: mpsc::Sender<NodeMessage>,
     permits: Arc<Semaphore>,
 }
@@ -31,8 +36,13 @@ struct AttemptRef {
 }
 
 impl Results {
-    pub fn new(gateway: Arc<Gateway>, answers: mpsc::Sender<NodeMessage>) -> Results {
-        Results { gateway, answers, permits: Arc::new(Semaphore::new(IN_FLIGHT_MAX)) }
+    pub fn new(
+        gateway: Arc<Gateway>,
+        caller: Caller,
+        component: ComponentId,
+        answers: mpsc::Sender<NodeMessage>,
+    ) -> Results {
+        Results { gateway, caller, component, answers, permits: Arc::new(Semaphore::new(IN_FLIGHT_MAX)) }
     }
 
     /// Completes an attempt. If the state cannot store the output, the attempt fails instead.
@@ -73,15 +83,17 @@ impl Results {
         let stale = Settled { stale: true, ..named.clone() };
         let Ok(message) = named.message_id.parse() else { return self.send_answer(stale.into()).await };
         let Ok(permit) = self.permits.clone().acquire_owned().await else { return };
-        let (gateway, answers, command) = (self.gateway.clone(), self.answers.clone(), command(message));
+        let command = self.gateway.attributed(&self.caller, Command::Message(command(message)));
+        let (gateway, answers) = (self.gateway.clone(), self.answers.clone());
         tokio::spawn(async move {
             let Ok(proposer) = gateway.actors().map(|actors| actors.proposer.clone()) else { return };
-            let outcome = proposer.decide(Command::Message(command), || !answers.is_closed()).await;
+            let outcome = proposer.decide(command, || !answers.is_closed()).await;
             let Some(outcome) = outcome else { return };
             // If the cluster no longer knows the message, report success. The message may have been
             // acknowledged already, for example by an earlier proposal of this command. Otherwise, the
             // cluster has given up on delivery.
-            let is_stale = matches!(outcome.result, Err(Rejection::StaleDelivery { .. }));
+            let is_stale =
+                matches!(outcome.result, Err(Rejection::StaleDelivery { .. } | Rejection::Access(_)));
             // If the session has ended, the component misses this answer. That is safe, because the cluster
             // redelivers any message that was not acknowledged.
             let _ = answers.send(if is_stale { stale } else { named }.into()).await;
@@ -99,7 +111,8 @@ impl Results {
             }
         };
         let Ok(permit) = self.permits.clone().acquire_owned().await else { return };
-        let (gateway, answers, command) = (self.gateway.clone(), self.answers.clone(), command(task));
+        let command = self.attributed(task, Token(named.token), command(task));
+        let (gateway, answers) = (self.gateway.clone(), self.answers.clone());
         tokio::spawn(async move {
             let answer = gateway.result(named, command).await;
             // Sending fails if the session has ended. The component then resends the result in its next
@@ -107,6 +120,21 @@ impl Results {
             let _ = answers.send(answer).await;
             drop(permit);
         });
+    }
+
+    /// Names the caller, so that the rules check the attempt's owner. The usual result is for an attempt of this
+    /// session's component, and needs neither that check nor its bytes in the log.
+    fn attributed(&self, task: TaskId, token: Token, command: Command) -> Command {
+        let is_own = || {
+            self.gateway.cluster.task(&task).is_some_and(|task| {
+                task.assignment.as_ref().is_some_and(|to| to.token == token && to.component == self.component)
+            })
+        };
+        if self.caller.is_anonymous() || is_own() {
+            command
+        } else {
+            self.gateway.attributed(&self.caller, command)
+        }
     }
 
     async fn send_answer(&self, answer: NodeMessage) {
@@ -127,6 +155,10 @@ impl Gateway {
         match outcome {
             Ok(Outcome { result: Ok(_), .. }) => {
                 NodeMessage::Accepted(Accepted { task_id: named.task_id, token: named.token })
+            }
+            // The worker keeps the result for a session with its next token.
+            Ok(Outcome { result: Err(Rejection::Access(AccessRejection::CallerEnded)), .. }) => {
+                retry(named, &Unavailable::Unknown)
             }
             Ok(Outcome { result: Err(rejection), .. }) => {
                 let refusal = Refusal::from(rejection);

@@ -13,6 +13,7 @@ use orc_domain::{Job, Rejection, Role, StepIx, TaskId, Token, Unavailable};
 
 use crate::{
     Gateway,
+    access::Caller,
     http::{
         call::Call,
         json,
@@ -40,8 +41,7 @@ pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
     });
     let lines = lines.collect();
     gateway.await_consistency(&call).await?;
-    let stale = || Refusal::from(Rejection::StaleAttempt { task, token: Token(token) });
-    let attempt = gateway.attempt(task, token).ok_or_else(stale)?;
+    let attempt = gateway.attempt(&call.caller, task, Token(token))?;
     gateway.logs.append(gateway.batch(task, attempt, lines)).map_err(|_overloaded| {
         Refusal::from(Unavailable::Overloaded { retry_after: Duration::from_secs(1) })
     })?;
@@ -82,9 +82,12 @@ pub(super) fn step_of(role: Role) -> Option<StepIx> {
 }
 
 impl Gateway {
-    /// The number of the attempt with this fencing token, if it is still running.
-    fn attempt(&self, task: TaskId, token: u64) -> Option<u32> {
-        self.cluster.task(&task).filter(|task| task.is_current(Token(token))).map(|task| task.attempts)
+    /// The number of the attempt with this fencing token, if it is still running and is the caller's.
+    fn attempt(&self, caller: &Caller, task: TaskId, token: Token) -> Result<u32, Refusal> {
+        let row = self.cluster.task(&task).filter(|row| row.is_current(token));
+        let row = row.ok_or(Rejection::StaleAttempt { task, token })?;
+        self.check_assignee(caller, &row)?;
+        Ok(row.attempts)
     }
 
     /// Determines where the log lines of a live task belong. Returns the log's owner (a run or task) and the
@@ -124,6 +127,7 @@ impl Gateway {
 /// Receives the log lines of one session.
 pub struct LogIntake {
     gateway: Arc<Gateway>,
+    caller: Caller,
     known: BTreeMap<TaskId, LoggingAttempt>,
     /// Whether the last batch timed out waiting for queue space. If so, the next batch does not wait.
     overloaded: bool,
@@ -138,8 +142,8 @@ struct LoggingAttempt {
 }
 
 impl LogIntake {
-    pub fn new(gateway: Arc<Gateway>) -> LogIntake {
-        LogIntake { gateway, known: BTreeMap::new(), overloaded: false }
+    pub fn new(gateway: Arc<Gateway>, caller: Caller) -> LogIntake {
+        LogIntake { gateway, caller, known: BTreeMap::new(), overloaded: false }
     }
 
     /// Stores log lines. An attempt may keep logging when it is no longer current, for example while the
@@ -147,7 +151,7 @@ impl LogIntake {
     pub async fn take(&mut self, log: Log) {
         let Ok(task) = log.task_id.parse::<TaskId>() else { return };
         if self.known.get(&task).is_none_or(|known| known.token != log.token) {
-            let Some(attempt) = self.gateway.attempt(task, log.token) else {
+            let Ok(attempt) = self.gateway.attempt(&self.caller, task, Token(log.token)) else {
                 return tracing::debug!(%task, token = log.token, lines = log.lines.len(), "dropping logs of a stale attempt");
             };
             if self.known.len() >= ATTEMPTS_MAX {

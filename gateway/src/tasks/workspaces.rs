@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use orc_api::{WorkspacePage, WorkspaceView, WorkspacesQuery};
+use orc_api::{WorkspacePage, WorkspaceView, WorkspacesQuery, codes};
 use orc_domain::{Text, Workspace, WorkspaceStatus};
 
 use crate::{
     Gateway,
+    access::Need,
     http::{
         call::Call,
         paging,
@@ -19,6 +20,11 @@ use crate::{
 /// The read is never stale, because workers delete the folders that the answer omits.
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: WorkspacesQuery = call.query()?;
+    // A worker also cleans up after the dead workers of its machine, so the disk may belong to no component.
+    if query.disk.is_none() && !call.caller.has(Need::Read) {
+        let refusal = Refusal::new(codes::FORBIDDEN, "a worker may list only the workspaces of one disk");
+        gateway.deny(&call.caller, refusal.hint("add ?disk=ID, or use a token with the role `viewer`"))?;
+    }
     let limit = paging::limit(query.limit)?;
     let after = query.cursor.as_deref().map(position).transpose()?;
     gateway.cluster.read_barrier().await?;
