@@ -37,7 +37,8 @@ pub struct ApprovalView {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Decide {
-    /// The user who decides. Defaults to the user in the `Orc-User` header.
+    /// The user who decides. Defaults to the user in the `Orc-User` header, and then to the token's name.
+    /// With access on, any name other than the token's is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
     /// A comment on the decision, at most 4096 bytes.

@@ -45,6 +45,9 @@ pub enum ApprovalCommand {
 
 #[derive(Debug, Args)]
 pub struct ListArgs {
+    /// Lists only the approvals of this stored workflow
+    #[arg(long, value_name = "ID")]
+    workflow: Option<String>,
     /// Maximum number of results per page
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=500))]
     limit: u32,
@@ -57,7 +60,7 @@ pub struct ListArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct DecisionArgs {
-    /// Name of the person who decides
+    /// Name of the person who decides; with access on, it must be the token's name [default: the token's name]
     #[arg(long, env = "ORC_USER", value_name = "NAME")]
     by: Option<String>,
     /// Reason for the decision
@@ -108,10 +111,14 @@ fn request(approval: &ApprovalView) -> String {
 pub(crate) async fn run(global: &Global, out: &Out, command: ApprovalCommand) -> Result<(), Failure> {
     let client = client(global)?;
     match command {
-        ApprovalCommand::List(ListArgs { limit, cursor, watch }) => {
+        ApprovalCommand::List(ListArgs { workflow, limit, cursor, watch }) => {
             let query = PageQuery { limit: Some(limit), cursor };
             show_or_watch(global, out, watch, async |out| {
-                out.page(&client.approvals().list(&query).await?, &COLUMNS, |approval| approval.id.clone())
+                let page = match &workflow {
+                    Some(workflow) => client.approvals().list_of(workflow, &query).await?,
+                    None => client.approvals().list(&query).await?,
+                };
+                out.page(&page, &COLUMNS, |approval| approval.id.clone())
             })
             .await
         }

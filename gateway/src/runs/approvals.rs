@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use orc_api::{self, ApprovalView, Decide, Decided, Page, PageQuery, Raw, headers};
-use orc_domain::{Answer, BadId, Command, RunId, StepIx, StepStatus, Text, Work};
-use serde::Serialize;
+use orc_api::{self, ApprovalView, Decide, Decided, Page, Raw, headers};
+use orc_domain::{
+    AccessRejection, Answer, BadId, Command, Rejection, RunId, State, StepIx, StepStatus, Text, Work,
+};
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
@@ -24,16 +26,40 @@ use crate::{
     },
 };
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ApprovalsQuery {
+    limit: Option<u32>,
+    cursor: Option<String>,
+    workflow: Option<String>,
+}
+
 /// `GET /approvals`: approvals of older runs come first.
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let query: PageQuery = call.query()?;
+    let query: ApprovalsQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
     let from = match paging::cursor::<ApprovalId>(query.cursor.as_deref())? {
         Some(ApprovalId(run, step)) => (run, step.saturating_add(1)),
         None => (RunId(Uuid::nil()), 0),
     };
     gateway.await_consistency(&call).await?;
-    let mut found = gateway.cluster.approvals(from, limit + 1).await?;
+    let mut found = match query.workflow {
+        None => gateway.cluster.approvals(from, limit + 1).await?,
+        Some(workflow) => {
+            let matching = move |state: &State| {
+                let mut all = state.approvals(from, usize::MAX);
+                all.retain(|(run, _)| {
+                    state
+                        .runs
+                        .get(run)
+                        .and_then(|run| run.origin.workflow.as_ref())
+                        .is_some_and(|stored| stored.name.as_str() == workflow)
+                });
+                all
+            };
+            gateway.cluster.replica().reader().inspect(matching).await?
+        }
+    };
     let more = found.len() > limit;
     found.truncate(limit);
     let mut items = Vec::new();
@@ -98,7 +124,7 @@ impl Gateway {
         let id: ApprovalId = call.param("id")?.parse().map_err(unknown)?;
         let ApprovalId(run, step) = id;
         let body: Decide = call.json_or_default()?;
-        let by = approver(call, body.by.as_deref())?;
+        let by = approver(self, call, body.by.as_deref())?;
         let comment = body.comment.as_deref();
         if comment.is_some_and(|comment| comment.len() > 4_096) {
             return Err(Refusal::invalid("/comment", "a comment has at most 4096 bytes"));
@@ -133,9 +159,16 @@ impl Gateway {
 }
 
 /// The approver's name comes from `by` in the body or else from the `Orc-User` header. The default is
-/// `anonymous`.
-fn approver(call: &Call, body: Option<&str>) -> Result<String, Refusal> {
-    let by = body.or(call.text_header(headers::ORC_USER)?).unwrap_or("anonymous");
+/// the caller's name, or else `anonymous`. With access on, only the caller's name is accepted.
+fn approver(gateway: &Gateway, call: &Call, body: Option<&str>) -> Result<String, Refusal> {
+    let (header, proven) = (call.text_header(headers::ORC_USER)?, call.caller.name());
+    if let Some(name) = proven
+        && body.into_iter().chain(header).any(|given| given != name)
+    {
+        gateway
+            .deny(&call.caller, Rejection::from(AccessRejection::OtherName { name: name.into() }).into())?;
+    }
+    let by = body.or(header).or(proven).unwrap_or("anonymous");
     match by.len() {
         1..=256 => Ok(by.to_owned()),
         _ => Err(Refusal::invalid("/by", "`by` has 1 to 256 bytes")),

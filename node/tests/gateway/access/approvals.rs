@@ -1,0 +1,102 @@
+//! Tests that the token says who decides an approval, and that `selfApproval: false` demands a second person.
+
+use reqwest::Method;
+use serde_json::json;
+
+use super::{
+    support::Secured,
+    workers::{ended, id_of, poll, register, start_run},
+};
+use crate::node::{NodeClient, until};
+
+/// Stores the workflow `deploy`, and returns clients for ann and ben.
+async fn setup() -> (Secured, NodeClient, NodeClient) {
+    let cluster = Secured::start(1).await;
+    let ask = json!({ "id": "ask", "approval": { "prompt": "Go?", "selfApproval": false } });
+    let deploy = json!({ "id": "deploy", "name": "Go live", "steps": [{ "id": "block", "steps": [ask] }] });
+    cluster.admin(0).post("/workflows", &deploy.to_string()).await.ok(201);
+    let ann = cluster.http(0, &cluster.token("ann", &["operator", "approver"]).await);
+    let ben = cluster.http(0, &cluster.token("ben", &["operator", "approver"]).await);
+    (cluster, ann, ben)
+}
+
+async fn pending(user: &NodeClient) -> String {
+    until(|| async { user.read("/approvals").await.ok(200)["items"].get(0).map(id_of) }).await
+}
+
+/// Checks that these users cannot approve the pending approval. The admin then rejects it.
+async fn assert_excluded(cluster: &Secured, users: &[&NodeClient], case: &str) {
+    let id = pending(users[0]).await;
+    for user in users {
+        let answer = user.post(&format!("/approvals/{id}/approve"), "{}").await;
+        assert!(answer.status == 403 && answer.text.contains("selfApproval"), "{case}: {}", answer.text);
+    }
+    cluster.admin(0).post(&format!("/approvals/{id}/reject"), "{}").await.ok(200);
+}
+
+#[tokio::test]
+async fn the_name_of_the_token_decides() {
+    let (cluster, ann, ben) = setup().await;
+    ann.post("/runs", r#"{"workflow":"deploy"}"#).await.ok(201);
+    let id = pending(&ann).await;
+    let path = format!("/approvals/{id}/approve");
+    ann.post(&path, r#"{"by":"ben"}"#).await.problem(403, "FORBIDDEN");
+    let request = ben.request(Method::POST, &format!("/api/v1{path}")).header("orc-user", "eve");
+    assert_eq!(request.send().await.unwrap().status(), 403);
+    assert_eq!(ben.read("/approvals?workflow=other").await.ok(200)["items"], json!([]));
+    let token =
+        cluster.token_with(json!({ "name": "cy", "roles": ["approver"], "workflows": ["deploy"] })).await;
+    for (args, part) in [(["list", "--workflow=deploy"], &*id), (["approve", &id], "approved by cy")] {
+        let output = cluster.orc(&token).arg("approval").args(args).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains(part), "{output:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_repeated_run_excludes_both_of_its_users() {
+    let (cluster, ann, ben) = setup().await;
+    for how in ["batch", "retry", "rerun"] {
+        let run = id_of(&ann.post("/runs", r#"{"workflow":"deploy"}"#).await.ok(201));
+        assert_excluded(&cluster, &[&ann], "start").await;
+        ended(&ann, &run, "failed").await;
+        let answer = match how {
+            "batch" => ben.post("/batches", r#"{"action":"retry","filter":{"workflow":"deploy"}}"#).await,
+            _ => ben.post(&format!("/runs/{run}/{how}"), "{}").await,
+        };
+        assert!(answer.status < 300, "{}", answer.text);
+        assert_excluded(&cluster, &[&ann, &ben], how).await;
+    }
+}
+
+#[tokio::test]
+async fn an_indirect_start_excludes_its_user() {
+    let (cluster, ann, ben) = setup().await;
+    for detach in [false, true] {
+        start_run(&ann, json!({ "name": "W", "steps": [{ "workflow": "deploy", "detach": detach }] })).await;
+        assert_excluded(&cluster, &[&ann], "child").await;
+    }
+    for delay in ["1ms", "1m"] {
+        let steps = json!([{ "id": "go", "workflow": "deploy", "manual": true }, { "delay": delay }]);
+        let run = start_run(&ann, json!({ "name": "W", "steps": steps })).await;
+        if delay == "1ms" {
+            ended(&ann, &run, "completed").await;
+        }
+        let answer = ben.post(&format!("/runs/{run}/steps/go/play"), "{}").await;
+        assert!(answer.status < 300, "{}", answer.text);
+        assert_excluded(&cluster, &[&ann, &ben], "play").await;
+    }
+    let schedule =
+        ben.post("/schedules", r#"{"id":"s","workflow":"deploy","cron":"0 0 29 2 *"}"#).await.ok(201);
+    ann.post(&format!("/schedules/{}/trigger", id_of(&schedule)), "").await;
+    assert_excluded(&cluster, &[&ann], "schedule").await;
+
+    register(&cluster.admin(0)).await;
+    start_run(
+        &ann,
+        json!({ "name": "W", "permissions": { "start": "deploy" }, "steps": [{ "action": "a" }] }),
+    )
+    .await;
+    let task = cluster.http(0, poll(&cluster.admin(0), "tasks").await["credential"].as_str().unwrap());
+    task.post("/runs", r#"{"workflow":"deploy"}"#).await.ok(201);
+    assert_excluded(&cluster, &[&ann], "task").await;
+}
