@@ -3,12 +3,12 @@
 pub mod backup;
 pub mod config;
 pub mod nodes;
-pub mod secrets;
 pub mod system;
+mod upgrade;
 
 use std::{sync::Arc, time::Duration};
 
-use orc_api::{ClusterNode, ClusterStatus, NodeRole, RulesRaised, SnapshotMade, codes};
+use orc_api::{ClusterNode, ClusterStatus, NodeRole, SnapshotMade, codes};
 use orc_domain::NodeId;
 use orc_raft::status::{NodeStatus, Role};
 use tokio::time::{Instant, sleep};
@@ -20,8 +20,8 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    replica::{RaiseError, raise},
 };
+pub use upgrade::{UPGRADE_HINT, upgrade};
 
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -47,29 +47,6 @@ pub async fn snapshot(gateway: Arc<Gateway>, _: Call) -> Answered {
     Err(refusal
         .hint("GET /api/v1/cluster shows the newest snapshot of each node")
         .retry_after(Duration::from_secs(5)))
-}
-
-/// `POST /cluster/upgrade`: upgrades the cluster to a newer version of the rules. Answers once the cluster
-/// has agreed on that version.
-pub async fn upgrade(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let actors = gateway.actors()?;
-    let rules = raise(&gateway.cluster, &actors.proposer, actors.rules).await?;
-    call.effect.happened();
-    Ok(Reply::json(&RulesRaised { rules: rules.number() }))
-}
-
-impl From<RaiseError> for Refusal {
-    fn from(error: RaiseError) -> Self {
-        let detail = error.to_string();
-        match error {
-            RaiseError::Older(_) => Refusal::new(codes::INVALID_TRANSITION, detail)
-                .hint("restart these nodes with the new program, without `rules` in their settings, then repeat the call"),
-            RaiseError::Silent(_) => Refusal::new(codes::INVALID_TRANSITION, detail)
-                .hint("start these nodes, or remove them from the cluster, then repeat the call"),
-            RaiseError::Unavailable(reason) => reason.into(),
-            RaiseError::Rejected(rejection) => rejection.into(),
-        }
-    }
 }
 
 /// Parses a node's name, such as `node-3`, or its number.

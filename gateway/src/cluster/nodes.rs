@@ -56,6 +56,7 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `POST /cluster/nodes/{id}/promote`
 pub async fn promote(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
+    gateway.note(&call, "cluster.promote", &id.to_string()).await?;
     gateway.cluster.replica().promote(id).await?;
     Ok(Reply::json(&gateway.membership().await))
 }
@@ -63,6 +64,7 @@ pub async fn promote(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `DELETE /cluster/nodes/{id}`
 pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
+    gateway.note(&call, "cluster.remove", &id.to_string()).await?;
     gateway.cluster.replica().remove(id).await?;
     Ok(Reply::json(&gateway.membership().await))
 }
@@ -72,6 +74,8 @@ pub async fn transfer(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: TransferLeadership =
         if call.body.is_empty() { TransferLeadership::default() } else { call.json()? };
     let to = body.to.as_deref().map(node_id).transpose()?;
+    let subject = to.map_or_else(|| "cluster".to_owned(), |node| node.to_string());
+    gateway.note(&call, "cluster.transferLeadership", &subject).await?;
     let leader = gateway.cluster.replica().transfer_leadership(to).await?;
     Ok(Reply::json(&LeadershipTransferred { leader: leader.to_string() }))
 }
@@ -99,6 +103,7 @@ impl From<MembershipError> for Refusal {
             }
             MembershipError::IdInUse { .. }
             | MembershipError::LastVoter { .. }
+            | MembershipError::Rotating
             | MembershipError::Needed { .. } => Refusal::new(codes::INVALID_TRANSITION, detail),
             MembershipError::Behind { .. } => Refusal::new(codes::INVALID_TRANSITION, detail)
                 .hint("the majority would need this node, so wait for it: GET /api/v1/cluster shows its lag")

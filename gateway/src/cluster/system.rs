@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use orc_api::{
     ComponentCoordinatorStatus, HealthCheck, HealthState, HealthStatus, StateManagerStatus, StatusComponents,
-    SystemStatus, TaskSchedulerStatus, WorkflowManagerStatus, codes,
+    StatusWithAccess, SystemStatus, TaskSchedulerStatus, WorkflowManagerStatus, codes,
 };
 use serde_json::json;
 
@@ -31,9 +31,12 @@ pub async fn healthz(_: Arc<Gateway>, _: Call) -> Answered {
 
 /// `GET /readyz`: succeeds if the node knows a leader, has applied nearly all committed log entries, and can
 /// write to its disk.
-pub async fn readyz(gateway: Arc<Gateway>, _: Call) -> Answered {
-    let refuse =
-        |code, reason| Err(Refusal::new(code, reason).retry_after(std::time::Duration::from_secs(1)));
+pub async fn readyz(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let refuse = |code, reason: String| {
+        let is_hidden = gateway.enforces() && call.caller.is_anonymous();
+        let detail = if is_hidden { "this node is not ready; send a token to see why" } else { &reason };
+        Err(Refusal::new(code, detail).retry_after(std::time::Duration::from_secs(1)))
+    };
     if let Some(reason) = gateway.not_ready_reason() {
         let code = if gateway.phase() >= Phase::Draining { codes::SHUTTING_DOWN } else { codes::NO_LEADER };
         return refuse(code, reason);
@@ -92,7 +95,7 @@ pub async fn status(gateway: Arc<Gateway>, call: Call) -> Answered {
     let cluster = serde_json::to_value(gateway.cluster_status().await).unwrap_or_default();
     let report = gateway.health();
     let waiting = gateway.work().map_or(0, |work| work.messages_waiting);
-    Ok(Reply::json(&SystemStatus {
+    let status = SystemStatus {
         initialized: gateway.phase() >= Phase::Ready,
         healthy: report.is_healthy() && gateway.not_ready_reason().is_none(),
         uptime: u64::try_from(gateway.started.elapsed().as_millis()).unwrap_or(u64::MAX),
@@ -125,7 +128,8 @@ pub async fn status(gateway: Arc<Gateway>, call: Call) -> Answered {
         health: show_health(&report),
         disabled: switched_off(&gateway.cluster.config()),
         cluster,
-    }))
+    };
+    Ok(Reply::json(&StatusWithAccess::new(status, gateway.cluster.access_mode().name().into())))
 }
 
 fn show_health(report: &Report) -> HealthStatus {

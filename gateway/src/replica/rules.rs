@@ -63,6 +63,37 @@ pub async fn raise(cluster: &Cluster, proposer: &ProposerHandle, agreed: Rules) 
     if current >= agreed {
         return Ok(current);
     }
+    let common = common_rules(cluster, agreed, |known| known > current).await?;
+    propose(cluster, proposer, common).await
+}
+
+impl Cluster {
+    /// Raises the rules to exactly `wanted`. Returns `false` if the cluster had reached that version already.
+    ///
+    /// # Errors
+    /// Fails if a member does not answer or does not support that version.
+    pub async fn raise_rules_to(
+        &self,
+        proposer: &ProposerHandle,
+        agreed: Rules,
+        wanted: Rules,
+    ) -> Result<bool, RaiseError> {
+        self.read_barrier().await?;
+        if self.rules() >= wanted {
+            return Ok(false);
+        }
+        common_rules(self, agreed, |known| known >= wanted).await?;
+        propose(self, proposer, wanted).await?;
+        Ok(true)
+    }
+}
+
+/// Returns the newest rules that all members support. Fails unless the rules of each member are sufficient.
+async fn common_rules(
+    cluster: &Cluster,
+    agreed: Rules,
+    is_sufficient: impl Fn(Rules) -> bool,
+) -> Result<Rules, RaiseError> {
     let asked = cluster.members().into_iter().map(|node| async move {
         if node == cluster.node() { (node, Ok(Some(agreed))) } else { (node, ask(cluster, node).await) }
     });
@@ -73,7 +104,7 @@ pub async fn raise(cluster: &Cluster, proposer: &ProposerHandle, agreed: Rules) 
             Ok(known) => {
                 let known = known.unwrap_or(Rules::V0);
                 common = common.min(known);
-                if known <= current {
+                if !is_sufficient(known) {
                     older.insert(node);
                 }
             }
@@ -85,10 +116,14 @@ pub async fn raise(cluster: &Cluster, proposer: &ProposerHandle, agreed: Rules) 
     if !silent.is_empty() {
         return Err(RaiseError::Silent(silent));
     }
-    let outcome = proposer.propose(Command::RaiseRules { to: common }).await?;
+    Ok(common)
+}
+
+async fn propose(cluster: &Cluster, proposer: &ProposerHandle, to: Rules) -> Result<Rules, RaiseError> {
+    let outcome = proposer.propose(Command::RaiseRules { to }).await?;
     outcome.result.map_err(RaiseError::Rejected)?;
     cluster.wait_applied(outcome.rev).await?;
-    tracing::info!(rules = common.number(), "the cluster decides by newer rules");
+    tracing::info!(rules = to.number(), "the cluster decides by newer rules");
     Ok(cluster.rules())
 }
 

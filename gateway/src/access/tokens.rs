@@ -1,0 +1,175 @@
+//! `/access/tokens`: creates, lists and revokes tokens.
+
+use std::{ops::Bound, sync::Arc, time::Duration};
+
+use orc_api::{CreateToken, TokenCreated, TokenInfo, TokenTtl, TokensQuery, codes, credential::Kind, paths};
+use orc_domain::{
+    AccessCommand, AccessRole, AccessToken, NewToken, Text, Timestamp, TokenHash, TokenId, TokenKind,
+    TokenLimits,
+};
+use orc_workflow::pattern::Pattern;
+use warp::http::header::CACHE_CONTROL;
+
+use super::credentials::generate;
+use crate::{
+    Gateway,
+    http::{
+        call::Call,
+        paging,
+        problem::Refusal,
+        reply::{Answered, Reply},
+    },
+    render,
+};
+
+const TTL_DEFAULT: Duration = Duration::from_hours(90 * 24);
+pub(super) const TTL_MIN: Duration = Duration::from_secs(1);
+const TTL_MAX: Duration = Duration::from_hours(3_650 * 24);
+
+/// `POST /access/tokens`
+pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let request: CreateToken = call.json()?;
+    let roles = roles(&request)?;
+    let (limits, ttl) = (limits(&request, &roles)?, ttl(request.ttl, &roles)?);
+    let generated = generate(Kind::Token, "");
+    let id = generated.id.parse().expect("a generated id is valid");
+    let new = NewToken { id, name: request.name.into(), hash: TokenHash(generated.hash), roles, limits, ttl };
+    // An invalid request must not raise the rules.
+    new.check()?;
+    let mut created = TokenCreated::default();
+    created.rules_raised = gateway.enable_access_rules().await?;
+    let (row, rev) = gateway.add_credential(&call, id, AccessCommand::AddToken(new)).await?;
+    (created.token, created.info) = (generated.text, view(&row));
+    let location = paths::fill(paths::ACCESS_TOKEN, id.as_str());
+    Ok(Reply::json(&created).created(&location).header(CACHE_CONTROL, "no-store").rev(rev))
+}
+
+/// `GET /access/tokens`
+pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let query: TokensQuery = call.query()?;
+    let limit = paging::limit(query.limit)?;
+    let start = paging::cursor::<TokenId>(query.cursor.as_deref())?.map_or(Bound::Unbounded, Bound::Excluded);
+    gateway.await_consistency(&call).await?;
+    let (all, now) = (gateway.cluster.access(), gateway.cluster.now());
+    let mut selected = (all.tokens.range((start, Bound::Unbounded)).map(|(_, row)| row)).filter(|row| {
+        is_valid_token(row, now) && query.name.as_deref().is_none_or(|name| *name == *row.name)
+    });
+    let rows: Vec<_> = selected.by_ref().take(limit).collect();
+    let next = selected.next().and(rows.last()).map(|row| row.id);
+    Ok(Reply::json(&paging::page(&rows, next, |row| view(row))))
+}
+
+/// `GET /access/tokens/{id}`
+pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
+    gateway.await_consistency(&call).await?;
+    let row = find(&gateway, &call)?;
+    if !is_valid_token(&row, gateway.cluster.now()) {
+        return Err(unknown());
+    }
+    Ok(Reply::json(&view(&row)))
+}
+
+/// `DELETE /access/tokens/{id}`: also accepts the id of a session or an invitation.
+pub async fn revoke(gateway: Arc<Gateway>, call: Call) -> Answered {
+    gateway.cluster.read_barrier().await?;
+    // If the row exists, the cluster's rules know the command.
+    let id = find(&gateway, &call)?.id;
+    let accepted = gateway.command(&call, AccessCommand::Revoke(id).into()).await?;
+    gateway.cluster.wait_applied(accepted.rev).await?;
+    Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
+}
+
+impl Gateway {
+    /// Stores a new credential, and returns its row and log index. The call's idempotency key is ignored: a
+    /// replay would confirm the first attempt's credential, whose secret is gone.
+    pub(super) async fn add_credential(
+        &self,
+        call: &Call,
+        id: TokenId,
+        command: AccessCommand,
+    ) -> Result<(Arc<AccessToken>, u64), Refusal> {
+        let outcome = self.propose_as(&call.caller, None, command.into()).await?;
+        let rev = self.accepted(call, outcome).await?.rev;
+        self.cluster.wait_applied(rev).await?;
+        let missing = || Refusal::new(codes::INTERNAL, "the new credential is not in this node's state");
+        Ok((self.cluster.token(&id).ok_or_else(missing)?, rev))
+    }
+}
+
+fn roles(request: &CreateToken) -> Result<Vec<AccessRole>, Refusal> {
+    let roles: Option<Vec<_>> = request.roles.iter().map(|role| AccessRole::named(role.as_str())).collect();
+    roles.filter(|roles| !roles.is_empty()).ok_or_else(|| {
+        let known = AccessRole::ALL.map(AccessRole::name).join(", ");
+        Refusal::invalid("/roles", format!("a token needs one or more of these roles: {known}"))
+    })
+}
+
+/// Refuses limits that would make one of the roles useless, or that would not limit anything.
+fn limits(request: &CreateToken, roles: &[AccessRole]) -> Result<TokenLimits, Refusal> {
+    use AccessRole::{Admin, Metrics, Worker};
+    let CreateToken { workflows, keys, actions, .. } = request;
+    if let Some(role) = roles.iter().find(|role| matches!(role, Admin | Metrics | Worker))
+        && !(workflows.is_empty() && keys.is_empty())
+    {
+        let detail = format!("the role `{}` cannot be limited to workflows or keys", role.name());
+        return Err(Refusal::invalid("/roles", detail).hint("use the role developer, approver or viewer"));
+    }
+    if !actions.is_empty() && (!roles.contains(&Worker) || roles.contains(&Admin)) {
+        let detail =
+            "`actions` limits what a worker offers, so the token needs the role `worker` and not `admin`";
+        return Err(Refusal::invalid("/actions", detail));
+    }
+    Ok(TokenLimits {
+        workflows: patterns("workflows", workflows)?,
+        keys: patterns("keys", keys)?,
+        actions: patterns("actions", actions)?,
+    })
+}
+
+fn patterns(field: &str, texts: &[String]) -> Result<Vec<Text>, Refusal> {
+    let check = |(index, text): (usize, &String)| match text.parse::<Pattern>() {
+        Ok(_) => Ok(text.as_str().into()),
+        Err(error) => Err(Refusal::invalid(format!("/{field}/{index}"), error.to_string())),
+    };
+    texts.iter().enumerate().map(check).collect()
+}
+
+fn ttl(asked: Option<TokenTtl>, roles: &[AccessRole]) -> Result<Option<Duration>, Refusal> {
+    let is_unattended = roles.iter().all(|role| matches!(role, AccessRole::Worker | AccessRole::Metrics));
+    match asked {
+        None => Ok((!is_unattended).then_some(TTL_DEFAULT)),
+        Some(TokenTtl::Never) => Ok(None),
+        Some(TokenTtl::After(time)) if (TTL_MIN..=TTL_MAX).contains(&Duration::from(time)) => {
+            Ok(Some(time.into()))
+        }
+        Some(_) => Err(Refusal::invalid("/ttl", "`ttl` must be between 1s and 3650d, or `never`")),
+    }
+}
+
+fn find(gateway: &Gateway, call: &Call) -> Result<Arc<AccessToken>, Refusal> {
+    call.param("id")?.parse().ok().and_then(|id| gateway.cluster.token(&id)).ok_or_else(unknown)
+}
+
+/// The message does not quote the id, because a caller may have sent a whole token in its place.
+fn unknown() -> Refusal {
+    Refusal::not_found("no valid token has this id").hint("`orc token list` shows the ids")
+}
+
+pub(super) fn is_valid_token(row: &AccessToken, now: Timestamp) -> bool {
+    row.kind == TokenKind::Token && row.is_valid(now)
+}
+
+pub(super) fn view(row: &AccessToken) -> TokenInfo {
+    let texts = |patterns: &[Text]| patterns.iter().map(ToString::to_string).collect();
+    let mut info = TokenInfo::default();
+    info.id = row.id.to_string();
+    info.name = row.name.to_string();
+    info.roles = row.roles.iter().map(|role| role.name().into()).collect();
+    info.workflows = texts(&row.limits.workflows);
+    info.keys = texts(&row.limits.keys);
+    info.actions = texts(&row.limits.actions);
+    info.created_at = Some(render::time(row.created_at));
+    info.created_by = row.created_by.as_ref().map(ToString::to_string);
+    info.expires_at = row.expires_at.map(render::time);
+    info
+}

@@ -1,0 +1,76 @@
+//! Requires and raises the version of the cluster's rules. A handler does one or the other before it proposes
+//! a newer command, because a node of an older release could not decode that command.
+
+use std::sync::Arc;
+
+use orc_api::{RulesRaised, codes};
+use orc_domain::Rules;
+
+use crate::{
+    Gateway,
+    http::{
+        call::Call,
+        problem::Refusal,
+        reply::{Answered, Reply},
+    },
+    replica::{RaiseError, raise},
+};
+
+pub const UPGRADE_HINT: &str = "upgrade all nodes, then run `orc cluster upgrade`";
+
+/// `POST /cluster/upgrade`: upgrades the cluster to a newer version of the rules. Answers once the cluster
+/// has agreed on that version.
+pub async fn upgrade(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let actors = gateway.actors()?;
+    gateway.note(&call, "cluster.upgrade", "cluster").await?;
+    let rules = raise(&gateway.cluster, &actors.proposer, actors.rules).await?;
+    call.effect.happened();
+    Ok(Reply::json(&RulesRaised { rules: rules.number() }))
+}
+
+impl Gateway {
+    /// Refuses unless the cluster uses at least these rules. `what` is the subject of the message, such as
+    /// `this workflow`.
+    pub async fn require_rules(&self, needed: Rules, what: &str) -> Result<(), Refusal> {
+        if self.cluster.rules() < needed {
+            // This node may not have applied the upgrade yet.
+            self.cluster.read_barrier().await?;
+        }
+        match self.rules_shortfall(needed, what) {
+            Some(detail) => Err(Refusal::new(codes::INVALID_TRANSITION, detail).hint(UPGRADE_HINT)),
+            None => Ok(()),
+        }
+    }
+
+    /// Explains why the rules that this node has applied are too old, if they are.
+    pub fn rules_shortfall(&self, needed: Rules, what: &str) -> Option<String> {
+        let (needed, current) = (needed.number(), self.cluster.rules().number());
+        (needed > current)
+            .then(|| format!("{what} needs version {needed} of the rules, but the cluster uses {current}"))
+    }
+
+    /// Raises the rules to the version that introduced access control. Returns that version if this call
+    /// raised them. If a member does not support it, the rules stay as they are.
+    pub async fn enable_access_rules(&self) -> Result<Option<u32>, Refusal> {
+        if self.cluster.rules() >= Rules::V4 {
+            return Ok(None);
+        }
+        let actors = self.actors()?;
+        let raised = self.cluster.raise_rules_to(&actors.proposer, actors.rules, Rules::V4).await?;
+        Ok(raised.then(|| Rules::V4.number()))
+    }
+}
+
+impl From<RaiseError> for Refusal {
+    fn from(error: RaiseError) -> Self {
+        let detail = error.to_string();
+        match error {
+            RaiseError::Older(_) => Refusal::new(codes::INVALID_TRANSITION, detail)
+                .hint("restart these nodes with the new program, without `rules` in their settings, then repeat the call"),
+            RaiseError::Silent(_) => Refusal::new(codes::INVALID_TRANSITION, detail)
+                .hint("start these nodes, or remove them from the cluster, then repeat the call"),
+            RaiseError::Unavailable(reason) => reason.into(),
+            RaiseError::Rejected(rejection) => rejection.into(),
+        }
+    }
+}
