@@ -3,11 +3,11 @@
 use clap::Args;
 use orc_client::{
     Client,
-    wire::{ClusterStatus, HealthCheck, HealthState, NodeRole, SystemStatus},
+    wire::{AccessMode, ClusterStatus, HealthCheck, HealthState, NodeRole, StatusWithAccess, SystemStatus},
 };
 
 use crate::{
-    Failure, Global, Out,
+    Failure, Global, Out, access,
     args::values,
     cluster,
     connect::{client, with_timeout},
@@ -31,15 +31,16 @@ pub(super) async fn run(global: &Global, out: &Out, args: StatusArgs) -> Result<
         return with_timeout(global, watch(out, || frame(client.clone()))).await;
     }
     with_timeout(global, async {
-        let status = client.status().await?;
-        out.item(&status, health(&status), || text(&status))
+        let whole = client.status_with_access().await?;
+        out.item(&whole, health(&whole.status), || text_with_access(&whole))
     })
     .await
 }
 
 async fn frame(client: Client) -> Result<Frame, Failure> {
-    let status = client.status().await?;
-    let json = serde_json::to_value(&status).map_err(Failure::serialization)?;
+    let whole = client.status_with_access().await?;
+    let json = serde_json::to_value(&whole).map_err(Failure::serialization)?;
+    let (full, status) = (text_with_access(&whole), whole.status);
     let (runs, tasks) = (&status.components.workflow_manager, &status.components.task_scheduler);
     let state = match condition(&status) {
         Condition::Degraded(why) => format!("degraded: {why}"),
@@ -58,7 +59,7 @@ async fn frame(client: Client) -> Result<Frame, Failure> {
         tasks.queued_tasks,
         status.components.component_coordinator.connected_components
     );
-    Ok(Frame { full: text(&status), line, json })
+    Ok(Frame { full, line, json })
 }
 
 fn health(status: &SystemStatus) -> &'static str {
@@ -95,6 +96,13 @@ fn condition(status: &SystemStatus) -> Condition {
 
 fn cluster_of(status: &SystemStatus) -> Option<ClusterStatus> {
     serde_json::from_value(status.cluster.clone()).ok()
+}
+
+fn text_with_access(whole: &StatusWithAccess) -> String {
+    let text = text(&whole.status);
+    let Some(mode) = &whole.access else { return text };
+    let advice = if *mode == AccessMode::On { "" } else { " (orc --local DIR access on)" };
+    format!("{text}\n{}{advice}", access::headline(mode))
 }
 
 fn text(status: &SystemStatus) -> String {

@@ -2,18 +2,23 @@
 //! shows and changes the cluster settings.
 
 pub(crate) mod backup;
+mod key;
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::{Args, Subcommand};
 use orc_client::{
     Client, Cluster,
-    wire::{AddNode, ClusterNode, ClusterStatus, Membership, NodeRole},
+    wire::{AddNode, ClusterNode, ClusterStatus, CreateInvitation, Membership, NodeRole},
 };
 use serde_json::{Value, json};
 
 use crate::{
     Failure, Global, NodeProcess, Out,
+    access::{explain_old_node, report_raised_rules},
     args::values,
     confirm::confirm,
     connect::{client, with_timeout},
@@ -24,6 +29,7 @@ use crate::{
     },
 };
 use backup::{BackupArgs, RestoreArgs};
+use key::KeyCommand;
 
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
@@ -39,6 +45,20 @@ pub enum ClusterCommand {
         after_help = "Examples:\n  orc cluster add\n  orc cluster add node-4 --peer 10.0.0.4:7520 --http 10.0.0.4:7420"
     )]
     Add(AddArgs),
+    /// Like `add`, with a one-time invitation that gives the new node the cluster key
+    #[command(
+        after_help = "Examples:\n  orc --local data cluster invite\n  orc cluster invite node-4 --peer 10.0.0.4:7520 --http 10.0.0.4:7420"
+    )]
+    Invite {
+        #[command(flatten)]
+        node: AddArgs,
+        /// How long the invitation is valid, at most 1d [default: 15m]
+        #[arg(long, value_name = "DURATION", value_parser = values::duration)]
+        ttl: Option<Duration>,
+    },
+    /// Creates or replaces the cluster key, with which nodes recognize each other
+    #[command(subcommand)]
+    Key(KeyCommand),
     /// Promotes a learner to a voter
     #[command(after_help = "Example:\n  orc cluster promote node-4")]
     Promote {
@@ -127,6 +147,9 @@ pub(crate) async fn run(
         // useless.
         return backup::restore(out, node, args).await;
     }
+    if let ClusterCommand::Key(command) = command {
+        return key::run(global, out, command).await;
+    }
     let client = client(global)?;
     if matches!(command, ClusterCommand::Status { watch: true }) {
         return with_timeout(global, watch(out, || frame(client.clone(), out.clone()))).await;
@@ -152,6 +175,8 @@ async fn execute(
             out.item(&status, &leader, || text(out, &status))
         }
         ClusterCommand::Add(args) => add(out, &cluster, args).await,
+        ClusterCommand::Invite { node, ttl } => invite(out, client, &node, ttl).await,
+        ClusterCommand::Key(command) => key::run(global, out, command).await,
         ClusterCommand::Promote { id } => print_membership(out, &cluster.promote(&id).await?),
         ClusterCommand::Remove { id } => print_membership(out, &cluster.remove_node(&id).await?),
         ClusterCommand::TransferLeader { to } => {
@@ -186,36 +211,61 @@ async fn execute(
 /// request contains the identity stored in the node's data folder.
 async fn add(out: &Out, cluster: &Cluster, args: AddArgs) -> Result<(), Failure> {
     let status = cluster.status().await?;
-    let id = match &args.id {
-        Some(id) => id.clone(),
-        None => {
-            let numbers =
-                status.nodes.iter().filter_map(|node| node.id.strip_prefix("node-")?.parse::<u64>().ok());
-            format!("node-{}", numbers.max().unwrap_or(0) + 1)
-        }
-    };
-    let number = id.strip_prefix("node-").unwrap_or(&id);
-    if number.parse::<u64>().is_err() {
-        return Err(Failure::Usage(format!("`{id}` is not a node id such as node-4")));
-    }
+    let number = node_number(&status, &args)?;
     let id = format!("node-{number}");
     if status.nodes.iter().any(|node| node.id == id) {
         let (peer_addr, http_addr) = (args.peer.unwrap_or_default(), args.http.unwrap_or_default());
         out.hint(&format!("{id} is a member already"));
         return print_membership(out, &cluster.add_node(&AddNode { id, peer_addr, http_addr }).await?);
     }
+    let command = join_command(&status, number, &args);
+    out.item(&json!({ "id": id, "command": command }), &command, || command.clone())?;
+    out.hint("run this on the new machine, with its address for HOST and a new folder for DIR; the number of a node that was removed is refused");
+    out.hint("if the cluster has a key, copy cluster.pem into DIR first, or use `orc cluster invite`");
+    Ok(())
+}
+
+async fn invite(out: &Out, client: &Client, args: &AddArgs, ttl: Option<Duration>) -> Result<(), Failure> {
+    let status = client.cluster().status().await?;
+    let number = node_number(&status, args)?;
+    let id = format!("node-{number}");
+    if status.nodes.iter().any(|node| node.id == id) {
+        return Err(Failure::Conflict(format!("{id} is a member already: choose another number")));
+    }
+    let mut request = CreateInvitation::default();
+    request.ttl = ttl.map(Into::into);
+    let created = client.access().invite_with(&request).await.map_err(explain_old_node)?;
+    report_raised_rules(created.rules_raised);
+    let (invitation, expires_at) = (&created.invitation, created.expires_at);
+    let command = format!("{} --invite {invitation}", join_command(&status, number, args));
+    let document = json!({ "id": id, "command": command, "invitation": invitation, "expiresAt": expires_at });
+    out.item(&document, invitation, || command.clone())?;
+    out.hint("run this on the new machine, with its address for HOST and a new folder for DIR");
+    out.hint(&format!("keep the invitation secret: it works once, until {expires_at}"));
+    Ok(())
+}
+
+/// The number of the new node. By default, it follows the highest number among the members.
+fn node_number(status: &ClusterStatus, args: &AddArgs) -> Result<u64, Failure> {
+    let parse = |id: &str| id.strip_prefix("node-").unwrap_or(id).parse::<u64>().ok();
+    match &args.id {
+        Some(id) => {
+            parse(id).ok_or_else(|| Failure::Usage(format!("`{id}` is not a node id such as node-4")))
+        }
+        None => Ok(status.nodes.iter().filter_map(|node| parse(&node.id)).max().unwrap_or(0) + 1),
+    }
+}
+
+fn join_command(status: &ClusterStatus, number: u64, args: &AddArgs) -> String {
     let members =
         status.nodes.iter().filter(|node| node.role != NodeRole::Down && !node.peer_addr.is_empty());
     let members: Vec<&str> = members.map(|node| node.peer_addr.as_str()).collect();
-    let command = format!(
+    format!(
         "orc server --node-id {number} --data-dir DIR --listen {} --peer-listen {} --join {}",
         args.http.as_deref().unwrap_or("HOST:7420"),
         args.peer.as_deref().unwrap_or("HOST:7520"),
         if members.is_empty() { "HOST:PORT".to_owned() } else { members.join(",") },
-    );
-    out.item(&json!({ "id": id, "command": command }), &command, || command.clone())?;
-    out.hint("run this on the new machine, with its address for HOST and a new folder for DIR; the number of a node that was removed is refused");
-    Ok(())
+    )
 }
 
 /// Merges the settings from the file and the flags. The flags take precedence.
