@@ -92,6 +92,18 @@ pub fn memory(found: &Memory) -> Check {
     Subject::new("memory", found.limit, "bytes").at_most(found.used, format!("{found}{meaning}"))
 }
 
+/// Checks that the HTTPS certificate is valid and can be renewed. `left` is zero if it is not valid now.
+pub fn tls(left: Duration, problem: Option<&str>) -> Check {
+    let subject = Subject::new("tls", 1, "s");
+    match (problem, left.as_secs()) {
+        (Some(problem), _) => subject.failed(format!("the previous certificate stays in use: {problem}")),
+        (None, 0) => subject.at_least(0, "the certificate has expired or is not valid yet: replace it"),
+        (None, seconds) => {
+            subject.at_least(seconds, format!("the certificate is valid for {} more hours", seconds / 3600))
+        }
+    }
+}
+
 /// Checks whether components send heartbeats. The check fails only if more than half of the components are
 /// silent, because then the cause is probably this node or its network. A single silent component does not
 /// indicate a fault in this node. That component's session expires, and its tasks are assigned to other

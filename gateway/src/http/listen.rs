@@ -11,21 +11,29 @@ use hyper::{
     service::{Service, service_fn},
 };
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
-use orc_runtime::net::{TcpListener, TcpStream};
-use tokio::{io::AsyncWriteExt, time::timeout};
+use orc_runtime::{
+    net::{TcpListener, TcpStream},
+    tls::{Stream, starts_with_tls},
+};
+use tokio::{
+    io::AsyncWriteExt,
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::timeout,
+};
 use tracing::debug;
 use warp::{
     http::{HeaderName, HeaderValue, Request, StatusCode, header},
     reply::Response,
 };
 
-pub use crate::http::slots::Slot;
+pub use crate::http::{encryption::Encryption, slots::Slot};
 use crate::{
     Gateway,
     http::{
         acceptor::Acceptor,
         activity::{Activity, Observed},
         filter::everything,
+        remote::Remote,
         slots::Slots,
         write_timeout::WriteTimeout,
     },
@@ -56,6 +64,7 @@ pub struct ConnectionSettings {
     pub write_timeout: Duration,
     /// For these peers, `per_peer_max` applies to the address in `X-Forwarded-For`.
     pub trusted_proxies: Vec<Network>,
+    pub encryption: Encryption,
 }
 
 /// Accepts connections until the gateway closes, then waits until the open connections have ended. That wait
@@ -63,6 +72,7 @@ pub struct ConnectionSettings {
 pub async fn run(socket: TcpListener, gateway: Arc<Gateway>, settings: ConnectionSettings) {
     let slots = Slots::new(settings.total_max, settings.per_peer_max);
     let spare = Slots::new(SPARE_MAX, SPARE_MAX / 2);
+    let refusals = Arc::new(Semaphore::new(SPARE_MAX));
     let service = TowerToHyperService::new(warp::service(everything(gateway.clone())));
     let (settings, mut acceptor) = (Arc::new(settings), Acceptor::default());
     let mut closing = pin!(gateway.closed());
@@ -78,7 +88,11 @@ pub async fn run(socket: TcpListener, gateway: Arc<Gateway>, settings: Connectio
             spare.take(Some(address)).inspect(|slot| slot.mark_over_limit())
         });
         let Some(slot) = slot else {
-            tokio::spawn(refuse_connection(stream));
+            if !settings.encryption.is_offered() {
+                tokio::spawn(refuse_connection(stream));
+            } else if let Ok(permit) = refusals.clone().try_acquire_owned() {
+                tokio::spawn(refuse_unless_tls(stream, permit));
+            }
             continue;
         };
         let connection = Connection { stream, peer, slot, settings: settings.clone() };
@@ -106,19 +120,27 @@ impl Connection {
         if is_spare && is_silent(&mut stream).await {
             return refuse_connection(stream).await;
         }
-        let _ = stream.set_nodelay(true);
         let header_timeout = if is_spare { SPARE_TIMEOUT } else { settings.header_timeout };
         let idle_timeout = settings.idle_timeout;
         let keep_alive = HeaderValue::try_from(format!("timeout={}", idle_timeout.as_secs()));
         let keep_alive = keep_alive.ok().filter(|_| !is_spare);
         let activity = Activity::new(slot.clone());
-        let stream = WriteTimeout::new(stream, settings.write_timeout);
+        let mut closed = pin!(closed);
+        let opened = tokio::select! {
+            biased;
+            opened = open(stream, peer, &settings, header_timeout) => opened,
+            () = &mut closed => None,
+        };
+        let Some((stream, remote)) = opened else { return };
+        slot.set_remote(remote);
         let stream = TokioIo::new(Observed { stream, activity: activity.clone() });
         let requests = activity.clone();
         let handler = service_fn(move |mut request: Request<Incoming>| {
             let (pending, keep_alive) = (requests.begin_answer(), keep_alive.clone());
             if slot.is_of_proxy() {
-                slot.forward_for(forwarded_client(request.headers(), &settings.trusted_proxies));
+                let client = forwarded_client(request.headers(), &settings.trusted_proxies);
+                slot.forward_for(client);
+                slot.set_remote(remote.forwarded_for(client));
             }
             follow_target(&mut request);
             request.extensions_mut().insert(slot.clone());
@@ -162,6 +184,23 @@ impl Connection {
     }
 }
 
+/// Completes the TLS handshake, if the client begins one.
+async fn open(
+    stream: TcpStream,
+    peer: SocketAddr,
+    settings: &ConnectionSettings,
+    within: Duration,
+) -> Option<(Stream<WriteTimeout<TcpStream>>, Remote)> {
+    let own = if peer.ip().is_loopback() { None } else { stream.local_addr().ok().map(|own| own.ip()) };
+    let negotiated = timeout(within, settings.encryption.negotiate(stream, settings.write_timeout)).await;
+    let stream = negotiated
+        .unwrap_or_else(|elapsed| Err(elapsed.into()))
+        .inspect_err(|error| debug!(%peer, %error, "a connection ended before its first request"))
+        .ok()?;
+    let remote = Remote::new(peer.ip(), own, stream.is_tls(), matches!(settings.encryption, Encryption::Off));
+    Some((stream, remote))
+}
+
 async fn is_silent(stream: &mut TcpStream) -> bool {
     timeout(SPARE_TIMEOUT, stream.peek(&mut [0])).await.is_err()
 }
@@ -188,6 +227,13 @@ async fn refuse_connection(mut stream: TcpStream) {
         stream.shutdown().await
     };
     let _ = timeout(Duration::from_secs(1), answer).await;
+}
+
+/// A TLS client could not read the refusal without a handshake, so its connection is only closed.
+async fn refuse_unless_tls(mut stream: TcpStream, _permit: OwnedSemaphorePermit) {
+    if !matches!(timeout(SPARE_TIMEOUT, starts_with_tls(&mut stream)).await, Ok(Ok(true))) {
+        refuse_connection(stream).await;
+    }
 }
 
 /// Binds the HTTP address.

@@ -18,6 +18,8 @@ use tokio::{
     time::Instant,
 };
 
+use crate::http::remote::Remote;
+
 /// The minimum idle time before a connection can be evicted. On a recently used connection, the next request
 /// is probably in transit. After an eviction, the client could not tell whether that request was executed.
 const IDLE_MIN: Duration = Duration::from_secs(1);
@@ -51,6 +53,7 @@ impl Slots {
             of_proxy: client.is_none(),
             over_limit: AtomicBool::new(false),
             forwarded_for: Mutex::default(),
+            remote: Mutex::default(),
             shared,
             slots: self.clone(),
             _in_use: self.in_use.subscribe(),
@@ -69,12 +72,22 @@ pub struct Slot {
     of_proxy: bool,
     over_limit: AtomicBool,
     forwarded_for: Mutex<Option<IpAddr>>,
+    remote: Mutex<Remote>,
     shared: Arc<Shared>,
     slots: Arc<Slots>,
     _in_use: watch::Receiver<()>,
 }
 
 impl Slot {
+    /// The client of the current request.
+    pub fn remote(&self) -> Remote {
+        *self.remote.lock()
+    }
+
+    pub fn set_remote(&self, remote: Remote) {
+        *self.remote.lock() = remote;
+    }
+
     /// Whether the current request exceeds a connection limit. If so, the request is refused unless it is a
     /// health check.
     pub fn is_over_limit(&self) -> bool {

@@ -6,17 +6,17 @@ use std::{convert::Infallible, future::ready, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use orc_api::{Problem, codes, headers, paths};
 use orc_runtime::net::TcpListener;
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::timeout};
 use warp::{
     http::{Method, StatusCode, header},
     reply::Response,
 };
 
 use crate::{
-    http::{acceptor::Acceptor, guard::Guard, reply::Reply, sse},
+    http::{acceptor::Acceptor, encryption::Encryption, guard::Guard, reply::Reply, sse},
     settings::Browsers,
 };
 
@@ -24,7 +24,12 @@ use crate::{
 const CONNECTIONS_MAX: usize = 64;
 
 /// Answers requests until the future is dropped. Every answer closes its connection.
-pub async fn run(socket: &TcpListener, header_timeout: Duration, browsers: Browsers) -> Infallible {
+pub async fn run(
+    socket: &TcpListener,
+    header_timeout: Duration,
+    browsers: Browsers,
+    encryption: &Encryption,
+) -> Infallible {
     let (guard, mut acceptor) = (Arc::new(Guard::new(browsers)), Acceptor::default());
     let mut connections = JoinSet::new();
     loop {
@@ -42,13 +47,15 @@ pub async fn run(socket: &TcpListener, header_timeout: Duration, browsers: Brows
             guard.share(guard.listed(request.headers()), response.headers_mut());
             ready(Ok::<_, Infallible>(response))
         });
-        let connection = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(header_timeout)
-            .keep_alive(false)
-            .serve_connection(TokioIo::new(stream), handler);
+        let encryption = encryption.clone();
+        let connection = async move {
+            let stream = encryption.negotiate(stream, header_timeout).await.ok()?;
+            let mut http = http1::Builder::new();
+            http.header_read_timeout(None).keep_alive(false);
+            http.serve_connection(TokioIo::new(stream), handler).await.ok()
+        };
         // A connection error is ignored, because it affects only that connection's client.
-        connections.spawn(async move { connection.await.is_ok() });
+        connections.spawn(timeout(header_timeout, connection));
     }
 }
 

@@ -23,7 +23,7 @@ use std::{
 
 use orc_domain::ComponentId;
 use orc_raft::replica::Leadership;
-use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, Registry};
+use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Registry};
 use tokio::sync::{Mutex, watch};
 use warp::http::Method;
 
@@ -42,6 +42,8 @@ pub struct Metrics {
     sse_clients: Arc<AtomicI64>,
     replies: HistogramVec,
     leader_changes: IntCounter,
+    access_refused: IntCounterVec,
+    tls_ends: IntGaugeVec,
     event_counters: EventCounters,
     gauges: Gauges,
     /// Prevents concurrent scrapes, because each scrape clears and refills the labelled gauges.
@@ -83,6 +85,13 @@ impl Metrics {
         );
         let leader_changes =
             make.counter("orc_raft_leader_changes_total", "Leaders seen since this node started.");
+        let access_refused =
+            make.counters("orc_access_refused_total", "Calls that access control refused.", &["reason"]);
+        let tls_ends = make.gauges(
+            "orc_tls_ends_seconds",
+            "Unix time at which the HTTPS certificate expires.",
+            &["source"],
+        );
         let (event_counters, gauges) = (EventCounters::new(&make, actions.clone()), Gauges::new(&make));
         let artifacts = artifacts::ArtifactMetrics::new(&make);
         let (registry, _known) = make.finish();
@@ -96,6 +105,8 @@ impl Metrics {
             sse_clients: Arc::default(),
             replies,
             leader_changes,
+            access_refused,
+            tls_ends,
             event_counters,
             gauges,
             scrape: Mutex::new(()),
@@ -122,6 +133,16 @@ impl Metrics {
         let status = status.to_string();
         self.http_requests.with_label_values(&[route, method, status.as_str()]).inc();
         self.http_duration.with_label_values(&[route]).observe(took.as_secs_f64());
+    }
+
+    /// Counts a refused call. `reason` must come from a fixed list.
+    pub fn access_refused(&self, reason: &str) {
+        self.access_refused.with_label_values(&[reason]).inc();
+    }
+
+    /// Records the Unix time at which the HTTPS certificate expires.
+    pub fn certificate_ends(&self, source: &str, seconds: i64) {
+        self.tls_ends.with_label_values(&[source]).set(seconds);
     }
 
     /// Counts a proposal. `decided` is false if its outcome is unknown.
