@@ -20,14 +20,13 @@ pub struct HealthArgs {
     live: bool,
 }
 
-/// Checks the first address of `--addr`.
+/// Checks the first address of `--addr`, `--local` or `--context`. The current context does not apply.
 pub(super) async fn run(global: &Global, args: &HealthArgs) -> Result<(), Failure> {
-    let address = global.addr.first().map_or("127.0.0.1:7420", String::as_str);
-    let client = Client::builder().nodes([address]).timeout(global.timeout.unwrap_or(TIMEOUT)).build();
+    let client = client(global);
     // A usage error would exit with code 2, which Docker reserves. Report an invalid address as "not ready"
     // instead.
     let client = client.map_err(|error| Failure::NotReady(error.to_string()))?;
-    let address = address.trim_start_matches("http://").trim_end_matches('/');
+    let address = client.nodes()[0].trim_start_matches("http://").trim_end_matches('/');
     let path = if args.live { paths::HEALTHZ } else { paths::READYZ };
     Err(Failure::NotReady(match client.probe(path).await {
         Ok((200, _)) => return Ok(()),
@@ -35,6 +34,18 @@ pub(super) async fn run(global: &Global, args: &HealthArgs) -> Result<(), Failur
         Err(TransportError::Http(error)) if error.is_timeout() => format!("{address} does not answer"),
         Err(error) => format!("{address}: {}", root_cause(&error)),
     }))
+}
+
+fn client(global: &Global) -> Result<Client, Failure> {
+    let builder = Client::builder().timeout(global.timeout.unwrap_or(TIMEOUT));
+    let builder = match crate::connect::explicit_context(global)? {
+        Some(context) if global.addr_origin == "--addr" => {
+            builder.context(&context).nodes(global.addr.first())
+        }
+        Some(context) => builder.context(&context),
+        None => builder.nodes(global.addr.first()),
+    };
+    Ok(builder.build()?)
 }
 
 fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {

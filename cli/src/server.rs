@@ -1,15 +1,15 @@
 //! The flags of `orc server`. The `node` package implements the command.
 
-use std::path::PathBuf;
+use std::{fmt, path::PathBuf};
 
 use clap::Args;
 
 /// Runs one node of a cluster. Every setting can also come from a file (--config) or from the environment:
 /// --node-id from ORC_NODE_ID, raft.heartbeat from ORC_RAFT_HEARTBEAT. Flags override variables, which
 /// override the file.
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(
-    after_help = "Examples:\n  orc server --node-id 1 --data-dir /var/lib/orc --listen 10.0.0.1:7420 --peer-listen 10.0.0.1:7520 --bootstrap\n  orc server --node-id 2 --data-dir /var/lib/orc --listen 10.0.0.2:7420 --peer-listen 10.0.0.2:7520 --join 10.0.0.1:7520\n  orc server --config orc.toml --set raft.heartbeat=200ms --set cluster.maxConcurrentTasks=200"
+    after_help = "Examples:\n  orc server --node-id 1 --data-dir /var/lib/orc --listen 10.0.0.1:7420 --peer-listen 10.0.0.1:7520 --bootstrap --access on\n  orc server --node-id 2 --data-dir /var/lib/orc --listen 10.0.0.2:7420 --peer-listen 10.0.0.2:7520 --join 10.0.0.1:7520 --invite orcj_…\n  orc server --config orc.toml --set raft.heartbeat=200ms --set cluster.maxConcurrentTasks=200"
 )]
 pub struct ServerArgs {
     /// This node's number, which is permanent and unique in the cluster
@@ -42,6 +42,16 @@ pub struct ServerArgs {
     /// addresses to find nodes that have moved, and stops if they belong to another cluster
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', conflicts_with = "bootstrap")]
     pub join: Vec<String>,
+    /// Access mode of a new cluster: open, observe or on. An existing cluster keeps its mode [default: open]
+    #[arg(long, value_name = "MODE")]
+    pub access: Option<String>,
+    /// File with the cluster key [default: cluster.pem in the data folder]
+    #[arg(long, value_name = "FILE")]
+    pub cluster_key: Option<String>,
+    /// Invitation from `orc cluster invite`, with which a joining node gets the cluster key. ORC_INVITE keeps
+    /// it out of the process list
+    #[arg(long, value_name = "INVITATION")]
+    pub invite: Option<String>,
     /// Configuration file in TOML format
     #[arg(long, env = "ORC_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -60,4 +70,11 @@ pub struct ServerArgs {
     /// Stops when stdin is closed, so that the node exits with its parent process
     #[arg(long, hide = true)]
     pub exit_with_stdin: bool,
+}
+
+/// Leaves out the flags that can hold an invitation.
+impl fmt::Debug for ServerArgs {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("ServerArgs").field("node_id", &self.node_id).finish_non_exhaustive()
+    }
 }

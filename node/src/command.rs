@@ -49,7 +49,16 @@ fn backup_failure(error: BackupError) -> Failure {
 }
 
 fn config_failure(errors: ConfigErrors) -> Failure {
-    Failure::Config(errors.0)
+    Failure::Config(errors.0.into_iter().map(without_credentials).collect())
+}
+
+/// A syntax error quotes its line of the file, which can hold an invitation.
+fn without_credentials(mut text: String) -> String {
+    let found: Vec<_> = orc_api::credential::find(&text).collect();
+    for range in found.into_iter().rev() {
+        text.replace_range(range, "***");
+    }
+    text
 }
 
 fn summary(manifest: &BackupManifest) -> BackupSummary {
@@ -130,6 +139,9 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
         ("listen", &args.listen),
         ("peer-listen", &args.peer_listen),
         ("advertise", &args.advertise),
+        ("access", &args.access),
+        ("cluster-key", &args.cluster_key),
+        ("invite", &args.invite),
         ("preset", &args.preset),
         ("secrets-file", &args.secrets_file),
     ];

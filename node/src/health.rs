@@ -14,7 +14,7 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
-use crate::config::ServerConfig;
+use crate::{config::ServerConfig, server::Certificates};
 use orc_gateway::{
     health::{Check, Disk, DiskProbe, Memory, Report, checks},
     replica::Cluster,
@@ -28,6 +28,7 @@ pub struct Monitor {
     actors: HealthHandle,
     disk: Disk,
     memory: watch::Receiver<Memory>,
+    certificates: Option<Arc<Certificates>>,
     limits: Limits,
     reports: watch::Sender<Arc<Report>>,
 }
@@ -49,12 +50,14 @@ impl Monitor {
         cluster: Cluster,
         actors: HealthHandle,
         memory: watch::Receiver<Memory>,
+        certificates: Option<Arc<Certificates>>,
     ) -> Arc<Monitor> {
         Arc::new(Monitor {
             cluster,
             actors,
             disk: Disk::new(config.data_dir.clone(), config.disk),
             memory,
+            certificates,
             limits: Limits { sync: config.raft.election_min / 2, leader: config.raft.election_max * 3 },
             reports: watch::Sender::default(),
         })
@@ -116,6 +119,7 @@ impl Monitor {
             checks::disk_space(&probed),
             checks::memory(&self.memory.borrow()),
         ];
+        found.extend(self.certificates.as_deref().map(Certificates::check));
         found.extend(checks::actors(&actors));
         if let Ok(actors) = &actors {
             found.push(checks::heartbeats(&actors.heartbeats));

@@ -1,7 +1,7 @@
 //! Layers of raw settings from a file, the environment and flags. Later layers override earlier ones, and
 //! each value keeps its origin for error messages. Values are validated in [`super::server`].
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 51] = [
+pub(super) const KEYS: [&str; 58] = [
     "node-id",
     "data-dir",
     "listen",
@@ -23,6 +23,13 @@ pub(super) const KEYS: [&str; 51] = [
     "trusted-proxies",
     "bootstrap",
     "join",
+    "access",
+    "cluster-key",
+    "invite",
+    "tls",
+    "tls.cert",
+    "tls.key",
+    "tls.names",
     "preset",
     "log.format",
     "limits.connections",
@@ -69,10 +76,17 @@ pub(super) const KEYS: [&str; 51] = [
 pub(super) const CLUSTER: &str = "cluster";
 
 /// Settings from one source, by dotted name.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 pub struct Layer {
     /// Each value is stored with its origin, for use in error messages.
     values: BTreeMap<String, (Value, String)>,
+}
+
+/// Shows only the names, because a value can be an invitation.
+impl fmt::Debug for Layer {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_set().entries(self.values.keys()).finish()
+    }
 }
 
 impl Layer {

@@ -1,10 +1,12 @@
 //! The configuration of one server, from file, environment and flags.
 
+mod access;
 mod layer;
 mod preset;
 mod reader;
 mod server;
 
+pub use access::{AccessConfig, CertificateFiles, HttpTls, Invitation};
 pub use layer::{Layer, Layers};
 pub use orc_gateway::settings::{ConfigErrors, Secrets};
 pub use preset::Preset;

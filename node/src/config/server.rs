@@ -11,7 +11,7 @@ use orc_raft::{codec::BATCH_BYTES_MAX, store::EventRetention};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::{ConfigErrors, Layers, Preset, reader::Reader};
+use super::{AccessConfig, ConfigErrors, Layers, Preset, reader::Reader};
 use orc_cli::logging::LogFormat;
 use orc_gateway::artifacts::{ArtifactSettings, BucketAddress};
 use orc_gateway::health::{DiskLimits, default_memory_max};
@@ -61,6 +61,7 @@ pub struct ServerConfig {
     pub browsers: Browsers,
     /// The proxies that are trusted to report the client's address in `X-Forwarded-For`.
     pub trusted_proxies: Vec<Network>,
+    pub access: AccessConfig,
 }
 
 /// How a node becomes a member of a cluster.
@@ -159,6 +160,10 @@ impl ServerConfig {
         let (cluster, mut notes) = reader.cluster(preset);
         notes.extend(limits.note());
         let rules = reader.number("rules", 0..=u64::from(Rules::LATEST.number()));
+        let rules =
+            rules.and_then(|number| Rules::numbered(u32::try_from(number).ok()?)).unwrap_or(Rules::LATEST);
+        let access = reader.access(rules);
+        let browsers = access.accept_names(browsers);
         let secrets_file = reader.text("secrets-file").map(PathBuf::from);
         if !reader.errors.is_empty() {
             return Err(ConfigErrors(reader.errors));
@@ -173,9 +178,7 @@ impl ServerConfig {
             advertise_peer,
             start,
             cluster,
-            rules: rules
-                .and_then(|number| Rules::numbered(u32::try_from(number).ok()?))
-                .unwrap_or(Rules::LATEST),
+            rules,
             limits,
             raft,
             snapshot,
@@ -189,6 +192,7 @@ impl ServerConfig {
             secrets_file,
             browsers,
             trusted_proxies,
+            access,
         })
     }
 }
@@ -254,7 +258,7 @@ impl Reader<'_> {
         Browsers { origins, hosts: checked.then_some(hosts) }
     }
 
-    fn parsed_list<T>(&mut self, key: &str, read: fn(&str) -> Option<T>, wanted: &str) -> Vec<T> {
+    pub(super) fn parsed_list<T>(&mut self, key: &str, read: fn(&str) -> Option<T>, wanted: &str) -> Vec<T> {
         let mut all = Vec::new();
         for text in self.texts(key).into_iter().filter(|text| !text.is_empty()) {
             match read(&text) {
@@ -696,6 +700,18 @@ mod tests {
         assert!(
             Layer::default().set_pair("raft.heartbeet=5").expect_err("unknown").contains("raft.heartbeat")
         );
+    }
+
+    #[test]
+    fn settings_for_access_must_fit_together() {
+        let check =
+            |pairs: &[(&str, &str)], error| check_errors(vec![flags(&PLAIN), environment(pairs)], &[error]);
+        check(&[("ORC_ACCESS", "off")], "none of open, observe, on");
+        check(&[("ORC_ACCESS", "on"), ("ORC_RULES", "3")], "version 4");
+        check(&[("ORC_INVITE", "orcj_short")], "ORC_INVITE: this is not a complete invitation");
+        check(&[("ORC_TLS_CERT", "a.pem")], "set both");
+        check(&[("ORC_TLS", "off"), ("ORC_TLS_CERT", "a.pem"), ("ORC_TLS_KEY", "b.pem")], "tls is off");
+        check(&[("ORC_TLS_NAMES", "orc.test,::1,orc.test:443")], "`orc.test:443` is not");
     }
 
     #[test]

@@ -6,6 +6,7 @@ use orc_domain::Rejection;
 use orc_raft::replica::{Exclusion, StartFailure};
 
 use orc_gateway::health::DiskSpace;
+use orc_runtime::tls::{CertificateError, KeyError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
@@ -41,6 +42,25 @@ pub enum ServerError {
     Settings(Rejection),
     #[error("this node cannot go on")]
     Excluded(#[source] Exclusion),
+    #[error("{path} cannot be used: {error}")]
+    File { path: PathBuf, error: std::io::Error },
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error(
+        "this node needs the cluster key to join: pass --invite with the result of `orc cluster invite`, or \
+         copy cluster.pem from a member into the data folder"
+    )]
+    NoClusterKey,
+    #[error("this cluster was founded with a key that is missing now: pass the same --cluster-key again")]
+    FoundingWithoutKey,
+    #[error("an invitation is for joining a cluster: pass --join with the peer address of a member")]
+    InviteWithoutJoin,
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
+    #[error("the new certificate has expired or is not valid yet: check its dates and this machine's clock")]
+    CertificateDates,
+    #[error("{path} cannot be read: {error}; check tls.cert and tls.key")]
+    CertificateFile { path: PathBuf, error: std::io::Error },
 }
 
 impl ServerError {
@@ -49,9 +69,19 @@ impl ServerError {
             ServerError::Replica(failure) => u8::try_from(failure.exit_code()).unwrap_or(1),
             ServerError::Excluded(exclusion) => u8::try_from(exclusion.exit_code()).unwrap_or(1),
             ServerError::Listen { .. } => 69,
-            ServerError::Artifacts(_) | ServerError::Logs { .. } | ServerError::DiskFull { .. } => 74,
+            ServerError::Artifacts(_)
+            | ServerError::File { .. }
+            | ServerError::Logs { .. }
+            | ServerError::DiskFull { .. } => 74,
             ServerError::Actors(_) => 71,
-            ServerError::Settings(_) => 78,
+            ServerError::Settings(_)
+            | ServerError::Key(_)
+            | ServerError::NoClusterKey
+            | ServerError::FoundingWithoutKey
+            | ServerError::InviteWithoutJoin
+            | ServerError::Certificate(_)
+            | ServerError::CertificateDates
+            | ServerError::CertificateFile { .. } => 78,
         }
     }
 }

@@ -2,28 +2,23 @@
 //! reverse order.
 
 mod backups;
+mod banner;
 mod bootstrap;
+mod certificates;
 mod error;
 mod file_limit;
+mod keys;
 mod replica_adapter;
 mod retention;
 mod snapshots;
 
-use std::{
-    future::Future,
-    io::Write,
-    net::SocketAddr,
-    sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{future::Future, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use orc_actors::{Handles, Options, Orchestrator, ReplyListener};
-use orc_api::Timestamp;
-use orc_domain::ClusterConfig;
+use orc_domain::{AccessMode, ClusterConfig};
 use orc_raft::identity::Identity;
 use orc_raft::replica::{Limits, Mode, Replica, ReplicaOptions, Timings};
 use orc_runtime::net::TcpListener;
-use serde_json::json;
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -31,13 +26,15 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+pub(crate) use certificates::Certificates;
 pub use error::ServerError;
 
 use crate::config::{ServerConfig, Start};
 use crate::health::Monitor;
-use orc_cli::logging::LogFormat;
+use keys::LocalKey;
 use orc_gateway::artifacts::{self, ArtifactStore};
 use orc_gateway::health::{DiskSpace, Stage, follow_memory, watch_disk_space};
+use orc_gateway::listen::Encryption;
 use orc_gateway::metrics::Metrics;
 use orc_gateway::replica::Cluster;
 use orc_gateway::settings::Secrets;
@@ -64,32 +61,69 @@ pub async fn run(
     // Bind the socket first. If the address is in use, the node then fails before it writes to disk.
     let address = config.listen;
     let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
-    let http_addr = advertised_address(&config, socket.local_addr().unwrap_or(address));
+    let bound = socket.local_addr().unwrap_or(address);
+    let http_addr = advertised_address(&config, bound);
     backups::remove_unfinished(&config.data_dir, config.node_id).await;
     let room = watch_disk_space(config.data_dir.clone(), config.disk).await;
     check_disk_space(&config, *room.borrow())?;
     let mut disk_full = std::pin::pin!(disk_full(&config, room.clone()));
     let is_first_start = matches!(Identity::read(&config.data_dir), Ok(None));
-    let starting = Replica::start(replica_options(&config, http_addr, room.clone()));
+    let pending_mode = bootstrap::pending_mode(&config, is_first_start).await?;
+    let answer_probes = |encryption| {
+        starting::run(&socket, config.limits.header_timeout, config.browsers.clone(), encryption)
+    };
+    let trust = tokio::select! {
+        opened = keys::open_cluster_key(&config, is_first_start) => opened?,
+        // Only an invitation can take long. Other nodes let HTTPS clients wait for the certificate.
+        never = answer_probes(&Encryption::Unavailable), if is_first_start && config.access.invite.is_some() => {
+            match never {}
+        }
+        () = &mut shutdown => return Ok(()),
+    };
+    if pending_mode.is_some() && trust.is_none() {
+        return Err(ServerError::FoundingWithoutKey);
+    }
+    let certificates = Certificates::open(&config, trust.as_ref()).await?;
+    let encryption = certificates::encryption(&config, certificates.as_deref());
+    let mut options = replica_options(&config, http_addr.clone(), room.clone());
+    (options.trust, options.founds_with_access) = (trust, pending_mode == Some(AccessMode::On));
     let replica = tokio::select! {
-        started = starting => started.map_err(ServerError::Replica)?,
-        never = starting::run(&socket, config.limits.header_timeout, config.browsers.clone()) => match never {},
+        started = Replica::start(options) => started.map_err(ServerError::Replica)?,
+        never = answer_probes(&encryption) => match never {},
         full = &mut disk_full => return Err(full),
         () = &mut shutdown => return Ok(()),
     };
     let logs = open_logs(&config).await?;
     let artifacts = open_artifacts(&config, room.clone()).await?;
     let excluded = replica.excluded();
-    let node = Node::start(&config, secrets, replica, socket, room, logs, artifacts)?;
-    announce(&config, &node);
+    let mut node =
+        Node::start(&config, secrets, Parts { replica, socket, room, logs, artifacts, certificates })?;
+    let url = format!("{}://{http_addr}", if encryption.is_offered() { "https" } else { "http" });
+    let ready = async {
+        node.announce(&config, bound, &url).await?;
+        node.become_ready(&config, is_first_start, pending_mode).await?;
+        banner::describe_access(&config, &node.gateway.cluster, &url);
+        Ok(())
+    };
     let ended = tokio::select! {
-        Err(error) = node.become_ready(&config, is_first_start) => Err(error),
+        Err(error) = ready => Err(error),
         full = disk_full => Err(full),
         why = excluded => Err(ServerError::Excluded(why)),
         () = &mut shutdown => Ok(()),
     };
     node.stop().await;
     ended
+}
+
+/// Works with a file on a blocking thread. An error names the file.
+async fn with_file<T: Send + 'static>(
+    path: &Path,
+    work: impl FnOnce(&Path) -> std::io::Result<T> + Send + 'static,
+) -> Result<T, ServerError> {
+    let owned = path.to_owned();
+    let done = orc_runtime::blocking(move || work(&owned)).await;
+    done.unwrap_or_else(|error| Err(std::io::Error::other(error)))
+        .map_err(|error| ServerError::File { path: path.to_owned(), error })
 }
 
 /// Fails if the disk is full, because the next write would terminate the process.
@@ -169,50 +203,27 @@ fn replica_options(
     options
 }
 
-/// Prints the addresses of the node as the first line on stdout, using the configured log format.
-fn announce(config: &ServerConfig, node: &Node) {
-    let (id, replica) = (config.node_id, node.gateway.cluster.replica());
-    let (http, peers) = (format!("http://{}", node.address), replica.peer_address());
-    let line = match config.log_format {
-        LogFormat::Text => format!("{id}: {http}, peers {peers}, cluster {}", replica.cluster()),
-        LogFormat::Json => {
-            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-            let line = json!({
-                "timestamp": Timestamp(u64::try_from(now).unwrap_or_default()),
-                "level": "INFO",
-                "message": "listening",
-                "node": id.to_string(),
-                "http": http,
-                "peers": peers.to_string(),
-                "cluster": replica.cluster().to_string(),
-            });
-            line.to_string()
-        }
-    };
-    // Ignore write errors, so that the node keeps running if stdout is closed.
-    writeln!(std::io::stdout().lock(), "{line}").ok();
+/// The parts of a node that are prepared before its gateway exists.
+struct Parts {
+    replica: Replica,
+    socket: TcpListener,
+    room: watch::Receiver<DiskSpace>,
+    logs: Arc<LogStore>,
+    artifacts: ArtifactStore,
+    certificates: Option<Arc<Certificates>>,
 }
 
 struct Node {
     gateway: Arc<Gateway>,
     handles: Handles,
     monitor: Arc<Monitor>,
-    address: SocketAddr,
     http: JoinHandle<()>,
     background_tasks: Vec<JoinHandle<()>>,
 }
 
 impl Node {
-    fn start(
-        config: &ServerConfig,
-        secrets: Secrets,
-        replica: Replica,
-        socket: TcpListener,
-        room: watch::Receiver<DiskSpace>,
-        logs: Arc<LogStore>,
-        artifacts: ArtifactStore,
-    ) -> Result<Node, ServerError> {
-        let address = socket.local_addr().unwrap_or(config.listen);
+    fn start(config: &ServerConfig, secrets: Secrets, parts: Parts) -> Result<Node, ServerError> {
+        let Parts { replica, socket, room, logs, artifacts, certificates } = parts;
         let cluster = Cluster::new(replica.clone());
         let metrics = Arc::new(Metrics::new(config.data_dir.clone()));
         let limits = BodyLimits {
@@ -222,7 +233,9 @@ impl Node {
         };
         let settings =
             GatewaySettings { limits, browsers: config.browsers.clone(), secrets: secrets.clone() };
-        let gateway = Gateway::new(cluster, metrics.clone(), logs.clone(), artifacts, settings);
+        let gateway = Gateway::new(cluster, metrics.clone(), logs, artifacts, settings);
+        // Access may have been switched on while this node was away. That is impossible without a key.
+        gateway.set_mode_known(replica.trust().is_none());
         let connections = listen::ConnectionSettings {
             total_max: config.limits.connections,
             per_peer_max: config.limits.connections_per_peer,
@@ -230,22 +243,33 @@ impl Node {
             write_timeout: config.limits.write_timeout,
             idle_timeout: config.limits.idle_timeout,
             trusted_proxies: config.trusted_proxies.clone(),
+            encryption: certificates::encryption(config, certificates.as_deref()),
         };
         let mut background_tasks = vec![
+            tokio::spawn(orc_gateway::access::supervise(gateway.clone())),
+            tokio::spawn(orc_gateway::secrets::follow(gateway.clone())),
             tokio::spawn(artifacts::run(gateway.clone())),
             tokio::spawn(follow_events(gateway.clone(), gateway.cluster.events())),
             tokio::spawn(metrics.clone().follow_leadership(replica.leadership())),
             tokio::spawn(metrics.clone().follow_events(gateway.cluster.clone(), gateway.cluster.events())),
         ];
+        background_tasks
+            .extend(certificates.clone().map(|renewed| tokio::spawn(renewed.run(metrics.clone()))));
         let http = tokio::spawn(listen::run(socket, gateway.clone(), connections));
         let replica_adapter = ReplicaAdapter::new(gateway.cluster.clone(), gateway.catalog.clone());
         let replied = ReplyListener::new(move |component, took| metrics.replied(component, took));
         let options = Options { replied, ..Options::new(tokio::runtime::Handle::current()) };
         let handles = Orchestrator::start(replica_adapter.clone(), replica_adapter.clone(), options)
             .map_err(ServerError::Actors)?;
-        replica_adapter.answer_with(handles.coordinator.downgrade(), logs, config.rules, secrets);
+        replica_adapter.answer_with(handles.coordinator.downgrade(), &gateway, config.rules, secrets);
         let memory = follow_memory(config.memory_max);
-        let monitor = Monitor::new(config, gateway.cluster.clone(), handles.health.clone(), memory.clone());
+        let monitor = Monitor::new(
+            config,
+            gateway.cluster.clone(),
+            handles.health.clone(),
+            memory.clone(),
+            certificates,
+        );
         gateway.set_actors(Actors {
             proposer: handles.proposer.clone(),
             coordinator: handles.coordinator.clone(),
@@ -256,6 +280,7 @@ impl Node {
             memory,
             rules: config.rules,
         });
+        orc_gateway::access::redeem::serve(&gateway);
         background_tasks
             .push(tokio::spawn(retention::enforce(gateway.cluster.clone(), handles.proposer.clone())));
         let folder = backups::folder(&config.data_dir);
@@ -264,12 +289,35 @@ impl Node {
             .push(tokio::spawn(snapshots::run(gateway.cluster.clone(), handles.proposer.clone())));
         background_tasks.push(tokio::spawn(follow_triggers(gateway.clone())));
         background_tasks.push(tokio::spawn(monitor.clone().run(handles.proposer.clone())));
-        Ok(Node { gateway, handles, monitor, address, http, background_tasks })
+        Ok(Node { gateway, handles, monitor, http, background_tasks })
+    }
+
+    /// Writes the local key, and then prints the node's addresses.
+    async fn announce(
+        &mut self,
+        config: &ServerConfig,
+        bound: SocketAddr,
+        url: &str,
+    ) -> Result<(), ServerError> {
+        let cluster = &self.gateway.cluster;
+        let local_key = LocalKey::new(config, bound, url.to_owned(), self.gateway.create_local_key());
+        self.background_tasks.push(tokio::spawn(local_key.publish(cluster.replica().trust()).await?));
+        // Scripts read this line, so a key alone does not change the scheme of an open cluster.
+        let is_secured = [config.access.mode, cluster.access_mode()].contains(&AccessMode::On)
+            || config.access.invite.is_some();
+        let scheme = if is_secured && url.starts_with("https:") { "https" } else { "http" };
+        banner::announce(config, cluster.replica(), &format!("{scheme}://{bound}"));
+        Ok(())
     }
 
     /// Waits until the node has caught up, and then starts accepting requests. A new cluster is set up before
     /// the first request.
-    async fn become_ready(&self, config: &ServerConfig, is_first_start: bool) -> Result<(), ServerError> {
+    async fn become_ready(
+        &self,
+        config: &ServerConfig,
+        is_first_start: bool,
+        pending_mode: Option<AccessMode>,
+    ) -> Result<(), ServerError> {
         let replica = self.gateway.cluster.replica();
         while let Err(reason) = replica.ready() {
             tracing::trace!(%reason, "not ready yet");
@@ -277,6 +325,9 @@ impl Node {
         }
         if config.start == Start::Bootstrap {
             bootstrap::set_up(&self.gateway.cluster, &self.handles.proposer, config, is_first_start).await?;
+        }
+        if let Some(mode) = pending_mode {
+            bootstrap::set_mode(&self.gateway.cluster, &self.handles.proposer, config, mode).await?;
         }
         if ![ClusterConfig::default(), (*self.gateway.cluster.config()).clone()].contains(&config.cluster) {
             warn!(

@@ -16,8 +16,7 @@ use tokio::sync::{broadcast, watch};
 
 use orc_gateway::replica::{Catalog, Cluster, answer_about_rules};
 use orc_gateway::settings::Secrets;
-use orc_gateway::task_logs::{self, LogStore};
-use orc_gateway::{progress, secrets};
+use orc_gateway::{Gateway, access::members, progress, secrets, task_logs};
 
 /// The replica as the actors see it.
 pub struct ReplicaAdapter {
@@ -47,19 +46,25 @@ impl ReplicaAdapter {
     }
 
     /// Installs the handler for requests from other nodes. Those nodes can contact the components connected
-    /// here, read this node's task logs, and ask which rules and secrets this node has.
+    /// here, read this node's task logs, and ask which rules, secrets and access mode this node has.
     pub fn answer_with(
         &self,
         coordinator: WeakCoordinator,
-        logs: Arc<LogStore>,
+        gateway: &Arc<Gateway>,
         agreed: Rules,
         known: Secrets,
     ) {
+        let (logs, gateway) = (gateway.logs.clone(), Arc::downgrade(gateway));
         self.replica.set_ask_handler(Arc::new(move |_, request| {
-            let (coordinator, logs) = (coordinator.clone(), logs.clone());
+            let (coordinator, logs, gateway) = (coordinator.clone(), logs.clone(), gateway.upgrade());
             let about_secrets = secrets::answer(&known, &request);
             Box::pin(async move {
                 if let Some(answer) = answer_about_rules(&request, agreed).or(about_secrets) {
+                    return answer;
+                }
+                if let Some(gateway) = gateway
+                    && let Some(answer) = members::answer(&gateway, &request).await
+                {
                     return answer;
                 }
                 match task_logs::Request::of_bytes(&request) {

@@ -11,6 +11,7 @@ use std::{
 };
 
 use orc_domain::{Command, Timestamp, Token};
+use orc_runtime::tls::{ClusterKey, KEY_FILE};
 use uuid::Uuid;
 
 use super::{BackupError, BackupManifest, error::file, read::Source};
@@ -20,7 +21,7 @@ use crate::{
     log,
     store::{
         AdoptError, Folders, GROUP, adopt,
-        files::{create_folder, remove_folder, sync_folder},
+        files::{create_folder, remove_folder, replace, sync_folder},
     },
     types::{Batch, LeaderId, LogEntry, LogId, Member, Payload},
 };
@@ -95,11 +96,16 @@ fn build(mut source: Source, path: &Path, data: &Path, node_id: u64) -> Result<R
     let manifest = source.manifest().clone();
     // The member's addresses are left empty, because the node announces them when it starts.
     let member = Member { incarnation: identity.incarnation, ..Member::default() };
-    adopt(&folders, &state, &manifest, node_id, member).map_err(|error| match error {
+    let needs_key = adopt(&folders, &state, &manifest, node_id, member).map_err(|error| match error {
         AdoptError::Database(source) => BackupError::Database { path: path.to_owned(), source },
         AdoptError::Rows(error) => BackupError::rows(path, &manifest.maker(), error),
         AdoptError::Folder(error) => BackupError::Folder(error),
     })?;
+    if needs_key {
+        // A backup holds no cluster key. The operator may replace this one before the first start.
+        let path = data.join(KEY_FILE);
+        replace(&path, ClusterKey::generate().to_pem().as_bytes()).map_err(file(path))?;
+    }
     let log_folder = folders.log();
     create_folder(&log_folder).map_err(file(&log_folder))?;
     let first = first_record(manifest.applied(), node_id);
@@ -125,7 +131,8 @@ fn first_record(after: LogId, node_id: u64) -> LogEntry {
 }
 
 fn put_in_place(unfinished: &Path, data: &Path) -> Result<(), BackupError> {
-    for name in [GROUP, FILE] {
+    let key = unfinished.join(KEY_FILE).exists().then_some(KEY_FILE);
+    for name in key.into_iter().chain([GROUP, FILE]) {
         let place = data.join(name);
         fs::rename(unfinished.join(name), &place).and_then(|()| sync_folder(data)).map_err(file(place))?;
     }
