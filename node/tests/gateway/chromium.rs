@@ -57,8 +57,11 @@ pub fn find() -> Option<PathBuf> {
 impl Chromium {
     /// Starts the browser, configured to resolve all `.test` domains to this machine.
     pub async fn start(program: PathBuf) -> Chromium {
+        Chromium::start_with(Command::new(program)).await
+    }
+
+    pub async fn start_with(mut command: Command) -> Chromium {
         let profile = tempfile::tempdir().expect("a folder");
-        let mut command = Command::new(program);
         command.args(QUIET).arg("--host-resolver-rules=MAP *.test 127.0.0.1");
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         if rustix::process::geteuid().is_root() {
@@ -92,20 +95,27 @@ impl Chromium {
 
     /// Opens a URL in a new tab, and waits until it is loaded.
     pub async fn open(&mut self, url: &str) -> Page {
+        self.try_open(url).await.unwrap_or_else(|error| panic!("{url}: {error}"))
+    }
+
+    /// Returns the browser's error if the page cannot be loaded.
+    pub async fn try_open(&mut self, url: &str) -> Result<Page, String> {
         let tab = self.call(&Value::Null, "Target.createTarget", json!({"url": "about:blank"})).await;
         let attach = json!({"targetId": tab["targetId"], "flatten": true});
         let page = self.call(&Value::Null, "Target.attachToTarget", attach).await["sessionId"].take();
         self.call(&page, "Page.enable", json!({})).await;
         self.events.clear();
         let navigated = self.call(&page, "Page.navigate", json!({"url": url})).await;
-        assert_eq!(navigated.get("errorText"), None, "{url}");
+        if let Some(error) = navigated["errorText"].as_str() {
+            return Err(error.to_owned());
+        }
         let is_loaded =
             |event: &Value| event["method"] == "Page.loadEventFired" && event["sessionId"] == page;
         while !self.events.iter().any(is_loaded) {
             let message = self.next().await;
             self.events.push(message);
         }
-        Page(page)
+        Ok(Page(page))
     }
 
     /// Evaluates an expression in a page, and awaits it if it is a promise.
