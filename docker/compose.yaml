@@ -1,5 +1,7 @@
 # Three nodes and a worker on one machine: docker compose -f docker/compose.yaml up -d
-# HTTP is on loopback ports 7420 to 7422 only. Works with `docker compose` and with docker-compose 1.29.
+# HTTPS is on loopback ports 7420 to 7422 only. Works with `docker compose` and with docker-compose 1.29.
+# A new cluster has access on. Volumes of an open cluster stay as they are. To get a token:
+#   docker compose -f docker/compose.yaml exec node1 orc --local data token create NAME --role admin
 
 x-node: &node
   image: ${ORC_IMAGE:-orc}
@@ -12,8 +14,36 @@ x-node: &node
   environment: { ORC_HOSTS: localhost }
   # A node refuses new work when it uses more than three quarters of this limit.
   mem_limit: ${ORC_MEMORY:-2g}
+  depends_on: { cluster-key: { condition: service_completed_successfully } }
+
+# These services run once, as root, because root owns a new volume.
+x-setup: &setup
+  image: ${ORC_IMAGE:-orc}
+  user: "0"
+  entrypoint: [sh, -euc]
+  healthcheck: { disable: true }
 
 services:
+  # Gives each new node the cluster key. Only a new cluster gets a new key.
+  cluster-key:
+    <<: *setup
+    network_mode: none
+    volumes: ["node1:/nodes/1", "node2:/nodes/2", "node3:/nodes/3"]
+    command:
+      - |
+        key=$$(ls /nodes/*/data/cluster.pem 2>/dev/null | head -n 1)
+        if [ -z "$$key" ]; then
+          if ls /nodes/*/data/identity.toml >/dev/null 2>&1; then exit 0; fi
+          key=/dev/shm/cluster.pem
+          orc cluster key new "$$key" --quiet
+        fi
+        for node in /nodes/*; do
+          if [ -e "$$node/data/identity.toml" ] || [ -e "$$node/data/cluster.pem" ]; then continue; fi
+          install -d -o orc -g orc -m 700 "$$node" "$$node/data"
+          install -o orc -g orc -m 600 "$$key" "$$node/data/cluster.pem"
+          sync -f "$$node"
+        done
+
   # --bootstrap creates the cluster. Remove the flag after the first start, or the node will create a second
   # cluster if its volume is ever replaced.
   node1:
@@ -21,7 +51,7 @@ services:
     hostname: node1
     command: >-
       server --node-id 1 --data-dir /var/lib/orc/data --listen 0.0.0.0:7420 --peer-listen 0.0.0.0:7520
-      --advertise node1 --bootstrap
+      --advertise node1 --bootstrap --access on
     volumes: ["node1:/var/lib/orc"]
     ports: ["127.0.0.1:${ORC_PORT_1:-7420}:7420"]
   node2:
@@ -41,16 +71,38 @@ services:
     volumes: ["node3:/var/lib/orc"]
     ports: ["127.0.0.1:${ORC_PORT_3:-7422}:7420"]
 
+  # Creates the worker's token. The worker itself must not see a node's data folder.
+  worker-token:
+    <<: *setup
+    network_mode: service:node1
+    depends_on: [node1, node2, node3]
+    volumes: ["node1:/var/lib/orc:ro", "worker-token:/run/orc"]
+    command:
+      - |
+        [ -e data/cluster.pem ] || exit 0
+        timeout 300 sh -c 'until orc healthcheck 2>/dev/null; do sleep 1; done'
+        orc --local data token create worker-1 --role worker --export --out /run/orc/worker.env
+        chown orc /run/orc/worker.env
+
   worker:
     image: ${ORC_IMAGE:-orc}
     restart: always
     stop_grace_period: 40s
-    depends_on: [node1, node2, node3]
-    command: >-
-      worker --name worker-1 --slots 4 --allow echo,sleep,run,http
-      --addr http://node1:7420,http://node2:7420,http://node3:7420
+    depends_on: { worker-token: { condition: service_completed_successfully } }
+    volumes: ["worker-token:/run/orc:ro"]
+    entrypoint:
+      - sh
+      - -euc
+      - |
+        scheme=http
+        if [ -e /run/orc/worker.env ]; then . /run/orc/worker.env; scheme=https; fi
+        export ORC_ADDR=$$scheme://node1:7420,$$scheme://node2:7420,$$scheme://node3:7420
+        exec orc "$$@"
+      - orc
+    command: worker --name worker-1 --slots 4 --allow echo,sleep,run,http
 
 volumes:
   node1:
   node2:
   node3:
+  worker-token:

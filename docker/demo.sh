@@ -9,7 +9,7 @@ project=orc-demo
 export ORC_IMAGE=orc:demo
 export ORC_PORT_1="${ORC_PORT_1:-17420}" ORC_PORT_2="${ORC_PORT_2:-17421}" ORC_PORT_3="${ORC_PORT_3:-17422}"
 base=orc-base:bookworm
-addresses="http://127.0.0.1:$ORC_PORT_1,http://127.0.0.1:$ORC_PORT_2,http://127.0.0.1:$ORC_PORT_3"
+addresses="https://127.0.0.1:$ORC_PORT_1,https://127.0.0.1:$ORC_PORT_2,https://127.0.0.1:$ORC_PORT_3"
 
 fail() { echo "docker-demo FAILED: $*" >&2; exit 1; }
 say() { echo "• ${SECONDS}s  $*"; }
@@ -80,9 +80,11 @@ is_healthy() { [ "$(health "${containers[$1]}")" = healthy ]; }
 is_running() { [ "$(docker inspect --format '{{.State.Running}}' "$1")" = true ]; }
 in_node() { local node=$1; shift; docker exec "${containers[$node]}" orc "$@"; }
 # Queries the cluster status from the host, through a node's loopback port.
-cluster() { python3 - "http://127.0.0.1:$1/api/v1/cluster" "${@:2}" <<'PY'; }
-import json, sys, urllib.request
-status = json.load(urllib.request.urlopen(sys.argv[1], timeout=3))
+cluster() { python3 - "https://127.0.0.1:$1/api/v1/cluster" "${@:2}" <<'PY'; }
+import json, os, ssl, sys, urllib.request
+request = urllib.request.Request(sys.argv[1], headers={"Authorization": "Bearer " + os.environ["ORC_TOKEN"]})
+context = ssl.create_default_context(cadata=os.environ["ORC_CA"])
+status = json.load(urllib.request.urlopen(request, timeout=3, context=context))
 nodes = {node["id"]: node for node in status["nodes"]}
 if sys.argv[2] == "leader":
     print(str(status["leader"]).rsplit("-", 1)[-1])
@@ -95,7 +97,7 @@ PY
 run_workflow() {
   local node=$1
   docker cp examples/data-processing.yaml "${containers[$node]}:/tmp/workflow.yaml" >/dev/null
-  timeout 60 docker exec "${containers[$node]}" orc run /tmp/workflow.yaml --watch --addr http://127.0.0.1:7420
+  timeout 60 docker exec "${containers[$node]}" orc --local data run /tmp/workflow.yaml --watch
 }
 
 build_image
@@ -105,6 +107,9 @@ up=yes
 declare -A containers
 for node in 1 2 3; do containers[$node]=$(container "$node"); done
 for node in 1 2 3; do wait_for 90 "node$node to be healthy" is_healthy "$node"; done
+exports=$(in_node 1 --local data token create demo --role viewer --export) || fail "no token was created"
+eval "$exports"
+! in_node 1 runs list >/dev/null 2>&1 || fail "a call without a token was accepted"
 wait_for 60 "three voters" cluster "$ORC_PORT_1" voters
 leader=$(cluster "$ORC_PORT_1" leader)
 say "three healthy nodes, leader node-$leader"
