@@ -1,5 +1,5 @@
 //! Gives handlers access to the replicated state. Each read has the consistency that the caller requested,
-//! and each proposal carries the caller's idempotency key.
+//! and each proposal names its caller and carries the idempotency key.
 
 use std::{sync::Arc, time::Instant};
 
@@ -8,6 +8,7 @@ use orc_domain::{Answer, Command, Idempotency, Outcome, Proposal, Rejection, Run
 
 use crate::{
     Gateway,
+    access::Caller,
     http::{
         call::{Call, Consistency},
         problem::Refusal,
@@ -38,11 +39,13 @@ impl Gateway {
     pub async fn await_consistency(&self, call: &Call) -> Result<(), Refusal> {
         self.await_min_index(call).await?;
         match call.consistency()? {
-            Consistency::Linearizable => Ok(self.cluster.read_barrier().await?),
+            Consistency::Linearizable => self.cluster.read_barrier().await?,
             // A stale read normally does not wait here. It does wait while the node is loading a snapshot,
             // because the state then mixes old and new rows.
-            Consistency::Stale => Ok(self.cluster.wait_applied(self.cluster.newest()).await?),
+            Consistency::Stale => self.cluster.wait_applied(self.cluster.newest()).await?,
         }
+        // The entries that were applied meanwhile may have revoked the caller's token.
+        self.confirm(&call.caller)
     }
 
     /// Whether an earlier call with the same idempotency key was accepted. If so, this call must succeed,
@@ -56,10 +59,22 @@ impl Gateway {
     /// Proposes a command. If the state machine rejects it, returns an HTTP refusal, which may include
     /// details about an archived run or task.
     pub async fn command(&self, call: &Call, command: Command) -> Result<Accepted, Refusal> {
-        let outcome = self.propose(call.idempotency()?, command).await?;
+        let outcome = self.propose_as(&call.caller, call.idempotency()?, command).await?;
         self.accepted(call, outcome).await
     }
 
+    /// Proposes a command on behalf of a caller.
+    pub async fn propose_as(
+        &self,
+        caller: &Caller,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<Outcome, Refusal> {
+        self.confirm_proposal(caller)?;
+        self.propose(idempotency, self.attributed(caller, command)).await
+    }
+
+    /// Proposes a command of the node itself, which the rules trust. Handlers use [`Gateway::propose_as`].
     pub async fn propose(
         &self,
         idempotency: Option<Idempotency>,
@@ -81,7 +96,11 @@ impl Gateway {
                 call.effect.happened();
                 Ok(Accepted { answer, rev, replayed })
             }
-            Err(rejection) => Err(self.explain(rejection, rev).await),
+            Err(rejection) => {
+                let refusal = self.explain(rejection, rev).await;
+                self.count_rejected(&call.caller, &refusal);
+                Err(refusal)
+            }
         }
     }
 

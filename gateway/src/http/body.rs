@@ -111,6 +111,13 @@ impl BodyLimits {
         }
     }
 
+    /// Drops the body of a call that was not admitted, without holding it in memory.
+    pub async fn discard(&self, body: Body) {
+        if let Body::Stream(mut body) = body {
+            self.drain(&mut body).await;
+        }
+    }
+
     /// Spends a short time reading and discarding the remaining body of a refused request. If the body stayed
     /// unread, the client would see a connection reset instead of the error response.
     async fn drain(&self, body: &mut BodyStream) {

@@ -20,10 +20,14 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use warp::http::{HeaderMap, Method, header};
 
-use crate::http::{body::Body, json, listen::Slot, problem::Refusal};
+use crate::{
+    access::Caller,
+    http::{body::Body, json, listen::Slot, problem::Refusal},
+};
 use orc_workflow::text;
 
 pub struct Call {
+    pub caller: Caller,
     pub method: Method,
     /// The path, still percent-encoded.
     pub path: String,

@@ -13,12 +13,13 @@ use orc_api::calls::{CALLS_MAX, CallHead, CancelCall, Headers, MESSAGE_MAX, spli
 use tokio::time::{Instant, sleep_until, timeout};
 use warp::{
     Reply as _,
-    http::{HeaderMap, HeaderName, HeaderValue, Method},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, header},
     ws::{Message, WebSocket},
 };
 
 use crate::{
     Gateway,
+    access::Caller,
     components::session::upgrade_of,
     http::{
         body::Body,
@@ -43,13 +44,17 @@ const REFUSALS_MAX: usize = 1_024;
 /// The node closes a channel that has been idle for this long. Clients use a shorter timeout, so they
 /// normally close it first.
 const IDLE_MAX: Duration = Duration::from_secs(120);
+/// The close code for a channel whose credential has ended.
+const POLICY_VIOLATION: u16 = 1008;
+/// How long the node waits for the client to confirm that code.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Upgrades the connection to a channel for calls.
 pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
     let upgrade = upgrade_of(call.upgrade, "calls can be made one by one, too")?;
-    let slot = call.slot;
+    let (slot, caller) = (call.slot, call.caller);
     let upgrade = upgrade.max_frame_size(MESSAGE_MAX).max_message_size(MESSAGE_MAX);
-    let response = upgrade.on_upgrade(move |socket| serve(gateway, socket, slot));
+    let response = upgrade.on_upgrade(move |socket| serve(gateway, socket, slot, caller));
     Ok(Reply::ready(response.into_response()))
 }
 
@@ -97,11 +102,14 @@ impl<C: Future<Output = (u64, Bytes)>> InFlight<C> {
     }
 }
 
-/// Serves calls until the client disconnects, or until the gateway closes and the pending calls are answered.
-async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>) {
+/// Serves calls until the client disconnects. When the gateway closes or the channel's credential ends, the
+/// pending calls are answered first.
+async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>, caller: Caller) {
     let (mut sink, mut messages) = socket.split();
     let mut in_flight = InFlight { calls: FuturesUnordered::new(), handles: HashMap::new() };
     let mut closed = std::pin::pin!(gateway.closed());
+    // In a set of its own, the future is polled only when it was woken, not for every message.
+    let mut allowed = FuturesUnordered::from_iter([gateway.access_ended(&caller)]);
     let (mut open, mut idle_at) = (true, Instant::now() + IDLE_MAX);
     while open || !in_flight.is_empty() {
         let served = tokio::select! {
@@ -112,7 +120,7 @@ async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>
                 }
                 Some(message) => {
                     let admitted = in_flight.len() < CALLS_MAX;
-                    begin(&gateway, &message.into_bytes(), slot.as_ref(), admitted)
+                    begin(&gateway, &caller, &message.into_bytes(), slot.as_ref(), admitted)
                         .map(|(id, call)| in_flight.push(id, call))
                 }
                 None => Err(Gone),
@@ -125,12 +133,23 @@ async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>
                 open = false;
                 Ok(())
             }
+            _ = allowed.next(), if open => {
+                open = false;
+                Ok(())
+            }
             () = sleep_until(idle_at), if in_flight.is_empty() => Err(Gone),
         };
         if let Err(Gone) = served {
             return;
         }
         idle_at = Instant::now() + IDLE_MAX;
+    }
+    if allowed.is_empty() {
+        // This frame tells the client that its unanswered calls were not executed. Closing a socket with
+        // unread calls would reset the connection, and the frame could be lost.
+        let _ =
+            timeout(WRITE_TIMEOUT, sink.send(Message::close_with(POLICY_VIOLATION, "unauthorized"))).await;
+        let _ = timeout(CLOSE_TIMEOUT, async { while next(&mut messages).await.is_some() {} }).await;
     }
     // If the close frame cannot be written, the client has disconnected already.
     let _ = timeout(WRITE_TIMEOUT, sink.close()).await;
@@ -150,12 +169,13 @@ async fn next(messages: &mut SplitStream<WebSocket>) -> Option<Message> {
 }
 
 /// Starts a call. Returns the call's id and a future to add to [`InFlight`].
-fn begin(
+fn begin<'a>(
     gateway: &Arc<Gateway>,
+    caller: &'a Caller,
     message: &Bytes,
     slot: Option<&Arc<Slot>>,
     admitted: bool,
-) -> Result<(u64, impl Future<Output = (u64, Bytes)> + use<>), Gone> {
+) -> Result<(u64, impl Future<Output = (u64, Bytes)> + use<'a>), Gone> {
     let (CallHead { id, method, target, headers }, body) = split(message).map_err(|_| Gone)?;
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
     let arrived = Arrived {
@@ -168,14 +188,20 @@ fn begin(
         admitted,
         body: Body::Whole(body),
     };
-    Ok((id, gateway.clone().answer_call(id, arrived).map(move |answer| (id, answer))))
+    Ok((id, gateway.clone().answer_call(id, arrived, caller).map(move |answer| (id, answer))))
 }
 
 fn header_map(headers: &Headers<'_>) -> Result<HeaderMap, Gone> {
     let mut map = HeaderMap::with_capacity(headers.len());
     for (name, value) in headers {
         let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| Gone)?;
-        map.insert(name, HeaderValue::from_str(value).map_err(|_| Gone)?);
+        let value = HeaderValue::from_str(value).map_err(|_| Gone)?;
+        // A second credential must be noticed, as it is in an HTTP request.
+        if name == header::AUTHORIZATION || name == header::COOKIE {
+            map.append(name, value);
+        } else {
+            map.insert(name, value);
+        }
     }
     Ok(map)
 }

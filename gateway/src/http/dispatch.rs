@@ -1,5 +1,5 @@
-//! Takes a request through each stage of processing: routing, guard, body, handler, panics, common headers
-//! and metrics. Every request gets an answer, even if its handler panics.
+//! Takes a request through each stage of processing: routing, guard, access, body, handler, panics, common
+//! headers and metrics. Every request gets an answer, even if its handler panics.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -9,8 +9,8 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
-use orc_api::{codes, headers, paths};
-use orc_domain::Unavailable;
+use orc_api::{codes, credential, headers, paths};
+use orc_domain::{Text, Unavailable};
 use tracing::{debug, error, warn};
 use uuid::Uuid;
 use warp::{
@@ -20,6 +20,7 @@ use warp::{
 
 use crate::{
     Gateway,
+    access::{Caller, lifetime},
     http::{
         body::{Body, BodyLimits},
         call::{Call, Effect},
@@ -60,7 +61,7 @@ impl Gateway {
         let request_id = request_id(&arrived.headers);
         let page = self.guard.listed(&arrived.headers);
         let is_event_source = arrived.method == Method::GET && sse::is_event_source(&arrived.headers);
-        let mut reply = self.clone().reply(arrived, &request_id).await;
+        let mut reply = self.clone().reply(arrived, &request_id, None).await;
         if is_event_source && matches!(reply.status_code(), 429 | 503) {
             reply = sse::retry_later();
         }
@@ -75,10 +76,10 @@ impl Gateway {
     }
 
     /// Executes a call that arrived over a WebSocket. Returns the message with the answer.
-    pub async fn answer_call(self: Arc<Self>, id: u64, arrived: Arrived) -> Bytes {
+    pub async fn answer_call(self: Arc<Self>, id: u64, arrived: Arrived, channel: &Caller) -> Bytes {
         let is_read = arrived.method == Method::GET;
         let (request_id, path) = (request_id(&arrived.headers), arrived.path.clone());
-        let reply = self.clone().reply(arrived, &request_id).await;
+        let reply = self.clone().reply(arrived, &request_id, Some(channel)).await;
         let index = reply.index().unwrap_or_else(|| self.cluster.newest());
         let refusal = match reply.to_message(id, index) {
             Some(message) if is_read && message.len() > CHANNEL_ANSWER_MAX => {
@@ -87,12 +88,12 @@ impl Gateway {
             Some(message) => return message,
             None => Refusal::bad_request("a channel carries no streams"),
         };
-        let reply = refused(refusal.hint("ask for it by plain HTTP"), path, request_id);
+        let reply = refused(refusal.hint("ask for it by plain HTTP"), path, request_id.to_string());
         reply.to_message(id, index).expect("an error answer is not a stream")
     }
 
     /// Executes a request and returns the reply. A refusal becomes a reply, too.
-    async fn reply(self: Arc<Self>, arrived: Arrived, request_id: &str) -> Reply {
+    async fn reply(self: Arc<Self>, arrived: Arrived, request_id: &Text, channel: Option<&Caller>) -> Reply {
         let started = Instant::now();
         let (method, path) = (arrived.method.clone(), arrived.path.clone());
         let found = self.router.find(&method, &path);
@@ -105,13 +106,13 @@ impl Gateway {
             (Ok(None), _) if is_over_limit => Err(too_many_connections()),
             (Ok(None), Found::Handler { endpoint, params, .. }) => {
                 let limits = if label == paths::HOOK { self.limits.for_hooks() } else { self.limits };
-                let prepared = Prepared { route: label, endpoint, limits, params, request_id };
+                let prepared = Prepared { route: label, endpoint, limits, params, request_id, channel };
                 self.clone().handle(prepared, arrived).await
             }
             (Ok(None), Found::WrongMethod { allow, .. }) => Err(wrong_method(&method, &path, &allow)),
             (Ok(None), Found::Nothing) => Err(unknown_path(&path)),
         };
-        let reply = answered.unwrap_or_else(|refusal| refused(refusal, path, request_id.to_owned()));
+        let reply = answered.unwrap_or_else(|refusal| refused(refusal, path, request_id.to_string()));
         self.metrics.http(label, &method, reply.status_code(), started.elapsed());
         reply
     }
@@ -120,13 +121,26 @@ impl Gateway {
         if !arrived.admitted {
             return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
         }
+        let remote = match prepared.channel {
+            Some(channel) => channel.remote(),
+            None => arrived.slot.as_ref().map(|slot| slot.remote()).unwrap_or_default(),
+        };
+        let mut caller = Caller::new(remote, prepared.route, prepared.endpoint, prepared.request_id.clone());
+        if let Err(refusal) = self.admit(&mut caller, &arrived.headers, prepared.channel).await {
+            Box::pin(self.limits.discard(arrived.body)).await;
+            return Err(refusal);
+        }
         let (body, unread) = arrived.body.split_for(prepared.route);
         // `_held` counts the body against the memory budget until the call has been handled.
         let (body, _held) = prepared.limits.read(&arrived.headers, body, &self.calls).await?;
-        let budget = self.calls.clone();
+        if prepared.channel.is_none() && !body.is_empty() {
+            // The credential may have ended while a slow body arrived.
+            self.confirm(&caller)?;
+        }
         let reads = [Method::GET, Method::HEAD].contains(&arrived.method);
         let effect = Effect::default();
         let call = Call {
+            caller: caller.clone(),
             method: arrived.method,
             path: arrived.path,
             query: arrived.query,
@@ -138,26 +152,27 @@ impl Gateway {
             slot: arrived.slot,
             effect: effect.clone(),
         };
+        if caller.is_limited() {
+            Box::pin(self.check_limits(&call)).await?;
+        }
         // Check for a full disk or memory only after reading the body. A refusal that left the body unread
         // would make the connection unusable for further requests.
         if prepared.endpoint.adds_data {
             self.refuse_if_full_for(&call).await?;
         }
-        let handled = AssertUnwindSafe((prepared.endpoint.handler)(self, call)).catch_unwind().await;
-        let answered = handled.unwrap_or_else(|panic| {
-            let reason = panic_text(panic.as_ref());
-            error!(request = prepared.request_id, reason, "a handler panicked");
-            // The handler may have proposed a command before it panicked.
-            Err(Refusal::new(codes::INTERNAL, "an internal error occurred")
-                .maybe_executed()
-                .hint("look for the request id in its log"))
-        });
+        let may_wait = lifetime::may_wait(&call);
+        let handler = AssertUnwindSafe((prepared.endpoint.handler)(self.clone(), call)).catch_unwind();
+        let handler = handler
+            .map(|handled| handled.unwrap_or_else(|panic| Err(panicked(&*panic, prepared.request_id))));
+        let answered = if may_wait { self.while_allowed(&caller, handler).await } else { handler.await };
+        let answered =
+            answered.map(|reply| reply.map_stream(|stream| self.stream_while_allowed(&caller, stream)));
         if !reads {
             orc_runtime::fail_point("call.answered");
         }
         // Only answers to reads can be refused for lack of memory. A write has already taken effect, so its
         // answer is always sent.
-        let answered = if reads { answered.and_then(|reply| reply.held(&budget)) } else { answered };
+        let answered = if reads { answered.and_then(|reply| reply.held(&self.calls)) } else { answered };
         answered.map_err(|refusal| effect.annotate(refusal))
     }
 
@@ -184,13 +199,23 @@ struct Prepared<'a> {
     endpoint: &'static Endpoint,
     limits: BodyLimits,
     params: Vec<(String, String)>,
-    request_id: &'a str,
+    request_id: &'a Text,
+    /// The caller who opened the channel on which the call arrived.
+    channel: Option<&'a Caller>,
 }
 
 /// The problem document that the client receives for a refusal.
 fn refused(refusal: Refusal, path: String, request_id: String) -> Reply {
-    let (mut problem, own) = refusal.into_parts();
+    let (mut problem, mut own) = refusal.into_parts();
     (problem.instance, problem.request_id) = (path, request_id);
+    let places = problem.errors.iter_mut().flat_map(|error| [&mut error.detail, &mut error.pointer]);
+    places
+        .chain([&mut problem.instance, &mut problem.detail])
+        .chain(&mut problem.hint)
+        .for_each(mask_credentials);
+    if problem.status == 401 && own.iter().all(|(name, _)| name != header::WWW_AUTHENTICATE) {
+        own.push((header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer")));
+    }
     let (request, path) = (&*problem.request_id, &*problem.instance);
     match problem.status {
         500.. if problem.code == codes::INTERNAL => {
@@ -204,14 +229,33 @@ fn refused(refusal: Refusal, path: String, request_id: String) -> Reply {
     reply.header(header::CACHE_CONTROL, "no-store").headers(own)
 }
 
+/// Errors quote parts of a request, into which a user may have pasted a credential by mistake.
+fn mask_credentials(text: &mut String) {
+    let (mut masked, mut copied) = (String::new(), 0);
+    for found in credential::find(text) {
+        masked.extend([&text[copied..found.start], "***"]);
+        copied = found.end;
+    }
+    text.replace_range(..copied, &masked);
+}
+
 /// Returns the client's request id if it is a plain word. Otherwise, generates a new id.
-fn request_id(headers: &HeaderMap) -> String {
+fn request_id(headers: &HeaderMap) -> Text {
     let given = headers.get(headers::REQUEST_ID).and_then(|value| value.to_str().ok());
     let plain = |text: &&str| {
         let letter = |byte: u8| byte.is_ascii_alphanumeric() || b"._:/-".contains(&byte);
-        !text.is_empty() && text.len() <= 128 && text.bytes().all(letter)
+        !text.is_empty()
+            && text.len() <= 128
+            && text.bytes().all(letter)
+            && credential::find(text).next().is_none()
     };
-    given.filter(plain).map_or_else(|| format!("req_{}", Uuid::now_v7().simple()), str::to_owned)
+    given.filter(plain).map_or_else(new_request_id, Text::from)
+}
+
+fn new_request_id() -> Text {
+    let mut id = *b"req_00000000000000000000000000000000";
+    Uuid::now_v7().simple().encode_lower(&mut id[4..]);
+    std::str::from_utf8(&id).expect("hexadecimal digits are ASCII").into()
 }
 
 fn too_many_connections() -> Refusal {
@@ -233,6 +277,14 @@ fn unknown_path(path: &str) -> Refusal {
         return refusal.hint("leave out the slash at the end");
     }
     refusal.hint("the API is under /api/v1")
+}
+
+fn panicked(panic: &(dyn std::any::Any + Send), request: &str) -> Refusal {
+    error!(request, reason = panic_text(panic), "a handler panicked");
+    // The handler may have proposed a command before it panicked.
+    Refusal::new(codes::INTERNAL, "an internal error occurred")
+        .maybe_executed()
+        .hint("look for the request id in its log")
 }
 
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {

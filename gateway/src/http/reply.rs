@@ -118,6 +118,15 @@ impl Reply {
         }
     }
 
+    /// Replaces the response if its body is streamed.
+    pub fn map_stream(mut self, change: impl FnOnce(Response) -> Response) -> Reply {
+        self.body = match self.body {
+            Body::Ready(response) if self.status.is_success() => Body::Ready(change(response)),
+            other => other,
+        };
+        self
+    }
+
     pub fn index(&self) -> Option<u64> {
         self.rev
     }

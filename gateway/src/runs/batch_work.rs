@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use crate::{Gateway, http::problem::Refusal, render::time};
+use crate::{Gateway, access::Caller, http::problem::Refusal, render::time};
 
 /// The maximum number of unfinished batches on one node.
 const RUNNING_MAX: usize = 8;
@@ -37,6 +37,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub struct Batches(Mutex<VecDeque<Arc<Batch>>>);
 
 pub struct BatchRequest {
+    /// Each command is proposed on behalf of this caller.
+    pub caller: Caller,
     pub action: BatchAction,
     /// The filter that selected the runs, for display.
     pub filter: RunFilter,
@@ -201,9 +203,13 @@ impl Gateway {
             if batch.stopped.load(Ordering::Relaxed) {
                 break;
             }
+            if let Err(refusal) = self.confirm(&batch.wanted.caller) {
+                batch.count(0, Err(CommandError::Refused(refusal.detail().to_owned())));
+                break;
+            }
             // Try to delete the whole chunk together. The cluster rejects this if any of its runs is live,
             // and the code below then deletes the runs one by one.
-            if deletes && self.delete(chunk).await.is_ok() {
+            if deletes && self.delete(batch, chunk).await.is_ok() {
                 batch.count(u64::try_from(chunk.len()).unwrap_or(u64::MAX), Ok(()));
                 continue;
             }
@@ -218,17 +224,17 @@ impl Gateway {
 
     async fn change_one_run(&self, batch: &Batch, run: RunId) -> Result<(), CommandError> {
         match (batch.command(run), &batch.wanted.action) {
-            (Some(command), _) => self.propose_with_retries(None, command).await,
+            (Some(command), _) => self.propose_with_retries(batch, None, command).await,
             (None, BatchAction::Retry) => self.retry_one(batch, run).await,
-            (None, _) => self.delete(&[run]).await,
+            (None, _) => self.delete(batch, &[run]).await,
         }
     }
 
     /// Deletes runs with their child runs.
-    async fn delete(&self, runs: &[RunId]) -> Result<(), CommandError> {
+    async fn delete(&self, batch: &Batch, runs: &[RunId]) -> Result<(), CommandError> {
         let unavailable = |error: ReadError| CommandError::Unavailable(error.to_string());
         for delete in self.cluster.deletion(runs).await.map_err(unavailable)? {
-            self.propose_with_retries(None, Command::DeleteEnded(delete)).await?;
+            self.propose_with_retries(batch, None, Command::DeleteEnded(delete)).await?;
         }
         Ok(())
     }
@@ -237,6 +243,8 @@ impl Gateway {
         let refused = |refusal: Refusal| CommandError::Refused(refusal.detail().to_owned());
         self.has_room().map_err(refused)?;
         let (create, definition) = self.plan_retry(run, true).await.map_err(refused)?;
+        let stored = create.origin.workflow.as_ref().map(|stored| &stored.name);
+        self.refuse_without_secrets(&definition, stored).await.map_err(refused)?;
         // The proposal may be repeated, so an idempotency key ensures that only one new run starts. The key
         // is derived from the caller's key, if there is one. This lets the caller safely repeat the batch on
         // another node.
@@ -246,20 +254,24 @@ impl Gateway {
         };
         let same = Idempotency { key, request: 0 };
         let create = CreateRun { body: Some(definition), ..create };
-        self.propose_with_retries(Some(same), Command::CreateRun(Box::new(create))).await
+        self.propose_with_retries(batch, Some(same), Command::CreateRun(Box::new(create))).await
     }
 
     async fn propose_with_retries(
         &self,
+        batch: &Batch,
         idempotency: Option<Idempotency>,
         command: Command,
     ) -> Result<(), CommandError> {
         let mut attempt = 0;
         loop {
             attempt += 1;
-            match self.propose(idempotency, command.clone()).await {
+            match self.propose_as(&batch.wanted.caller, idempotency, command.clone()).await {
                 Ok(outcome) => {
                     return outcome.result.map(|_| ()).map_err(|why| CommandError::Refused(why.to_string()));
+                }
+                Err(refusal) if [codes::UNAUTHENTICATED, codes::FORBIDDEN].contains(&refusal.code()) => {
+                    return Err(CommandError::Refused(refusal.detail().to_owned()));
                 }
                 Err(refusal) if attempt >= ATTEMPTS || refusal.code() == codes::SHUTTING_DOWN => {
                     return Err(CommandError::Unavailable(refusal.detail().to_owned()));

@@ -42,7 +42,15 @@ pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
     if body.dry_run {
         return Ok(Reply::json(&BatchStarted { id: None, matched, more }));
     }
-    let wanted = BatchRequest { action: body.action, filter: body.filter, reason, idempotency, more };
+    gateway.note(&call, "batch.start", &format!("{} {matched} runs", body.action)).await?;
+    let wanted = BatchRequest {
+        caller: call.caller,
+        action: body.action,
+        filter: body.filter,
+        reason,
+        idempotency,
+        more,
+    };
     let batch = gateway.clone().start_batch(wanted, runs)?;
     accepted(&batch, more)
 }
@@ -70,6 +78,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn cancel(gateway: Arc<Gateway>, call: Call) -> Answered {
     let _: Reason = call.json_or_default()?;
     let batch = gateway.batch_of(&call.param("id")?)?;
+    gateway.note(&call, "batch.cancel", &batch.view().id).await?;
     batch.stop();
     Ok(Reply::json(&batch.view()))
 }

@@ -35,7 +35,9 @@ pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
         if !run.steps[usize::from(step)].is_offered() && !gateway.was_answered(&call).await? {
             return Err(not_playable(&run, step, &path));
         }
-        let outcome = gateway.propose(call.idempotency()?, Command::PlayStep { run: run.id, step }).await?;
+        let outcome = gateway
+            .propose_as(&call.caller, call.idempotency()?, Command::PlayStep { run: run.id, step })
+            .await?;
         if !matches!(outcome.result, Err(Rejection::RunNotLive { .. })) {
             let accepted = gateway.accepted(&call, outcome).await?;
             let Answer::Run { status, .. } = accepted.answer else {

@@ -92,7 +92,13 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: RunsQuery = call.query()?;
     let (parameters, now) = (Parameters::from(&query), gateway.cluster.now());
     parameters.check::<Run>()?;
-    let search = parameters.query::<Run>(now)?;
+    let mut search = parameters.query::<Run>(now)?;
+    if call.caller.is_limited() && gateway.enforces() {
+        // The filter `workflow` also selects runs of files that have the name of a stored workflow.
+        let asked = search.filter;
+        search.filter = Arc::new(move |run: &Run| run.origin.workflow.is_some() && asked(run));
+        search.is_plain = false;
+    }
     gateway.await_consistency(&call).await?;
     let (found, total) = gateway.cluster.list_runs(search).await?;
     let (context, mut idle) = (gateway.wait_context().await?, BTreeSet::new());
@@ -119,7 +125,9 @@ pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
     let mut deletion = gateway.cluster.deletion(&[run]).await?;
     let last = deletion.pop().unwrap_or_default();
     for parts in deletion {
-        gateway.accepted(&call, gateway.propose(None, Command::DeleteEnded(parts)).await?).await?;
+        gateway
+            .accepted(&call, gateway.propose_as(&call.caller, None, Command::DeleteEnded(parts)).await?)
+            .await?;
     }
     let accepted = gateway.command(&call, Command::DeleteEnded(last)).await?;
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))

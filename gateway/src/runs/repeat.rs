@@ -6,7 +6,7 @@ use std::sync::Arc;
 use orc_api::{Raw, RerunRun, RetryRun, codes};
 use orc_domain::{
     CreateRun, Definition, Earlier, Group, Json, Labels, Origin, Repeat, Rules, Run, RunId, RunStatus,
-    StartedBy, Step,
+    StartedBy, Step, StepDef,
 };
 use serde_json::Value;
 use uuid::Uuid;
@@ -42,7 +42,23 @@ pub async fn rerun(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: RerunRun = call.json_or_default()?;
     gateway.await_consistency(&call).await?;
     let wanted = gateway.plan_rerun(id, &body).await;
+    let is_edited = body.inputs.is_some() || body.step_input.is_some();
+    if is_edited && wanted.as_ref().is_ok_and(|(create, definition)| may_reuse_approval(create, definition)) {
+        let detail = "this rerun changes inputs, but would reuse an approval with `selfApproval: false`";
+        let refusal = Refusal::new(codes::FORBIDDEN, detail)
+            .hint("rerun the whole run, so that the change is approved, too");
+        gateway.deny(&call.caller, refusal)?;
+    }
     gateway.repeat(&call, wanted).await
+}
+
+/// Whether the reused results may include an approval that needs a second person. An approval inside a block
+/// counts as soon as any result is reused.
+fn may_reuse_approval(create: &CreateRun, definition: &Definition) -> bool {
+    let is_guarded = |step: &StepDef| step.options.self_approval == Some(false);
+    let reuses_results = !(create.carried.is_empty() && create.kept.is_empty());
+    create.carried.iter().any(|(index, _)| is_guarded(&definition.steps[usize::from(*index)]))
+        || (reuses_results && definition.blocks.iter().flatten().any(is_guarded))
 }
 
 /// Prepares a new run with the inputs and labels of `run`, but none of its results.

@@ -228,7 +228,8 @@ impl Gateway {
         let idempotency = call.idempotency()?;
         let wanted = match wanted {
             Ok((create, definition)) => {
-                let may_start = self.refuse_without_secrets(&definition).await;
+                let stored = create.origin.workflow.as_ref().map(|stored| &stored.name);
+                let may_start = self.refuse_without_secrets(&definition, stored).await;
                 may_start.map(|()| (create, definition))
             }
             Err(refusal) => Err(refusal),
@@ -266,12 +267,12 @@ impl Gateway {
         let body = Some(definition.clone());
         let known = self.cluster.definition(&create.definition).is_some();
         let first = CreateRun { body: body.clone().filter(|_| !known), ..create.clone() };
-        let outcome = self.propose(idempotency, Command::CreateRun(Box::new(first))).await?;
+        let outcome = self.propose_as(&call.caller, idempotency, Command::CreateRun(Box::new(first))).await?;
         if !matches!(outcome.result, Err(Rejection::DefinitionUnknown { .. })) {
             return self.accepted(call, outcome).await;
         }
         let whole = CreateRun { body, ..create };
-        let outcome = self.propose(idempotency, Command::CreateRun(Box::new(whole))).await?;
+        let outcome = self.propose_as(&call.caller, idempotency, Command::CreateRun(Box::new(whole))).await?;
         self.accepted(call, outcome).await
     }
 

@@ -177,13 +177,16 @@ impl Gateway {
     ) -> Result<Accepted, Refusal> {
         let idempotency = call.idempotency()?;
         let looked_up = self.with_ended_dependencies(tasks).await?;
-        let outcome = self.propose(idempotency, Command::CreateTasks { tasks: looked_up.clone() }).await?;
+        let outcome = self
+            .propose_as(&call.caller, idempotency, Command::CreateTasks { tasks: looked_up.clone() })
+            .await?;
         let Err(Rejection::DependencyUnknown { .. }) = &outcome.result else {
             return self.accepted(call, outcome).await;
         };
         self.cluster.wait_applied(outcome.rev).await?;
         let again = self.with_ended_dependencies(looked_up).await?;
-        let outcome = self.propose(idempotency, Command::CreateTasks { tasks: again.clone() }).await?;
+        let outcome =
+            self.propose_as(&call.caller, idempotency, Command::CreateTasks { tasks: again.clone() }).await?;
         match outcome {
             Outcome { result: Err(Rejection::DependencyUnknown { task }), .. } => {
                 Err(unknown_dependency(task, planned, batch))

@@ -148,7 +148,7 @@ impl Gateway {
         let mut choices = 0;
         loop {
             let tasks = self.with_ended_dependencies(self.replacement_tasks(which).await?).await?;
-            let outcome = self.propose(idempotency, Command::CreateTasks { tasks }).await?;
+            let outcome = self.propose_as(&call.caller, idempotency, Command::CreateTasks { tasks }).await?;
             choices += 1;
             let named = matches!(which, DeadSelection::Tasks(_));
             if named

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use orc_api::{ActionLimit, PacedTask, codes};
+use orc_api::{ActionLimit, PacedTask};
 use orc_domain::{BadScheduling, Command, Fairness, RateLimit, Rules, Scheduling};
 
 use crate::{
@@ -52,17 +52,7 @@ impl Gateway {
 
     /// Refuses before anything is proposed, because a node of an older release could not decode the command.
     pub(super) async fn require_scheduling_rules(&self) -> Result<(), Refusal> {
-        if self.cluster.rules() < Rules::V3 {
-            // This node may not have applied the upgrade yet.
-            self.cluster.read_barrier().await?;
-        }
-        if self.cluster.rules() >= Rules::V3 {
-            return Ok(());
-        }
-        let detail =
-            "rate limits and fairness need version 3 of the rules, and the cluster uses an older one";
-        Err(Refusal::new(codes::INVALID_TRANSITION, detail)
-            .hint("upgrade all nodes, then run `orc cluster upgrade`"))
+        self.require_rules(Rules::V3, "a rate limit or fairness key").await
     }
 }
 

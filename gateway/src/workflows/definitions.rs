@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_api::codes;
-use orc_domain::Definition;
+use orc_domain::{Definition, Rules};
 use serde_json::value::RawValue;
 
 use crate::{
@@ -15,7 +14,7 @@ use orc_workflow::{
     text,
 };
 
-pub(super) const UPGRADE_HINT: &str = "upgrade all nodes, then run `orc cluster upgrade`";
+pub(super) use crate::cluster::UPGRADE_HINT;
 
 impl Gateway {
     /// Compiles the definition. The lines and columns of errors refer to the whole request body.
@@ -28,27 +27,18 @@ impl Gateway {
     /// Refuses a definition that needs newer rules. Call this before proposing a definition, because a
     /// node of an older release could not decode it.
     pub async fn require_rules_of(&self, definition: &Definition) -> Result<(), Refusal> {
-        if self.missing_rules(definition).is_none() {
-            return Ok(());
-        }
-        // This node may not have applied the upgrade yet.
-        self.cluster.read_barrier().await?;
-        match self.missing_rules(definition) {
-            Some(detail) => Err(Refusal::new(codes::INVALID_TRANSITION, detail).hint(UPGRADE_HINT)),
-            None => Ok(()),
-        }
+        self.require_rules(rules_of(definition), "this workflow").await
     }
 
     /// Explains why the cluster's rules are too old for a compiled definition, if they are.
     pub(super) fn missing_rules(&self, definition: &Definition) -> Option<String> {
-        if !definition.options.uses_pipeline_forms {
-            return None;
-        }
-        let (needed, current) = (definition.rules_min().number(), self.cluster.rules().number());
-        (needed > current).then(|| {
-            format!("this workflow needs version {needed} of the rules, but the cluster uses {current}")
-        })
+        self.rules_shortfall(rules_of(definition), "this workflow")
     }
+}
+
+/// The flag spares most definitions a scan of their steps.
+fn rules_of(definition: &Definition) -> Rules {
+    if definition.options.uses_pipeline_forms { definition.rules_min() } else { Rules::V0 }
 }
 
 /// Converts positions within a part of a body to positions in the body.

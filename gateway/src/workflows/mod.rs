@@ -132,7 +132,8 @@ impl Gateway {
             // to be still unused, so that such a workflow is not overwritten.
             let expect = if !is_named && is_new && given == Expect::Any { Expect::Absent } else { given };
             warnings.clone_from(&compiled.warnings);
-            warnings.extend(self.lacking(&compiled.secrets).await.iter().map(ToString::to_string));
+            warnings
+                .extend(self.lacking(&compiled.secrets, Some(&name)).await.iter().map(ToString::to_string));
             let others = self.others(&name, &compiled, &mut warnings);
             let (definition, schedules) = (compiled.definition.clone(), schedules.clone());
             let apply = Box::new(ApplyWorkflow { name: name.clone(), definition, expect, schedules, others });

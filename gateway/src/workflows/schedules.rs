@@ -146,9 +146,10 @@ impl Gateway {
     async fn has_secrets_of(&self, call: &Call, schedule: &ScheduleId) -> Result<(), Refusal> {
         let workflow =
             self.cluster.schedule(schedule).and_then(|row| self.cluster.workflow(&row.spec.workflow));
-        let definition = workflow.and_then(|workflow| self.cluster.definition(&workflow.definition));
+        let definition = workflow.as_ref().and_then(|workflow| self.cluster.definition(&workflow.definition));
         let Some(definition) = definition else { return Ok(()) };
-        match self.refuse_without_secrets(&definition).await {
+        match self.refuse_without_secrets(&definition, workflow.as_ref().map(|workflow| &workflow.name)).await
+        {
             Err(refusal) if !self.was_answered(call).await? => Err(refusal),
             Ok(()) | Err(_) => Ok(()),
         }

@@ -1,0 +1,160 @@
+//! Admits or refuses a call by its connection, its credential and the need of its route. While access is not
+//! on, the same checks run, but only the routes under `/access` refuse a call.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use orc_api::{codes, paths};
+use orc_domain::{AccessMode, Command, Rules};
+use parking_lot::Mutex;
+use warp::http::HeaderMap;
+
+use crate::{
+    Gateway,
+    access::{
+        Caller, Principal, Scope,
+        authenticate::presented,
+        isolation::Isolation,
+        refusals::{Reason, RefusalLog},
+    },
+    http::problem::Refusal,
+};
+
+/// This node's own part of access control. The rest is in the replicated state.
+#[derive(Default)]
+pub struct Authorizer {
+    /// The hash of the local key.
+    pub(super) local_key: Mutex<Option<[u8; 32]>>,
+    pub(super) refusals: RefusalLog,
+    pub(super) isolation: Isolation,
+    is_mode_unknown: AtomicBool,
+}
+
+impl Gateway {
+    /// Whether access is on.
+    pub fn enforces(&self) -> bool {
+        self.cluster.access_mode() == AccessMode::On
+    }
+
+    /// Says whether the state of a starting node shows the cluster's access mode. A ready node knows it.
+    pub fn set_mode_known(&self, is_known: bool) {
+        self.authorizer.is_mode_unknown.store(!is_known, Ordering::SeqCst);
+    }
+
+    /// Identifies the caller and checks its roles, before the body is read. A call without a credential uses
+    /// the credential of its `channel`.
+    pub(crate) async fn admit(
+        &self,
+        caller: &mut Caller,
+        headers: &HeaderMap,
+        channel: Option<&Caller>,
+    ) -> Result<(), Refusal> {
+        // A hook is authenticated by its signature, and its run has no user.
+        if caller.route == paths::HOOK {
+            return self.check_transport(caller);
+        }
+        // The order matters: a mode that is read first could predate the moment at which it became known.
+        let is_mode_known = self.is_mode_known();
+        let is_required = self.is_checked(caller);
+        let found = match (presented(headers, caller.remote), channel) {
+            (Ok(Some(text)), _) => self.authenticate(caller, text, is_required).await?,
+            (Ok(None), Some(channel)) => {
+                self.revalidate(&channel.principal).map(|()| channel.principal.clone())
+            }
+            (Ok(None), None) => Err(Reason::Missing),
+            (Err(reason), _) => Err(reason),
+        };
+        let identified = found.map(|principal| caller.principal = principal);
+        if caller.is_on_open_route() {
+            return Ok(());
+        }
+        if is_required {
+            self.authorizer.isolation.check(caller)?;
+        } else if !is_mode_known && !caller.is_local() {
+            return Err(mode_unknown());
+        } else if identified.is_ok() {
+            caller.waived = Some(Arc::default());
+        }
+        let transport = if caller.remote.is_protected { Ok(()) } else { Err(Reason::PlainText) };
+        let transport = if caller.is_always_checked() && !self.enforces() { Ok(()) } else { transport };
+        match transport.and(identified).and_then(|()| check_need(caller)) {
+            Err(reason) if self.refuses(caller, &reason) => Err(reason.refusal(caller)),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_transport(&self, caller: &Caller) -> Result<(), Refusal> {
+        let is_refused = !caller.remote.is_protected && self.refuses(caller, &Reason::PlainText);
+        if is_refused { Err(Reason::PlainText.refusal(caller)) } else { Ok(()) }
+    }
+
+    fn is_mode_known(&self) -> bool {
+        if self.authorizer.is_mode_unknown.load(Ordering::SeqCst) {
+            return false;
+        }
+        // A node without a key cannot receive data from a cluster whose access is on.
+        self.cluster.access_is_known() || self.cluster.replica().trust().is_none()
+    }
+
+    /// Whether this call requires a credential now.
+    pub(super) fn is_checked(&self, caller: &Caller) -> bool {
+        !caller.is_on_open_route() && (caller.is_always_checked() || self.enforces())
+    }
+
+    /// Handles a failed check of a handler. Returns the refusal only if access is on.
+    pub fn deny(&self, caller: &Caller, refusal: Refusal) -> Result<(), Refusal> {
+        // An anonymous call was counted when it was admitted.
+        let is_counted = caller.is_anonymous() && !self.enforces();
+        if !is_counted && self.refuses(caller, &Reason::Forbidden) { Err(refusal) } else { Ok(()) }
+    }
+
+    /// Records a failed check, and returns whether the access mode refuses the call for it.
+    pub(super) fn refuses(&self, caller: &Caller, reason: &Reason) -> bool {
+        let is_counted = caller.waived.as_ref().is_some_and(|waived| waived.swap(true, Ordering::SeqCst));
+        let mode = self.cluster.access_mode();
+        let is_refused = mode == AccessMode::On || caller.is_always_checked();
+        if is_refused {
+            self.count_refused(caller, reason);
+        } else if mode == AccessMode::Observe && !is_counted {
+            self.count_observed(caller, reason);
+        }
+        is_refused
+    }
+
+    /// Names the caller in a command. The rules then record it in the audit, and reject the command if the
+    /// credential has ended.
+    pub fn attributed(&self, caller: &Caller, command: Command) -> Command {
+        let author = match &caller.principal {
+            Principal::Anonymous => return command,
+            Principal::Token(token) => orc_domain::Caller::Token(token.id),
+            _ if self.cluster.rules() < Rules::V4 => return command,
+            Principal::Task(grant) => orc_domain::Caller::Attempt(grant.task, grant.token),
+            Principal::Local => orc_domain::Caller::Local(self.cluster.node()),
+        };
+        command.by(author, Some(caller.request_id().clone()))
+    }
+}
+
+fn check_need(caller: &Caller) -> Result<(), Reason> {
+    let needs = caller.endpoint.needs;
+    if caller.is_limited()
+        && caller.endpoint.scope == Scope::Cluster
+        && needs.iter().all(|need| need.requires_role())
+    {
+        return Err(Reason::Limit);
+    }
+    // A task has no roles. Its permissions are checked together with the limits of tokens.
+    let is_covered = caller.task().is_some() || needs.iter().any(|need| caller.has(*need));
+    if is_covered { Ok(()) } else { Err(Reason::Role) }
+}
+
+fn mode_unknown() -> Refusal {
+    Refusal::new(codes::NOT_READY, "this node is catching up, and does not know yet whether access is on")
+        .hint("try again, ask another node, or use the node's local key: orc --local DIR")
+        .retry_after(Duration::from_secs(1))
+}

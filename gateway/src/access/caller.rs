@@ -1,0 +1,126 @@
+//! Describes who makes a call, and from where.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use orc_domain::{AccessToken, LOCAL_NAME, Text};
+
+pub use crate::access::task::TaskGrant;
+use crate::{
+    access::{Need, patterns},
+    http::{remote::Remote, routes::Endpoint},
+};
+
+/// The holder of a valid credential, if there is one.
+#[derive(Debug, Clone)]
+pub enum Principal {
+    Anonymous,
+    /// A token or a browser session.
+    Token(Arc<AccessToken>),
+    Task(Arc<TaskGrant>),
+    /// This node's local key, which has the rights of an admin.
+    Local,
+}
+
+/// The caller of one call. It holds no secret, and is cheap to clone.
+#[derive(Clone)]
+pub struct Caller {
+    pub(super) principal: Principal,
+    pub(super) remote: Remote,
+    pub(super) route: &'static str,
+    pub(super) endpoint: &'static Endpoint,
+    request_id: Text,
+    /// Set if the call passed a check only because access is not on. Such a call ends when access is switched
+    /// on. Anonymous calls end anyway, and need no flag.
+    pub(super) waived: Option<Arc<AtomicBool>>,
+}
+
+impl Caller {
+    /// A caller whose credential has not been checked yet.
+    pub(crate) fn new(
+        remote: Remote,
+        route: &'static str,
+        endpoint: &'static Endpoint,
+        request_id: Text,
+    ) -> Caller {
+        Caller { principal: Principal::Anonymous, remote, route, endpoint, request_id, waived: None }
+    }
+
+    pub fn principal(&self) -> &Principal {
+        &self.principal
+    }
+
+    /// The name of the caller's token, or `local`. A task has no name.
+    pub fn name(&self) -> Option<&str> {
+        match &self.principal {
+            Principal::Token(token) => Some(&token.name),
+            Principal::Local => Some(LOCAL_NAME),
+            Principal::Anonymous | Principal::Task(_) => None,
+        }
+    }
+
+    pub fn is_anonymous(&self) -> bool {
+        matches!(self.principal, Principal::Anonymous)
+    }
+
+    pub fn is_local(&self) -> bool {
+        matches!(self.principal, Principal::Local)
+    }
+
+    pub fn token(&self) -> Option<&AccessToken> {
+        if let Principal::Token(token) = &self.principal { Some(token) } else { None }
+    }
+
+    pub fn task(&self) -> Option<&TaskGrant> {
+        if let Principal::Task(grant) = &self.principal { Some(grant) } else { None }
+    }
+
+    pub(crate) fn remote(&self) -> Remote {
+        self.remote
+    }
+
+    pub fn request_id(&self) -> &Text {
+        &self.request_id
+    }
+
+    /// Whether the caller's roles cover a need, whatever the access mode. A limited token is never an admin.
+    pub fn has(&self, need: Need) -> bool {
+        match &self.principal {
+            Principal::Anonymous => need == Need::Open,
+            Principal::Token(_) if need == Need::Admin && self.is_limited() => false,
+            Principal::Token(token) => token.roles.iter().any(|role| need.is_covered_by(*role)),
+            Principal::Task(_) => !need.requires_role(),
+            Principal::Local => true,
+        }
+    }
+
+    /// Whether the caller reaches only certain workflows or keys.
+    pub fn is_limited(&self) -> bool {
+        match &self.principal {
+            Principal::Token(token) => !(token.limits.workflows.is_empty() && token.limits.keys.is_empty()),
+            Principal::Task(_) => true,
+            Principal::Anonymous | Principal::Local => false,
+        }
+    }
+
+    /// Whether the caller's `--actions` limit, if it has one, includes this action.
+    pub fn may_offer(&self, action: &str) -> bool {
+        let limit = self.token().map(|token| &token.limits.actions);
+        limit.is_none_or(|limit| limit.is_empty() || patterns::any_covers(limit, action))
+    }
+
+    pub(super) fn is_on_open_route(&self) -> bool {
+        self.endpoint.needs == [Need::Open]
+    }
+
+    /// Whether the route requires a credential in every access mode.
+    pub(super) fn is_always_checked(&self) -> bool {
+        matches!(self.endpoint.needs, [Need::Identified | Need::Admin])
+    }
+
+    pub(super) fn is_waived(&self) -> bool {
+        self.waived.as_ref().is_some_and(|waived| waived.load(Ordering::SeqCst))
+    }
+}

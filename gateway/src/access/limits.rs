@@ -1,0 +1,241 @@
+//! Checks a call against the limits of a token or the permissions of a task, before its handler runs. Bodies
+//! and queries are parsed as the handler parses them. A missing run or schedule gets the same answer as one
+//! beyond the limit, so a refusal does not reveal what exists.
+
+use std::sync::Arc;
+
+use orc_api::{
+    EventsQuery, KeysQuery, PostEvent, RerunRun, RunsQuery, StartRun, StateTransaction, WatchQuery, codes,
+};
+use orc_domain::{Run, RunId, Text};
+use warp::http::Method;
+
+use crate::{
+    Gateway,
+    access::{
+        Caller, Principal, Scope,
+        patterns::{any_covers, of_prefix},
+        refusals::Reason,
+    },
+    http::{call::Call, paging, problem::Refusal},
+    runs::approval_view::ApprovalId,
+};
+
+/// The patterns that a limited caller may reach. An empty list allows nothing.
+#[derive(Default)]
+struct Reach<'a> {
+    /// Workflows that the caller may start and read, with their runs.
+    started: &'a [Text],
+    /// Workflows whose runs, schedules and approvals the caller may change.
+    controlled: &'a [Text],
+    keys: &'a [Text],
+    events: &'a [Text],
+}
+
+impl<'a> Reach<'a> {
+    fn of(caller: &'a Caller) -> Reach<'a> {
+        match &caller.principal {
+            Principal::Token(token) => {
+                let limits = &token.limits;
+                Reach {
+                    started: &limits.workflows,
+                    controlled: &limits.workflows,
+                    keys: &limits.keys,
+                    events: &[],
+                }
+            }
+            Principal::Task(grant) => {
+                Reach { started: &grant.start, controlled: &[], keys: &grant.state, events: &grant.events }
+            }
+            Principal::Anonymous | Principal::Local => Reach::default(),
+        }
+    }
+
+    /// Whether any call with this scope could be allowed. If not, the request need not be parsed.
+    fn includes(&self, scope: Scope, is_task: bool) -> bool {
+        match scope {
+            Scope::Cluster => true,
+            Scope::Run | Scope::Signal | Scope::RunEvents | Scope::EventList | Scope::Artifact => {
+                is_task || !self.started.is_empty()
+            }
+            Scope::Start | Scope::Workflow | Scope::RunList => !self.started.is_empty(),
+            Scope::Rerun | Scope::Schedule | Scope::Approval | Scope::ApprovalList => {
+                !self.controlled.is_empty()
+            }
+            Scope::Key | Scope::KeyList | Scope::Watch | Scope::Transaction => !self.keys.is_empty(),
+            Scope::Event => !self.events.is_empty(),
+            Scope::Attempt => is_task,
+        }
+    }
+}
+
+impl Gateway {
+    /// Checks a call of a caller for which [`Caller::is_limited`] holds.
+    pub(crate) async fn check_limits(&self, call: &Call) -> Result<(), Refusal> {
+        let Err(refusal) = self.check_scope(call).await else { return Ok(()) };
+        // A check that could not be completed is no refusal for the audit, but the call must not go on either.
+        let is_undecided = refusal.code() != codes::FORBIDDEN && self.enforces();
+        if is_undecided || self.refuses(&call.caller, &Reason::Limit) { Err(refusal) } else { Ok(()) }
+    }
+
+    async fn check_scope(&self, call: &Call) -> Result<(), Refusal> {
+        let (caller, reach) = (&call.caller, Reach::of(&call.caller));
+        if !reach.includes(caller.endpoint.scope, caller.task().is_some()) {
+            return Err(Reason::Limit.refusal(caller));
+        }
+        let workflows = if caller.endpoint.method == Method::GET { reach.started } else { reach.controlled };
+        let within = |limits, name: &str, action| require(call, any_covers(limits, name), action);
+        match caller.endpoint.scope {
+            // The check of the route's need has decided.
+            Scope::Cluster => Ok(()),
+            Scope::Run | Scope::Signal => self.check_run(call, call.run_id().ok(), workflows).await,
+            Scope::Rerun => {
+                self.check_run(call, call.run_id().ok(), workflows).await?;
+                check_rerun(call)
+            }
+            Scope::RunEvents => {
+                check_event_filters(call, &call.query()?)?;
+                self.check_run(call, call.run_id().ok(), workflows).await
+            }
+            Scope::EventList => {
+                let query: EventsQuery = call.query()?;
+                require(call, query.run.is_some(), "read events without the filter `run`")?;
+                check_event_filters(call, &query)?;
+                self.check_run(call, query.run.and_then(|run| run.parse().ok()), workflows).await
+            }
+            Scope::RunList => {
+                check_list(call, &paging::words(call.query::<RunsQuery>()?.workflow.as_deref()), workflows)
+            }
+            Scope::ApprovalList => {
+                let pairs = call.query::<Vec<(String, String)>>()?.into_iter();
+                let names: Vec<String> = pairs
+                    .filter(|(name, _)| name == "workflow")
+                    .flat_map(|(_, value)| paging::words(Some(&value)))
+                    .collect();
+                check_list(call, &names, workflows)
+            }
+            Scope::Start => match call.json()? {
+                StartRun { workflow: Some(name), definition: None, .. } => {
+                    within(reach.started, &name, "start this workflow")
+                }
+                _ => Err(beyond(caller, "start a workflow from a file, only a stored one by its name")),
+            },
+            Scope::Workflow => within(workflows, &call.param("name")?, "use this workflow in this way"),
+            Scope::Schedule => self.check_schedule(call, workflows).await,
+            Scope::Approval => {
+                let run = call.param("id")?.parse().ok().map(|ApprovalId(run, _)| run);
+                self.check_run(call, run, workflows).await
+            }
+            Scope::Artifact => self.check_run(call, self.run_of_artifact(call).await?, workflows).await,
+            Scope::Key => within(reach.keys, &call.param("key")?, "use this key"),
+            Scope::KeyList => {
+                let keys = of_prefix(&call.query::<KeysQuery>()?.prefix.unwrap_or_default());
+                within(
+                    reach.keys,
+                    &keys,
+                    "list keys without a `prefix` that keeps all of them within its limit",
+                )
+            }
+            Scope::Watch => within(reach.keys, &call.query::<WatchQuery>()?.pattern, "watch this pattern"),
+            Scope::Transaction => check_transaction(call, reach.keys),
+            Scope::Event => within(reach.events, &call.json::<PostEvent>()?.kind, "post events of this type"),
+            Scope::Attempt => {
+                let is_own =
+                    caller.task().is_some_and(|grant| call.task_id().is_ok_and(|id| id == grant.task));
+                require(call, is_own, "report for another task")
+            }
+        }
+    }
+
+    async fn check_run(&self, call: &Call, id: Option<RunId>, workflows: &[Text]) -> Result<(), Refusal> {
+        let endpoint = call.caller.endpoint;
+        let reads = endpoint.method == Method::GET;
+        let mut next = self.limited_run(call, id).await?;
+        if let (Some(grant), Some(run)) = (call.caller.task(), &next) {
+            let signals_own = endpoint.scope == Scope::Signal && grant.runs.contains(&run.id);
+            if signals_own || (reads && self.task_may_read(grant, run.id).await?) {
+                return Ok(());
+            }
+        }
+        while let Some(run) = next {
+            // A file can claim any name, so only the id of a stored workflow counts.
+            if run.origin.workflow.as_ref().is_some_and(|stored| any_covers(workflows, stored.name.as_str()))
+            {
+                return Ok(());
+            }
+            // The steps and logs of a run show its child runs, so these may be read, too.
+            next = self
+                .limited_run(call, run.parent.as_ref().filter(|_| reads).map(|parent| parent.run))
+                .await?;
+        }
+        Err(beyond(&call.caller, if reads { "read this run" } else { "change this run" }))
+    }
+
+    async fn check_schedule(&self, call: &Call, workflows: &[Text]) -> Result<(), Refusal> {
+        self.await_consistency(call).await?;
+        let schedule = call.schedule_id().ok().and_then(|id| self.cluster.schedule(&id));
+        let is_within = schedule.is_some_and(|row| any_covers(workflows, row.spec.workflow.as_str()));
+        require(call, is_within, "use this schedule")
+    }
+
+    /// A run never changes its workflow, so this node catches up only if it lacks the run.
+    async fn limited_run(&self, call: &Call, id: Option<RunId>) -> Result<Option<Arc<Run>>, Refusal> {
+        let Some(id) = id else { return Ok(None) };
+        if let Some(run) = self.cluster.find_run(id).await? {
+            return Ok(Some(run));
+        }
+        self.await_consistency(call).await?;
+        Ok(self.cluster.find_run(id).await?)
+    }
+
+    async fn run_of_artifact(&self, call: &Call) -> Result<Option<RunId>, Refusal> {
+        let Ok(id) = call.param("id")?.parse() else { return Ok(None) };
+        self.await_consistency(call).await?;
+        Ok(self.cluster.artifact(id).await?.map(|file| file.run))
+    }
+}
+
+/// `stepInput` replaces a script. New inputs for later steps would skip the tests and approvals before them.
+fn check_rerun(call: &Call) -> Result<(), Refusal> {
+    let body: RerunRun = call.json_or_default()?;
+    require(call, body.step_input.is_none(), "change a step with `stepInput`")?;
+    require(call, body.inputs.is_none() || body.from_step.is_none(), "combine `inputs` with `fromStep`")
+}
+
+/// Each of these filters also selects events that do not belong to the run.
+fn check_event_filters(call: &Call, query: &EventsQuery) -> Result<(), Refusal> {
+    let is_plain = query.types.is_none() && query.key.is_none() && query.component.is_none();
+    require(call, is_plain, "select events by `types`, `key` or `component`")
+}
+
+fn check_transaction(call: &Call, keys: &[Text]) -> Result<(), Refusal> {
+    let body: StateTransaction = call.json()?;
+    let is_within = body.compare.iter().all(|condition| any_covers(keys, &condition.key))
+        && body.ops.iter().all(|op| any_covers(keys, &op.key));
+    require(call, is_within, "use one of this transaction's keys")
+}
+
+fn check_list(call: &Call, names: &[String], workflows: &[Text]) -> Result<(), Refusal> {
+    let is_within = !names.is_empty() && names.iter().all(|name| any_covers(workflows, name));
+    require(call, is_within, "read this list without a filter within its limit (?workflow=NAME)")
+}
+
+fn require(call: &Call, is_allowed: bool, action: &str) -> Result<(), Refusal> {
+    if is_allowed { Ok(()) } else { Err(beyond(&call.caller, action)) }
+}
+
+/// The refusal of an action beyond the caller's limits.
+pub fn beyond(caller: &Caller, action: &str) -> Refusal {
+    let Some(token) = caller.token() else {
+        return Refusal::new(codes::FORBIDDEN, format!("this task may not {action}"))
+            .hint("a task reads and signals its own run; `permissions` in the workflow allows more");
+    };
+    let limits = [("workflows", &token.limits.workflows), ("keys", &token.limits.keys)];
+    let limits = limits.iter().filter(|(_, patterns)| !patterns.is_empty());
+    let limits: Vec<String> =
+        limits.map(|(kind, patterns)| format!("the {kind} `{}`", patterns.join("`, `"))).collect();
+    Refusal::new(codes::FORBIDDEN, format!("the token of {} may not {action}", token.name)).hint(format!(
+        "it is limited to {}; an admin can create a token with other limits",
+        limits.join(" and ")
+    ))
+}
