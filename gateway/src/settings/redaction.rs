@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use aho_corasick::{AhoCorasick, MatchKind};
+use aho_corasick::AhoCorasick;
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 
 /// The first bytes of the escape sequences that [`decode_escape`] decodes.
@@ -21,15 +21,17 @@ const BASE64_COLUMNS: [usize; 2] = [64, 76];
 const DIGITS_MIN: usize = 6;
 /// Nested escapes are decoded up to this depth.
 const NESTED_ESCAPES_MAX: usize = 4;
+/// Patterns of up to this total size get an automaton. A large one would take seconds to build.
+const AUTOMATON_BYTES_MAX: usize = 4 << 10;
 
 /// Searches texts for a set of secret values.
 #[derive(Clone)]
 pub(super) struct Finder {
     /// Matches the secret values, both literally and in base64.
-    plain: AhoCorasick,
+    plain: Matcher,
     /// Matches the secret values in a [`DecodedText`]. Any escapes within the secrets themselves are decoded
     /// as well.
-    unquoted: AhoCorasick,
+    unquoted: Matcher,
     /// Whether any secret value contains a space, which URLs may encode as `+`.
     has_space: bool,
     /// The secret values that could appear in JSON as unquoted numbers.
@@ -39,25 +41,24 @@ pub(super) struct Finder {
 impl Finder {
     /// Ignores values that are too short. Returns `None` if no value is left.
     pub(super) fn new<'v>(values: impl Iterator<Item = &'v str>) -> Option<Finder> {
-        let (mut patterns, mut numbers) = (Vec::new(), Vec::new());
+        let (mut patterns, mut unquoted, mut numbers) = (Vec::new(), Vec::new(), Vec::new());
         for value in values.filter(|value| value.len() >= SECRET_BYTES_MIN) {
             patterns.push(value.to_owned());
-            patterns.extend(in_base64(value));
+            unquoted.push(DecodedText::of(value).bytes);
+            for form in in_base64(value) {
+                // `+` is the only escape that base64 can contain.
+                unquoted.push(form.replace('+', " ").into_bytes());
+                patterns.push(form);
+            }
             if value.len() >= DIGITS_MIN && value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
                 numbers.push(value.to_owned());
             }
         }
-        let unquoted = patterns.iter().map(|value| DecodedText::of(value).bytes);
-        let unquoted: Vec<Vec<u8>> = unquoted.filter(|value| value.len() >= SECRET_BYTES_MIN).collect();
+        unquoted.retain(|value| value.len() >= SECRET_BYTES_MIN);
         let has_space = unquoted.iter().any(|value| value.contains(&b' '));
-        let automaton = |values: &[_]| AhoCorasick::builder().match_kind(MatchKind::Standard).build(values);
-        let plain = automaton(&patterns.iter().map(String::as_bytes).collect::<Vec<_>>());
-        let unquoted = automaton(&unquoted.iter().map(Vec::as_slice).collect::<Vec<_>>());
-        let message = "the limits of secrets keep the automaton small enough";
-        let is_empty = patterns.is_empty();
-        (!is_empty).then(|| Finder {
-            plain: plain.expect(message),
-            unquoted: unquoted.expect(message),
+        (!patterns.is_empty()).then(|| Finder {
+            plain: Matcher::new(patterns.into_iter().map(String::into_bytes).collect()),
+            unquoted: Matcher::new(unquoted),
             has_space,
             numbers,
         })
@@ -111,20 +112,14 @@ impl Finder {
 
     /// Returns the byte ranges of all secrets in the text, sorted and without overlaps.
     fn find(&self, text: &str) -> Vec<Range<usize>> {
-        let mut found: Vec<Range<usize>> = Vec::new();
-        // Most texts contain no secret, and `is_match` is faster than a search for overlapping matches.
-        if self.plain.is_match(text) {
-            found.extend(self.plain.find_overlapping_iter(text).map(|place| place.range()));
-        }
+        let mut found = self.plain.find(text.as_bytes());
         let is_quoted = |byte| matches!(byte, b'\\' | b'%' | b'&') || (byte == b'+' && self.has_space);
         if text.bytes().any(is_quoted) {
             let unquoted = DecodedText::of(text);
-            if self.unquoted.is_match(&unquoted.bytes) {
-                let places = self.unquoted.find_overlapping_iter(&unquoted.bytes);
-                // Keep only the matches that contain an escape, since the literal search above covers the
-                // rest. Text without escapes could match a decoded secret without being the secret itself.
-                found.extend(places.filter_map(|place| unquoted.place(text, place.range())));
-            }
+            let places = self.unquoted.find(&unquoted.bytes).into_iter();
+            // Keep only the matches that contain an escape, since the literal search above covers the rest.
+            // Text without escapes could match a decoded secret without being the secret itself.
+            found.extend(places.filter_map(|place| unquoted.place(text, place)));
         }
         found.sort_unstable_by_key(|place| place.start);
         found.dedup_by(|next, last| {
@@ -136,6 +131,56 @@ impl Finder {
         });
         found
     }
+}
+
+/// Finds patterns of at least four bytes. It is quick to build, because each change of a secret rebuilds it.
+#[derive(Clone)]
+struct Matcher {
+    /// Sorted, so the patterns with the same first bytes are adjacent.
+    patterns: Vec<Vec<u8>>,
+    /// Says for each [`slot`] whether a pattern may begin with these bytes.
+    beginnings: Vec<bool>,
+    /// Rules out most texts faster than the table does.
+    automaton: Option<AhoCorasick>,
+}
+
+impl Matcher {
+    fn new(mut patterns: Vec<Vec<u8>>) -> Matcher {
+        patterns.sort_unstable();
+        patterns.dedup();
+        let slots = (patterns.len() * 16).next_power_of_two();
+        let mut beginnings = vec![false; slots];
+        for pattern in &patterns {
+            beginnings[slot(pattern, slots)] = true;
+        }
+        let is_small = patterns.iter().map(Vec::len).sum::<usize>() <= AUTOMATON_BYTES_MAX;
+        let automaton = is_small.then(|| AhoCorasick::new(&patterns).ok()).flatten();
+        Matcher { patterns, beginnings, automaton }
+    }
+
+    /// Returns all matches, including those that overlap.
+    fn find(&self, text: &[u8]) -> Vec<Range<usize>> {
+        let mut found = Vec::new();
+        if self.automaton.as_ref().is_some_and(|automaton| !automaton.is_match(text)) {
+            return found;
+        }
+        for (start, beginning) in text.windows(SECRET_BYTES_MIN).enumerate() {
+            if self.beginnings[slot(beginning, self.beginnings.len())] {
+                let first = self.patterns.partition_point(|pattern| pattern.as_slice() < beginning);
+                let candidates =
+                    self.patterns[first..].iter().take_while(|pattern| pattern.starts_with(beginning));
+                let matches = candidates.filter(|pattern| text[start..].starts_with(pattern));
+                found.extend(matches.map(|pattern| start..start + pattern.len()));
+            }
+        }
+        found
+    }
+}
+
+/// Hashes the first four bytes to a number below `slots`, which is a power of two.
+fn slot(bytes: &[u8], slots: usize) -> usize {
+    let word = u64::from(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]));
+    (word.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize & (slots - 1)
 }
 
 /// Returns all base64 forms of a value. They cover the three possible alignments within a longer text, the
@@ -152,7 +197,7 @@ fn in_base64(value: &str) -> Vec<String> {
     for columns in BASE64_COLUMNS.into_iter().filter(|columns| whole.len() > *columns) {
         forms.extend(whole.as_bytes().chunks(columns).map(|line| String::from_utf8_lossy(line).into_owned()));
     }
-    let url_safe = forms.iter().filter(|form| form.contains(['+', '/']));
+    let url_safe = forms.iter().filter(|form| form.contains('+') || form.contains('/'));
     let url_safe: Vec<String> = url_safe.map(|form| form.replace('+', "-").replace('/', "_")).collect();
     forms.extend(url_safe);
     forms.retain(|form| form.len() >= BASE64_MIN);
@@ -380,6 +425,15 @@ mod tests {
         for line in wrapped.chunks(76) {
             let line = std::str::from_utf8(line).expect("ASCII");
             assert_eq!(super::tests::finder(&[&key]).redact(line).as_deref(), Some("***"));
+        }
+    }
+
+    #[test]
+    fn each_of_many_similar_secrets_is_found() {
+        let values: Vec<String> = (0..1000).map(|number| format!("key-{number}")).collect();
+        let finder = Finder::new(values.iter().map(String::as_str)).expect("the values are long enough");
+        for value in values {
+            assert_eq!(finder.redact(&format!("key-x {value}")).as_deref(), Some("key-x ***"));
         }
     }
 
