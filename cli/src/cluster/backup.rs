@@ -5,6 +5,7 @@ use std::{
     fs::File as StdFile,
     io::IsTerminal,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use clap::Args;
@@ -14,9 +15,12 @@ use serde::Serialize;
 use tokio::{fs::File, io::AsyncWriteExt};
 
 use crate::{
-    BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder, confirm::confirm, interrupted,
-    output::note,
+    BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder, confirm::confirm, connect::client,
+    interrupted, output::note,
 };
+
+/// How long to wait for the list of secrets, which needs a leader.
+const SECRETS_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub struct BackupArgs {
@@ -91,7 +95,20 @@ pub(crate) async fn backup(
         summary.state_hash
     );
     let rev = summary.rev.to_string();
-    out.item(&BackupOutput { file, bytes, summary }, &rev, || text)
+    out.item(&BackupOutput { file, bytes, summary }, &rev, || text)?;
+    if may_have_secrets(global).await? {
+        out.hint("stored secrets are encrypted: keep a copy of today's cluster.pem, apart from the backup");
+    }
+    Ok(())
+}
+
+/// Whether the cluster stores secrets. Old nodes store none. Without an answer, the cluster may store some.
+async fn may_have_secrets(global: &Global) -> Result<bool, Failure> {
+    Ok(match tokio::time::timeout(SECRETS_TIMEOUT, client(global)?.secrets().list()).await {
+        Ok(Ok(secrets)) => !secrets.is_empty(),
+        Ok(Err(error)) => error.problem().is_none_or(|problem| problem.status != 404),
+        Err(_) => true,
+    })
 }
 
 /// Downloads the backup to a temporary file. The target file is replaced only after the download is complete
@@ -176,6 +193,9 @@ pub(crate) async fn restore(
     );
     let output = RestoreOutput { data_dir, node, new_cluster_id: cluster_id.clone(), summary };
     out.item(&output, &cluster_id, || text)?;
+    out.hint(
+        "if the cluster stored secrets, first copy the cluster.pem of the backup's time into the folder",
+    );
     out.hint(&format!("start it: orc server --node-id {node_id} --data-dir {}", data_dir.display()));
     out.hint("other nodes join it with new numbers and empty folders: orc server … --join HOST:PORT");
     Ok(())

@@ -45,6 +45,7 @@ pub async fn backup(gateway: Arc<Gateway>, call: Call) -> Answered {
             Consistency::Stale => refusal,
         });
     }
+    gateway.note(&call, "cluster.backup", &gateway.cluster.node().to_string()).await?;
     let backup = gateway.cluster.replica().backup().await?;
     let (manifest, size) = (backup.manifest(), backup.size());
     let rev = manifest.rev();

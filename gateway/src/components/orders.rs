@@ -1,7 +1,7 @@
 //! Builds the messages that a component receives through a WebSocket session or a poll. Secrets are filled
 //! into the payload of a task here, just before the task leaves the node.
 
-use std::collections::BTreeMap;
+use std::{cell::LazyCell, collections::BTreeMap};
 
 use orc_actors::Delivery;
 use orc_api::{
@@ -10,18 +10,19 @@ use orc_api::{
     setup::{Setup, WithSetup, WorkspaceOrder},
 };
 use orc_domain::{
-    Command, Failure, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus, TaskId, Token,
+    Command, Failure, Json, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus, TaskId,
+    Token,
 };
 use orc_workflow::expression::fill_secrets;
 use serde_json::{Map, Value};
 
-use crate::{Gateway, render};
+use crate::{Gateway, render, secrets::Absence};
 
 impl Gateway {
     /// Builds the message that delivers an attempt to its component, with secrets filled in. Returns `None`
     /// if the attempt has ended. If this node lacks the run or a secret, the attempt is marked as failed and
     /// the result is also `None`.
-    pub fn task_order(&self, delivery: &Delivery) -> Option<WithSetup<TaskOrder>> {
+    pub async fn task_order(&self, delivery: &Delivery) -> Option<WithSetup<TaskOrder>> {
         let id = delivery.task.id;
         let place = id.step().and_then(|(run, step)| {
             let run = self.cluster.run(&run)?;
@@ -35,17 +36,25 @@ impl Gateway {
             self.fail_undeliverable(id, delivery.token, Failure::new(codes::NOT_READY, message));
             return None;
         }
+        if let Some((definition, run, _)) = &place
+            && let Some(failure) = self.check_first_task(run, definition).await
+        {
+            self.fail_attempt(id, delivery.token, failure, false);
+            return None;
+        }
         let step = place
             .as_ref()
             .and_then(|(definition, run, step)| definition.block(run.block).get(usize::from(*step)));
         let name = step.map(|step| step.id.to_string());
         let mut order = crate::tasks::view::order(&delivery.task, delivery.token, name)?;
-        if let Some(StepDef { kind: StepKind::Task { config, .. }, .. }) = step {
-            match fill_secrets(config, &delivery.task.payload, |name| self.secrets.get(name)) {
+        if let Some(StepDef { kind: StepKind::Task { config, .. }, .. }) = step
+            && let Some((_, run, _)) = &place
+        {
+            match self.with_secrets(run, config, &delivery.task.payload) {
                 Ok(Some(filled)) => order.payload = render::raw(&filled),
                 Ok(None) => {}
-                Err(secret) => {
-                    self.fail_undeliverable(id, delivery.token, self.missing_secret(&secret));
+                Err(failure) => {
+                    self.fail_undeliverable(id, delivery.token, failure);
                     return None;
                 }
             }
@@ -84,21 +93,27 @@ impl Gateway {
         setup.retry_of = earlier.map(|earlier| earlier.run.to_string());
     }
 
-    fn missing_secret(&self, secret: &str) -> Failure {
-        let message = format!(
-            "node-{} has no secret {secret}: set ORC_SECRET_{secret}, or put {secret}=... into the file of \
-             --secrets-file, on every node",
-            self.cluster.node().0
-        );
-        tracing::warn!("{message}");
-        Failure::new(codes::SECRET_MISSING, message)
+    /// Returns the payload with its secrets, or `None` if the step uses none.
+    fn with_secrets(&self, run: &Run, config: &Json, payload: &Json) -> Result<Option<Json>, Failure> {
+        let known = LazyCell::new(|| self.secrets.current());
+        let stored = run.origin.workflow.as_ref().map(|stored| &stored.name);
+        fill_secrets(config, payload, |name| known.get(name, stored).ok()).map_err(|name| {
+            let hint = known.get(&name, stored).err().unwrap_or(Absence::NotSet).hint(&name);
+            let message = format!("{} has no secret {name}: {hint}", self.cluster.node());
+            tracing::warn!("{message}");
+            Failure::new(codes::SECRET_MISSING, message)
+        })
     }
 
     /// Fails an attempt that this node cannot deliver. The task is retried, possibly through another node.
     fn fail_undeliverable(&self, task: TaskId, token: Token, failure: Failure) {
+        self.fail_attempt(task, token, failure, true);
+    }
+
+    fn fail_attempt(&self, task: TaskId, token: Token, failure: Failure, retryable: bool) {
         let Ok(actors) = self.actors() else { return };
         let proposer = actors.proposer.clone();
-        let command = Command::FailTask { task, token, failure, retryable: true, retry_after: None };
+        let command = Command::FailTask { task, token, failure, retryable, retry_after: None };
         tokio::spawn(async move { proposer.decide(command, || true).await });
     }
 }

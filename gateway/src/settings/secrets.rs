@@ -55,13 +55,19 @@ impl Secrets {
         secrets.extend(
             variables.filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?.to_owned(), value))),
         );
+        Ok(Secrets { values: secrets, whole: None, lines: None }.also_hiding(&[]))
+    }
+
+    /// Returns the same secrets. Their redaction covers their own values and `others`.
+    pub(crate) fn also_hiding(&self, others: &[&str]) -> Secrets {
+        let values = || self.values.values().map(String::as_str).chain(others.iter().copied());
         // Match secrets without their surrounding line breaks. A secret that came from a file often ends in a
         // line break, which programs strip before use.
-        let whole = || secrets.values().map(|value| value.trim_matches(['\r', '\n']));
+        let whole = || values().map(|value| value.trim_matches(['\r', '\n']));
         let lines = whole().filter(|value| value.contains('\n')).flat_map(str::lines).map(str::trim);
         let lines = lines.filter(|line| line.len() >= REDACTED_LINE_MIN);
         let (lines, whole) = (Finder::new(whole().chain(lines)), Finder::new(whole()));
-        Ok(Secrets { values: secrets, whole, lines })
+        Secrets { values: self.values.clone(), whole, lines }
     }
 
     /// Redacts secrets in a text, including encoded secrets and single lines of multi-line secrets.

@@ -112,7 +112,9 @@ impl Gateway {
         if self.cluster.find_run(create.id).await?.is_some() {
             return Ok(Next::Nothing(None));
         }
-        if let Err(refusal) = self.refuse_without_secrets(&start.target.definition).await {
+        if let Err(refusal) =
+            self.refuse_without_secrets(&start.target.definition, Some(&start.target.name)).await
+        {
             return Ok(start.skipped(SkippedStartCause::Refused, refusal.detail()));
         }
         let (run, skipped) = (create.id, start.report());

@@ -18,7 +18,6 @@ use warp::http::StatusCode;
 
 use crate::{
     Gateway,
-    cluster::secrets::how_to_set,
     http::{
         access::{Accepted, unexpected},
         call::Call,
@@ -27,6 +26,7 @@ use crate::{
         search::Parameters,
     },
     runs::start::RunRequest,
+    secrets::Absence,
     triggers::debounce,
 };
 use delivery::Delivery;
@@ -50,7 +50,7 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
     let stored = gateway.stored(&name, None).await?;
     let found = stored.compiled.triggers.webhooks.iter().find(|known| known.id == hook);
     let hook = found.ok_or_else(unknown)?;
-    let scheme = gateway.verify(&call, hook)?;
+    let scheme = gateway.verify(&call, &name, hook)?;
     let payload = Payload::read(&call, gateway.limits.length_max)?;
     let delivery = Delivery { call: &call, hook: &hook.id, scheme, payload };
     let names_ping = |filter: &str| filter.contains("'ping'") || filter.contains("\"ping\"");
@@ -78,7 +78,7 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
                 .hint("check the types that the filter expects; a large body lacks its largest fields"));
         }
     }
-    gateway.refuse_without_secrets(&stored.definition).await?;
+    gateway.refuse_without_secrets(&stored.definition, Some(&name)).await?;
     let wanted = RunRequest {
         workflow: Some((name.clone(), stored.version)),
         by: StartedBy::Webhook(hook.id.as_str().into()),
@@ -127,14 +127,16 @@ fn label(idempotency: &Idempotency) -> String {
 }
 
 impl Gateway {
-    fn verify(&self, call: &Call, hook: &WebhookTrigger) -> Result<Scheme, Refusal> {
+    fn verify(&self, call: &Call, workflow: &WorkflowName, hook: &WebhookTrigger) -> Result<Scheme, Refusal> {
         let name = &hook.secret;
-        let secret = self.secrets.get(name).filter(|secret| !secret.is_empty()).ok_or_else(|| {
+        let known = self.secrets.current();
+        let usable = |secret| Some(secret).filter(|secret: &&str| !secret.is_empty()).ok_or(Absence::NotSet);
+        let secret = known.get(name, Some(workflow)).and_then(usable).map_err(|absence| {
             Refusal::new(
                 codes::SECRET_MISSING,
                 format!("this node has no secret {name}, which the hook is signed with"),
             )
-            .hint(how_to_set(name))
+            .hint(absence.hint(name))
         })?;
         // Use the system clock, because the signed timestamp is wall-clock time. The cluster's clock can
         // differ from wall-clock time.

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use orc_api::ProblemError;
+use orc_api::{ProblemError, ValidateQuery};
 use serde::Serialize;
 
 use super::definitions::UPGRADE_HINT;
@@ -42,11 +42,13 @@ struct Validated<'c> {
 /// Validates a definition in JSON or YAML. An invalid definition also gets status 200, with `valid: false`
 /// and a list of errors.
 pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let query: ValidateQuery = call.query()?;
     let text = call.document()?;
     let compiled = Compiler::new(&gateway.cluster.config()).text(&text);
     Ok(match compiled {
         Ok(compiled) => {
-            let lacking = gateway.lacking(&compiled.secrets).await;
+            let stored = compiled.workflow.parse().ok().filter(|_| !query.inline);
+            let lacking = gateway.lacking(&compiled.secrets, stored.as_ref()).await;
             let warnings = compiled.warnings.iter().cloned().chain(lacking.iter().map(ToString::to_string));
             let upgrade = gateway.missing_rules(&compiled.definition);
             let warnings = warnings.chain(upgrade.map(|detail| format!("{detail}: {UPGRADE_HINT}")));
