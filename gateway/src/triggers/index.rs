@@ -250,8 +250,9 @@ impl Listeners {
 
 /// Whether the type of an event matches `pattern`, which is the parsed form of `text`.
 pub(super) fn has_type(event: &Event, text: &str, pattern: &Pattern) -> bool {
-    // Custom events may also begin with `artifact`. Their listeners must not receive the built-in events.
-    if matches!(event, Event::Artifact(_)) {
+    // Custom events may also begin with `artifact` or `access`. Their listeners must not receive the
+    // built-in events.
+    if matches!(event, Event::Artifact(_) | Event::Access(_)) {
         return false;
     }
     if is_slot_event(event) { text == kind(event) } else { pattern.matches(kind(event)) }
