@@ -3,12 +3,13 @@
 use std::{path::PathBuf, process::Command, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
-use orc_client::{Client, wire};
+use orc_client::{Client, ClientBuilder, wire};
 use tokio::time::{Instant, sleep};
 
 use crate::{
+    leaks, login,
     machines::{FileSystem, Machines, Network, clock, copy_folder},
-    process::{Process, TempDir, binary, free_ports, is_ready},
+    process::{CHECKS_LEAKS, Process, TempDir, binary, free_ports, is_ready},
 };
 
 #[derive(Clone, Default)]
@@ -316,21 +317,34 @@ impl Cluster {
 
     /// A client that uses all nodes.
     pub fn client(&self) -> Result<Client> {
-        Ok(Client::builder().nodes(self.places()).timeout(Duration::from_secs(60)).build()?)
+        Ok(self.client_for(&self.places()).timeout(Duration::from_secs(60)).build()?)
     }
 
     /// A client that uses only one node.
     pub fn client_of(&self, id: u64) -> Result<Client> {
-        Ok(Client::builder().nodes([self.url(id)]).timeout(Duration::from_secs(10)).build()?)
+        Ok(self.client_for(&[self.url(id)]).timeout(Duration::from_secs(10)).build()?)
+    }
+
+    fn client_for(&self, urls: &[String]) -> ClientBuilder {
+        let builder = Client::builder();
+        login::configure(if self.sends_mark() { builder.token(leaks::token()) } else { builder }, urls)
+    }
+
+    /// Clients send no token over plain HTTP to another machine.
+    fn sends_mark(&self) -> bool {
+        CHECKS_LEAKS && self.machines.is_none()
     }
 
     /// Starts a worker process with the actions `echo`, `sleep` and `run`.
     pub fn start_worker(&mut self, name: &str, slots: u32) -> Result<()> {
-        let arguments =
-            ["worker", "--allow", "echo,sleep,run", "--name", name, "--slots", &slots.to_string(), "--addr"];
-        let mut arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
-        arguments.push(self.places().join(","));
-        self.workers.push(Process::start(self.folder.path(), name, &arguments)?);
+        let program = self.members.first().and_then(|member| member.program.clone());
+        let mut command = Command::new(program.map_or_else(binary, Ok)?);
+        command.args(["worker", "--allow", "echo,sleep,run", "--name", name, "--slots", &slots.to_string()]);
+        if self.sends_mark() {
+            command.env("ORC_TOKEN", leaks::token());
+        }
+        login::configure_worker(&mut command, &self.places());
+        self.workers.push(Process::run(self.folder.path(), name, &mut command)?);
         Ok(())
     }
 

@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster::leader_of,
-    process::{Process, TempDir, free_ports, is_ready, send},
+    leaks,
+    process::{CHECKS_LEAKS, Process, TempDir, free_ports, is_ready, send},
 };
 
 /// An `orc dev --nodes N` process, with workers that run as separate processes.
@@ -88,7 +89,8 @@ impl DevCluster {
 
     /// A client that uses all nodes.
     pub fn client(&self) -> Result<Client> {
-        Ok(Client::builder().nodes(self.urls()).timeout(Duration::from_secs(60)).build()?)
+        let builder = Client::builder().nodes(self.urls()).timeout(Duration::from_secs(60));
+        Ok(if CHECKS_LEAKS { builder.token(leaks::token()) } else { builder }.build()?)
     }
 
     /// Starts a worker process with the action `echo`.

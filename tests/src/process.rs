@@ -11,6 +11,10 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::leaks;
+
+/// Release builds measure speed, so their nodes and clients get no [marks](leaks).
+pub(crate) const CHECKS_LEAKS: bool = cfg!(debug_assertions);
 /// The time limit for stopping a process with SIGSTOP.
 const STOP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
@@ -48,7 +52,7 @@ pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }
 
-/// A folder that is removed on drop. If the test fails, the folder is kept for analysis.
+/// A folder that is searched for leaks and removed on drop. If the test fails, the folder is kept.
 pub struct TempDir(PathBuf);
 
 impl TempDir {
@@ -68,6 +72,9 @@ impl TempDir {
 
 impl Drop for TempDir {
     fn drop(&mut self) {
+        if CHECKS_LEAKS {
+            leaks::assert_none(&leaks::in_path(&self.0));
+        }
         if std::thread::panicking() {
             eprintln!("kept for inspection: {}", self.0.display());
         } else if let Err(error) = fs::remove_dir_all(&self.0) {
@@ -98,6 +105,9 @@ impl Process {
         command.env("XDG_STATE_HOME", std::path::absolute(folder.join("state"))?);
         for (variable, _) in std::env::vars().filter(|(variable, _)| variable.starts_with("ORC_")) {
             command.env_remove(variable);
+        }
+        if CHECKS_LEAKS && command.get_args().any(|argument| argument == "server" || argument == "dev") {
+            command.env(leaks::SECRET_VARIABLE, leaks::SECRET);
         }
         let child = command.spawn().with_context(|| format!("starting {name}"))?;
         Ok(Process { name: name.to_owned(), child, log })

@@ -68,7 +68,7 @@ impl Fixture {
         let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
         command.args(["worker", "--name", name, "--addr", &self.client.base]).args(arguments);
         command.env("PATH", format!("{}:{path}", self.path("bin").display()));
-        command.env_remove("XDG_STATE_HOME");
+        command.env_remove("XDG_STATE_HOME").env("ORC_TOKEN", crate::leaks::token());
         command.env("HOME", self.path("home")).env("TMPDIR", self.path("tmp")).current_dir(self.path("work"));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         self.workers.push((name.to_owned(), command.spawn().expect("the binary starts")));

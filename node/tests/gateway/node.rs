@@ -2,14 +2,23 @@
 
 use std::{
     io::{BufRead, BufReader},
-    path::Path,
+    path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio},
+    sync::Arc,
     time::Duration,
 };
 
-use reqwest::{Method, RequestBuilder, Response, header::HeaderMap};
+use reqwest::{
+    Method, RequestBuilder, Response,
+    header::{AUTHORIZATION, HeaderMap},
+};
 use serde_json::Value;
 use tokio::sync::OnceCell;
+
+use crate::{
+    leak_check::{self, SearchOnDrop},
+    leaks,
+};
 
 /// How long a test waits for anything.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,7 +44,7 @@ pub async fn shared() -> NodeClient {
             start(command).await
         })
         .await;
-    node.client()
+    NodeClient { _search: Some(Arc::new(SearchOnDrop(node.child.id()))), ..node.client() }
 }
 
 /// Builds the command that starts a node on free ports.
@@ -55,7 +64,8 @@ pub fn server_at(address: &str, id: u64, data: Option<&Path>) -> Command {
     if let Some(data) = data {
         command.arg("--data-dir").arg(data);
     }
-    command.env_remove("RUST_LOG").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    command.env_remove("RUST_LOG").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(leak_check::log());
+    command.env(leaks::SECRET_VARIABLE, leaks::SECRET);
     command
 }
 
@@ -73,12 +83,10 @@ pub async fn start(mut command: Command) -> Node {
     BufReader::new(child.stdout.take().expect("stdout is piped"))
         .read_line(&mut line)
         .expect("the program prints its address");
-    let address = line
-        .split_once("http://")
-        .and_then(|(_, rest)| rest.split_once(','))
-        .expect("an address")
-        .0
-        .to_owned();
+    leak_check::register(child.id());
+    leaks::assert_none(&leaks::in_bytes("the banner", line.as_bytes()));
+    let address =
+        line.split_once("://").and_then(|(_, rest)| rest.split_once(',')).expect("an address").0.to_owned();
     let node = Node { address, child, _stdin: stdin };
     let api = node.client();
     until(|| async { (api.get("/readyz").await.status() == 200).then_some(()) }).await;
@@ -93,16 +101,29 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
+        if matches!(self.child.try_wait(), Ok(None)) {
+            leak_check::register(self.child.id());
+        }
         // The node may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
-        let left = format!("orc-testing-{}-", self.child.id());
-        for entry in std::fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten() {
-            if entry.file_name().to_string_lossy().starts_with(&left) {
-                let _ = std::fs::remove_dir_all(entry.path());
-            }
+        let found = leak_check::search(self.child.id());
+        leak_check::forget(self.child.id());
+        for folder in temporary_folders(self.child.id()) {
+            let _ = std::fs::remove_dir_all(folder);
         }
+        leaks::assert_none(&found);
     }
+}
+
+/// The data folders that a process has created for itself under the preset `testing`.
+pub fn temporary_folders(pid: u32) -> Vec<PathBuf> {
+    let prefix = format!("orc-testing-{pid}-");
+    let entries = std::fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten();
+    entries
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix))
+        .map(|entry| entry.path())
+        .collect()
 }
 
 /// Repeats a check until it returns `Some`.
@@ -123,6 +144,8 @@ pub async fn until<T, F: Future<Output = Option<T>>>(check: impl Fn() -> F) -> T
 pub struct NodeClient {
     pub base: String,
     pub http: reqwest::Client,
+    /// The shared node is never dropped, so it is searched when a test drops its last client.
+    _search: Option<Arc<SearchOnDrop>>,
 }
 
 /// An HTTP response whose body has been read.
@@ -136,7 +159,11 @@ pub struct Answer {
 impl Answer {
     pub async fn of(response: Response) -> Answer {
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
-        Answer { status, headers, text: response.text().await.expect("a whole answer") }
+        let text = response.text().await.expect("a whole answer");
+        if status >= 400 {
+            leaks::assert_none(&leaks::in_bytes("an error", format!("{headers:?} {text}").as_bytes()));
+        }
+        Answer { status, headers, text }
     }
 
     pub fn json(&self) -> Value {
@@ -167,8 +194,21 @@ impl Answer {
 }
 
 impl NodeClient {
+    /// A client whose calls carry the marked token. No cluster knows that token, and an open one ignores it.
     pub fn at(address: &str) -> NodeClient {
-        NodeClient { base: format!("http://{address}"), http: reqwest::Client::new() }
+        let bearer = format!("Bearer {}", leaks::token()).parse().expect("a token is ASCII");
+        let http =
+            reqwest::Client::builder().default_headers(HeaderMap::from_iter([(AUTHORIZATION, bearer)]));
+        NodeClient::new(format!("http://{address}"), http.build().expect("a client"))
+    }
+
+    pub fn new(base: impl Into<String>, http: reqwest::Client) -> NodeClient {
+        NodeClient { base: base.into(), http, _search: None }
+    }
+
+    /// A client for the same node that sends no credential.
+    pub fn anonymous(&self) -> NodeClient {
+        NodeClient { http: reqwest::Client::new(), ..self.clone() }
     }
 
     pub fn request(&self, method: Method, path: &str) -> RequestBuilder {
