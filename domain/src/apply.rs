@@ -7,17 +7,21 @@ use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 use crate::{
     command::{
         Command, Entry, Idempotency,
+        access::{AccessCommand, NewToken},
         answer::{Answer, Outcome},
         rejection::Rejection,
     },
     decide::{
         assign::{admit, assign, suspend_idle},
+        audit,
+        caller::{decide_by, identify},
         decide, deliver, due, follow, live_duplicate,
     },
     effect::Effect,
     event::{Event, Recorded},
-    evolve::evolve,
+    evolve::{access::store_secret, evolve},
     model::{
+        audit::Author,
         ids::{RunId, Token},
         message::{MessageCommand, MessageEvent},
         run::RunStatus,
@@ -49,22 +53,27 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
     state.meta.rev = entry.rev;
     state.meta.now = state.meta.now.max(entry.proposed_at);
     state.answers.expire(state.meta.now);
+    let author = match identify(state, &entry.proposal.command) {
+        Ok(author) => author,
+        Err(rejection) => return rejected(entry, rejection),
+    };
     if let Some(outcome) = entry.proposal.idempotency.and_then(|idempotency| replay(state, idempotency)) {
         return Applied { outcome, effects: Vec::new() };
     }
-    let (command, seq_before) = (&entry.proposal.command, state.meta.seq);
+    let (command, seq_before) = (entry.proposal.command.inner(), state.meta.seq);
     let duplicate = match command {
         Command::CreateRun(create) => live_duplicate(state, create),
         _ => None,
     };
-    let events = match decide(state, command) {
-        Ok(events) => events,
-        Err(rejection) => {
-            let outcome = Outcome { rev: entry.rev, replayed: false, result: Err(rejection) };
-            return Applied { outcome, effects: Vec::new() };
-        }
+    let decided = match &author {
+        Some(author) => decide_by(state, command, author),
+        None => decide(state, command),
     };
-    write_without_event(state, command);
+    let events = match decided {
+        Ok(events) => events,
+        Err(rejection) => return rejected(entry, rejection),
+    };
+    write_without_event(state, command, author.as_ref());
     let first = state.journal.events.len();
     let mut transition = Transition { state, effects: Vec::new(), follow_ups: VecDeque::new() };
     transition.record(events);
@@ -72,18 +81,32 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
     if *command == Command::AdvanceTime {
         transition.advance();
     }
+    let answer = answer(transition.state, command, duplicate, first, seq_before);
+    // The audit event comes after the answer, which counts any event as a change.
+    if author.is_some()
+        && let Some(fact) = audit::describe(transition.state, command, duplicate)
+    {
+        transition.record([fact.by(author)]);
+    }
     let effects = transition.effects;
-    let answer = answer(state, command, duplicate, first, seq_before);
     if let Some(idempotency) = entry.proposal.idempotency {
         store_answer(state, idempotency, answer.clone());
     }
     Applied { outcome: Outcome { rev: entry.rev, replayed: false, result: Ok(answer) }, effects }
 }
 
-/// Performs the only two writes that change the state without an event. Both depend only on the command and
+fn rejected(entry: &Entry, rejection: Rejection) -> Applied {
+    Applied {
+        outcome: Outcome { rev: entry.rev, replayed: false, result: Err(rejection) },
+        effects: Vec::new(),
+    }
+}
+
+/// Performs the only writes that change the state without an event. They depend only on the command and
 /// the state, so all nodes still agree.
-fn write_without_event(state: &mut State, command: &Command) {
+fn write_without_event(state: &mut State, command: &Command, by: Option<&Author>) {
     match command {
+        Command::Access(command) => store_secret(state, command, by),
         // The token counter must be raised before the command's follow-ups issue new tokens. This change
         // records no event. An extra event would shift the later sequence numbers when an existing log is
         // replayed.
@@ -118,7 +141,7 @@ struct Transition<'a> {
 }
 
 impl Transition<'_> {
-    fn record(&mut self, events: Vec<Event>) {
+    fn record(&mut self, events: impl IntoIterator<Item = Event>) {
         for event in events {
             self.effects.extend(effects_of(self.state, &event));
             evolve(self.state, &event);
@@ -262,8 +285,18 @@ fn answer(
         | Command::PostEvent { .. }
         | Command::RaiseRules { .. }
         | Command::Artifact(_)
+        | Command::By(_)
         | Command::Report(_)
         | Command::FollowEvents { .. } => Answer::Done,
+        Command::Access(command) => match &**command {
+            AccessCommand::AddToken(NewToken { id, .. })
+            | AccessCommand::AddSession { id, .. }
+            | AccessCommand::AddInvite { id, .. } => Answer::Token(*id),
+            AccessCommand::SetSecret { name, .. } => {
+                version(state.secrets.get(name).map(|secret| secret.version))
+            }
+            _ => Answer::Done,
+        },
         Command::ApplyWorkflow(apply) => version(workflow_version(&apply.name)),
         Command::ApplyLabelledWorkflow { apply, .. } => {
             let is_applied = |event: &Event| matches!(event, Event::Workflow(WorkflowEvent::Applied { .. }));

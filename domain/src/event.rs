@@ -339,6 +339,7 @@ pub enum Event {
     },
     Scheduling(SchedulingEvent),
     Artifact(crate::model::artifact::ArtifactEvent),
+    Access(Box<crate::AccessEvent>),
 }
 
 impl Event {
@@ -400,6 +401,7 @@ impl Event {
             | Event::Health(HealthEvent::Recovered { task, .. })
             | Event::Health(HealthEvent::RecoveryFailed { task, .. }) => task.step().map(|(run, _)| run),
             Event::DefinitionAdded(_)
+            | Event::Access(_)
             | Event::ComponentRegistered(_)
             | Event::ComponentConnected { .. }
             | Event::SessionEnded { .. }
@@ -475,7 +477,7 @@ impl Recorded {
     pub fn weight(&self) -> usize {
         let json = |value: &Option<Json>| value.as_ref().map_or(0, |json| json.as_str().len());
         let sent = match &self.event {
-            Event::Scheduling(_) => 256,
+            Event::Scheduling(_) | Event::Access(_) => 256,
             Event::StateChanged(change) => json(&change.old) + json(&change.value),
             Event::Message(MessageEvent::Queued(message)) => message.payload.as_str().len(),
             Event::Message(MessageEvent::Dropped { messages, .. }) => size_of_val(&**messages),

@@ -22,6 +22,7 @@ mod state;
 mod tests;
 
 pub use crate::apply::{Applied, apply};
+pub use crate::command::access::{AccessCommand, AccessRejection, Caller, CommandBy, NewToken};
 pub use crate::command::answer::{Answer, Outcome, Unavailable};
 pub use crate::command::rejection::{Limited, Rejection, RequestedTransition};
 pub use crate::command::request::{
@@ -31,9 +32,16 @@ pub use crate::command::{Command, Entry, Idempotency, Proposal};
 pub use crate::decide::truncate::shorten_printed;
 pub use crate::effect::{Effect, outstanding};
 pub use crate::event::{Event, Recorded};
+pub use crate::model::access::{
+    AccessMode, AccessRole, AccessRows, AccessSettings, AccessToken, LOCAL_NAME, Permissions, STARTERS_LABEL,
+    Sealed, StoredSecret, TokenHash, TokenId, TokenKind, TokenLimits, USER_LABEL,
+};
 pub use crate::model::artifact::{
     Artifact, ArtifactCommand, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactHold, ArtifactId,
     ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload,
+};
+pub use crate::model::audit::{
+    AccessEvent, AccessFact, Author, Note, Operation, Refusals, RefusedCalls, Subject,
 };
 pub use crate::model::cache::{CacheEvent, CacheKey, CachedOutput};
 pub use crate::model::child::{

@@ -202,6 +202,7 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         | Event::Cache(_)
         | Event::Scheduling(_)
         | Event::Artifact(_)
+        | Event::Access(_)
         | Event::Schedule(_) => Vec::new(),
         Event::StepReturned { run, step, .. } => {
             vec![FollowUp::AfterTask { task: TaskId::Step(*run, *step), completed: true }]
@@ -334,6 +335,7 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
         | Event::Cache(_)
         | Event::Scheduling(_)
         | Event::Artifact(_)
+        | Event::Access(_)
         | Event::Schedule(_) => None,
     }
 }

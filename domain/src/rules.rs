@@ -19,13 +19,15 @@ pub enum Rules {
     V2,
     /// Adds the forms of pipelines: workspaces, artifacts, blocks, loops, joins, rate limits and fairness.
     V3,
+    /// Adds access control: tokens, callers, the audit, stored secrets, `permissions` and `selfApproval`.
+    V4,
 }
 
 impl Rules {
     /// The newest version that this program knows.
-    pub const LATEST: Rules = Rules::V3;
+    pub const LATEST: Rules = Rules::V4;
 
-    const ALL: [Rules; 4] = [Rules::V0, Rules::V1, Rules::V2, Rules::V3];
+    const ALL: [Rules; 5] = [Rules::V0, Rules::V1, Rules::V2, Rules::V3, Rules::V4];
 
     /// The version number, as shown to users and stored in the state.
     pub fn number(self) -> u32 {

@@ -47,6 +47,8 @@ pub enum Answer {
     /// Durable messages that were queued, in the order of the request.
     Messages(Vec<(MessageId, ComponentId)>),
     Snapshot(SnapshotId),
+    /// The token, session or invitation that was created.
+    Token(crate::TokenId),
 }
 
 /// The result of a proposal that was committed and applied.

@@ -1,6 +1,8 @@
 //! Commands, and the log entries that carry them.
 
+pub mod access;
 pub mod answer;
+mod nesting;
 pub mod rejection;
 pub mod request;
 
@@ -373,4 +375,7 @@ pub enum Command {
         rate: Option<(u32, Duration)>,
     },
     Artifact(crate::model::artifact::ArtifactCommand),
+    Access(Box<access::AccessCommand>),
+    /// Built by [`Command::by`].
+    By(Box<access::CommandBy>),
 }

@@ -161,6 +161,8 @@ pub enum Rejection {
     },
     #[error(transparent)]
     Artifact(crate::model::artifact::ArtifactRejection),
+    #[error(transparent)]
+    Access(#[from] crate::AccessRejection),
 }
 
 /// The status change that the caller requested for a run.
@@ -196,6 +198,10 @@ pub enum Limited {
     DebouncedRuns,
     ActionLimits,
     RateKeys,
+    Tokens,
+    Sessions,
+    Invites,
+    Secrets,
 }
 
 impl core::fmt::Display for Limited {
@@ -212,6 +218,10 @@ impl core::fmt::Display for Limited {
             Limited::DebouncedRuns => "runs that `debounce` holds back",
             Limited::Schedules => "schedules",
             Limited::Snapshots => "named snapshots",
+            Limited::Tokens => "tokens",
+            Limited::Sessions => "browser sessions",
+            Limited::Invites => "invitations",
+            Limited::Secrets => "secrets",
         })
     }
 }

@@ -301,6 +301,7 @@ impl<'a> StepContext<'a> {
             origin: Origin { by: StartedBy::Run, workflow: Some(workflow.clone()), trigger: None },
             ..blank
         };
+        self.state.drop_claimed_users(&mut create.labels);
         if let Some(ContinuedChild { earlier, carried, kept, .. }) = continued {
             create.earlier = Some(Earlier { run: *earlier, how: Repeat::Retry });
             (create.carried, create.kept) = (carried.clone(), kept.clone());
@@ -324,7 +325,7 @@ impl<'a> StepContext<'a> {
         }
         if detach {
             let output = Json::from(format!("{{\"runId\":\"{}\"}}", create.id));
-            events.push(Event::RunCreated(Box::new(child::detached(create, self.run.id))));
+            events.push(Event::RunCreated(Box::new(child::detached(self.state, create, self.run.id))));
             events.extend(cancels);
             events.push(self.ended(StepOutcome::Completed(output)));
         } else {

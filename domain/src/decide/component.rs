@@ -5,9 +5,10 @@ use core::time::Duration;
 
 use crate::{
     command::{rejection::Rejection, request::RegisterComponent},
-    decide::{Decided, health, task},
+    decide::{Decided, caller, health, task},
     event::Event,
     model::{
+        access::USER_LABEL,
         component::{Component, HeldAttempt, Session, SessionEnd},
         ids::{ComponentId, NodeId, SessionId},
     },
@@ -15,6 +16,7 @@ use crate::{
 };
 
 pub(super) fn register(state: &State, info: &RegisterComponent) -> Decided {
+    caller::check_owner(state, &info.id, info.labels.get(USER_LABEL))?;
     let same = |known: &Component| {
         known.name == info.name
             && known.kind == info.kind

@@ -1,10 +1,13 @@
 //! Turns a command into events, or rejects it. The code in this folder only reads the state. The `evolve`
 //! module then applies the events.
 
+pub mod access;
 pub mod artifact;
 pub mod assign;
+pub mod audit;
 pub mod begin;
 pub mod block;
+pub mod caller;
 pub mod child;
 pub mod component;
 pub mod dead;
@@ -115,6 +118,8 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DeleteSnapshot { snapshot } => key::delete_snapshot(state, *snapshot),
         Command::Message(command) => message::decide(state, command),
         Command::PostEvent { kind, data } => Ok(vec![Event::Posted(kind.clone(), data.clone())]),
+        Command::Access(command) => access::decide(state, command, None),
+        Command::By(_) => Err(Rejection::Invalid("a command has at most one caller".into())),
         Command::Artifact(command) => artifact::decide(state, command),
         Command::Report(report) => Ok(health::report(state, report)),
         Command::RaiseRules { to } if *to > state.rules() => Ok(vec![Event::RulesRaised(*to)]),

@@ -48,7 +48,11 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
         check_rules(state, body)?;
         events.push(Event::DefinitionAdded(body.clone()));
     }
-    events.push(Event::RunCreated(Box::new(CreateRun { body: None, ..create.clone() })));
+    let mut created = Box::new(CreateRun { body: None, ..create.clone() });
+    if create.earlier.is_none() {
+        state.drop_claimed_users(&mut created.labels);
+    }
+    events.push(Event::RunCreated(created));
     events.extend(cancels);
     Ok(events)
 }

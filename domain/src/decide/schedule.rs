@@ -286,6 +286,7 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
         .expect("a stored workflow's latest definition is in memory");
     let priority = definition.priority;
     let mut labels = state.run_labels.get(&workflow.name).map(|labels| labels.0.clone()).unwrap_or_default();
+    state.drop_claimed_users(&mut labels);
     if let Some((_, title)) = schedule.titles.iter().find(|(planned, _)| *planned == instant) {
         labels.insert(TITLE_LABEL.into(), title.clone());
     }

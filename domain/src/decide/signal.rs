@@ -3,7 +3,10 @@
 use alloc::{vec, vec::Vec};
 
 use crate::{
-    command::rejection::{Limited, Rejection},
+    command::{
+        access::AccessRejection,
+        rejection::{Limited, Rejection},
+    },
     decide::{
         Decided,
         run::live,
@@ -84,6 +87,11 @@ pub(super) fn decide_approval(state: &State, id: RunId, step: StepIx, verdict: &
         && !approvers.contains(by)
     {
         return Err(Rejection::NotAnApprover { by: (*by).clone() });
+    }
+    if steps_of(state, run)[usize::from(step)].options.self_approval == Some(false)
+        && state.is_starter(id, by)
+    {
+        return Err(AccessRejection::SelfApproval { name: (*by).clone() }.into());
     }
     let (by, comment) = ((*by).clone(), comment.cloned());
     let message = match &comment {

@@ -280,7 +280,7 @@ pub(super) fn due(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
         StepKind::Approval { on_timeout, .. } => {
             let message = match state.rules() {
                 Rules::V0 | Rules::V1 | Rules::V2 => "nobody decided in time",
-                Rules::V3 => "the request was not approved or rejected in time",
+                Rules::V3 | Rules::V4 => "the request was not approved or rejected in time",
             };
             let late = Failure::new("APPROVAL_TIMEOUT", message);
             match on_timeout {

@@ -1,8 +1,9 @@
 //! Applies events to the state. This is the only code that changes rows. It cannot fail and makes no
 //! decisions. All changes go through the `change_*` functions, which keep the indexes consistent.
 //!
-//! As an exception, two commands advance a counter without an event. See `write_without_event` in `apply.rs`.
+//! As an exception, a few commands write without an event. See `write_without_event` in `apply.rs`.
 
+pub(crate) mod access;
 mod artifact;
 mod child;
 mod debounce;
@@ -197,6 +198,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             schedule::title_outdated(state, schedule)
         }
         Event::Scheduling(event) => scheduling::changed(state, event),
+        Event::Access(event) => access::changed(state, event),
         Event::Artifact(event) => artifact::changed(state, event),
         Event::Cache(event) => run::cache_changed(state, event),
         Event::Schedule(ScheduleEvent::Set(spec)) => schedule::set(state, spec),

@@ -263,7 +263,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
     let forgiven = step.continue_on_error || !counts;
     let gates = match state.rules() {
         Rules::V0 => matches!(step.kind, StepKind::Condition { on_false: OnFalse::Skip, .. }),
-        Rules::V1 | Rules::V2 | Rules::V3 => step.can_gate() && counts,
+        Rules::V1 | Rules::V2 | Rules::V3 | Rules::V4 => step.can_gate() && counts,
     };
     state.change_run(id, |run| {
         let step = &mut run.steps[place as usize];

@@ -114,6 +114,11 @@ impl ComponentStatus {
 }
 
 impl Component {
+    /// The name of the token that registered the component.
+    pub fn owner(&self) -> Option<&Text> {
+        self.labels.get(crate::USER_LABEL)
+    }
+
     pub fn status(&self) -> ComponentStatus {
         match &self.session {
             None => ComponentStatus::Disconnected,

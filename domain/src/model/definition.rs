@@ -49,7 +49,7 @@ pub struct Definition {
     pub options: WorkflowOptions,
 }
 
-extended!(Definition, retention, options);
+extended!(Definition, retention, options + permissions);
 
 /// The settings of a workflow that require [`Rules::V3`](crate::Rules::V3).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +58,9 @@ pub struct WorkflowOptions {
     pub vars: Vec<(Text, Json)>,
     /// True if the document uses any field that an older release cannot read.
     pub uses_pipeline_forms: bool,
+    /// Requires [`Rules::V4`](crate::Rules::V4).
+    #[serde(skip)]
+    pub permissions: Option<Box<crate::Permissions>>,
 }
 
 impl Definition {
@@ -186,7 +189,7 @@ pub struct StepDef {
     pub options: StepOptions,
 }
 
-extended!(StepDef, cache, options);
+extended!(StepDef, cache, options + self_approval);
 
 /// The settings of a step that require [`Rules::V3`](crate::Rules::V3).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -203,6 +206,9 @@ pub struct StepOptions {
     pub manual: bool,
     /// A wait for an event also accepts events since the start of the run.
     pub since_run: bool,
+    /// The `selfApproval` of an approval, if the file sets it. Requires [`Rules::V4`](crate::Rules::V4).
+    #[serde(skip)]
+    pub self_approval: Option<bool>,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.

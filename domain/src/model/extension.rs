@@ -33,10 +33,42 @@ impl<T, E: Default> Tail<T, E> {
     }
 }
 
+/// A [`Tail`] with the further tag 3, for an extension that has gained an optional field.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum GrownTail<T, E, F> {
+    None,
+    Some(T),
+    Extended(Option<T>, E),
+    /// Requires [`Rules::V4`](crate::Rules::V4) or later.
+    Grown(Option<T>, E, F),
+}
+
+impl<T, E, F> GrownTail<T, E, F> {
+    /// `further` is a field of the extension, so the tail is extended whenever it has a value.
+    pub(crate) fn join(tail: Tail<T, E>, further: Option<F>) -> Self {
+        match (tail, further) {
+            (Tail::None, _) => GrownTail::None,
+            (Tail::Some(last), _) => GrownTail::Some(last),
+            (Tail::Extended(last, extension), None) => GrownTail::Extended(last, extension),
+            (Tail::Extended(last, extension), Some(further)) => GrownTail::Grown(last, extension, further),
+        }
+    }
+
+    pub(crate) fn split(self) -> (Tail<T, E>, Option<F>) {
+        match self {
+            GrownTail::None => (Tail::None, None),
+            GrownTail::Some(last) => (Tail::Some(last), None),
+            GrownTail::Extended(last, extension) => (Tail::Extended(last, extension), None),
+            GrownTail::Grown(last, extension, further) => (Tail::Extended(last, extension), Some(further)),
+        }
+    }
+}
+
 /// Implements `Serialize` and `Deserialize` for a struct with `#[serde(remote = "Self")]`. The arguments name
 /// its last `Option`, its extension, and any fields after the `Option`. These fields need `#[serde(skip)]`.
+/// So does a field that the extension gained later, which is named after a `+`.
 macro_rules! extended {
-    ($name:ident, $last:ident, $extension:ident $(, $after:ident)*) => {
+    ($name:ident, $last:ident, $extension:ident $(+ $further:ident)? $(, $after:ident)*) => {
         impl serde::Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 #[derive(serde::Serialize)]
@@ -45,6 +77,7 @@ macro_rules! extended {
                     $name::serialize(value, serializer)
                 }
                 let tail = $crate::model::extension::Tail::join(self.$last.as_ref(), &self.$extension);
+                $(let tail = $crate::model::extension::GrownTail::join(tail, self.$extension.$further.as_ref());)?
                 serde::Serialize::serialize(&(Head(self), tail $(, &self.$after)*), serializer)
             }
         }
@@ -57,8 +90,14 @@ macro_rules! extended {
                     $name::deserialize(deserializer)
                 }
                 let (Head(head), tail $(, $after)*) = serde::Deserialize::deserialize(deserializer)?;
+                $(let (tail, $further) = $crate::model::extension::GrownTail::split(tail);)?
                 let ($last, $extension) = $crate::model::extension::Tail::split(tail);
-                Ok($name { $last, $extension, $($after,)* ..head })
+                let value = $name { $last, $extension, $($after,)* ..head };
+                $(
+                    let mut value = value;
+                    value.$extension.$further = $further;
+                )?
+                Ok(value)
             }
         }
     };

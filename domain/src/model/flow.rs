@@ -108,6 +108,11 @@ impl Definition {
                 || step.options != StepOptions::default()
         };
         let mut steps = self.steps.iter().chain(self.blocks.iter().flatten());
+        if self.options.permissions.is_some()
+            || steps.clone().any(|step| step.options.self_approval.is_some())
+        {
+            return Rules::V4;
+        }
         if self.options != WorkflowOptions::default() || steps.any(is_new) { Rules::V3 } else { Rules::V0 }
     }
 }

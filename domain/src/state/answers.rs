@@ -68,6 +68,7 @@ fn weight(record: &AnswerRecord) -> usize {
             | Answer::Key { .. }
             | Answer::Count(_)
             | Answer::Snapshot(_)
+            | Answer::Token(_)
             | Answer::Version { .. } => 0,
             Answer::Tasks(tasks) => TASK * (tasks.len() + 1),
             Answer::Messages(messages) => 2 * TASK * (messages.len() + 1),

@@ -1,6 +1,6 @@
 //! Queries about artifacts and caches.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::{string::ToString, sync::Arc, vec::Vec};
 
 use crate::{
     model::{
@@ -72,6 +72,20 @@ impl State {
         };
         let exact = by_key.get(&(workflow.clone(), key.clone())).and_then(usable);
         exact.or_else(|| prefixes.iter().find_map(newest))
+    }
+
+    /// Whether a task that runs on a component of `owner` names the file, or may restore it as a cache.
+    pub fn worker_needs_artifact(&self, owner: &str, file: &Artifact) -> bool {
+        let id = file.id().to_string();
+        let is_owned = |component| {
+            self.components.get(component).and_then(|row| row.owner()).is_some_and(|name| **name == *owner)
+        };
+        let mut tasks =
+            self.running().iter().filter(|(component, _)| is_owned(*component)).flat_map(|(_, tasks)| tasks);
+        tasks.any(|task| match file.is_cache() {
+            true => self.cache_scope(*task).is_some_and(|scope| scope == file.workflow),
+            false => self.tasks.get(task).is_some_and(|task| task.payload.as_str().contains(&id)),
+        })
     }
 
     /// The number and the total size of the artifacts, followed by those of the caches.

@@ -1,6 +1,7 @@
 //! The replicated state: tables that track their changes for the disk, and indexes that are rebuilt from the
 //! tables.
 
+pub mod access;
 pub mod answers;
 mod artifact;
 pub mod backlog;
@@ -22,6 +23,7 @@ use crate::{
     command::{Idempotency, answer::Answer},
     event::Recorded,
     model::{
+        access::{AccessSettings, AccessToken, StoredSecret, TokenId},
         artifact::{Artifact, ArtifactHold, ArtifactId},
         cache::{CacheKey, CachedOutput},
         child::{ForEachItems, ForEachItemsKey},
@@ -96,6 +98,11 @@ pub struct State {
     pub artifacts: Table<ArtifactId, Artifact>,
     /// For each live or archived run, the runs whose artifacts it keeps.
     pub artifact_holds: Table<RunId, ArtifactHold>,
+    /// Has one row, or none if the access mode was never changed.
+    pub access_settings: Table<u64, AccessSettings>,
+    /// Tokens, browser sessions and invitations.
+    pub tokens: Table<TokenId, AccessToken>,
+    pub secrets: Table<Text, StoredSecret>,
     /// Cached outputs of steps.
     pub outputs: Table<CacheKey, CachedOutput>,
     /// Events and answers that the store has not taken yet.
@@ -281,6 +288,9 @@ impl State {
             + self.artifact_holds.waiting()
             + self.snapshots.waiting()
             + self.saved.waiting()
+            + self.access_settings.waiting()
+            + self.tokens.waiting()
+            + self.secrets.waiting()
             + self.messages.waiting()
             + self.dead_messages.waiting()
             + self.journal.events.len()

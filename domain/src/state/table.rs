@@ -72,6 +72,10 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         self.rows.get(key).map(|slot| slot.row.clone())
     }
 
+    pub(crate) fn share_all(&self) -> BTreeMap<K, Arc<V>> {
+        self.rows.iter().map(|(key, slot)| (key.clone(), slot.row.clone())).collect()
+    }
+
     /// Returns a row that is live or was archived since the last [`Table::drain`]. Never base a decision on
     /// the result: it can differ between nodes, because they call `drain` at different times. Use this method
     /// only for rows that the current log entry affects.

@@ -1,6 +1,7 @@
 //! Tests of the rules, both as single examples and as seeded random histories. This file has the shared
 //! fixture (a cluster with a single state) and shorthands for commands.
 
+mod access;
 mod artifact;
 mod attempts;
 mod backlog;

@@ -1,0 +1,231 @@
+//! Decisions about the access mode, tokens, sessions, invitations and stored secrets.
+
+use alloc::{boxed::Box, format, vec, vec::Vec};
+use core::time::Duration;
+
+use crate::{
+    AccessCommand, AccessFact, AccessRejection, AccessSettings, AccessToken, Author, Caller, LOCAL_NAME,
+    Limited, NewToken, Note, Refusals, RefusedCalls, Rejection, Rules, Sealed, State, Text, TokenHash,
+    TokenId, TokenKind, TokenLimits,
+    decide::{Decided, audit::shortened},
+};
+
+/// The maximum number of valid rows of each [`TokenKind`].
+const TOKENS_MAX: u32 = 10_000;
+/// A further session of a token ends its oldest one.
+const SESSIONS_PER_TOKEN_MAX: usize = 32;
+const NAME_BYTES_MAX: usize = 64;
+const PATTERNS_MAX: usize = 32;
+const PATTERN_BYTES_MAX: usize = 512;
+const SECRETS_MAX: u32 = 1_000;
+const SEALED_BYTES_MAX: usize = 160 * 1024;
+const SEALED_TOTAL_MIB_MAX: usize = 1;
+const EXAMPLES_MAX: usize = 10;
+
+pub(super) fn decide(state: &State, command: &AccessCommand, by: Option<&Author>) -> Decided {
+    check_rules(state)?;
+    let facts = match command {
+        AccessCommand::SetMode { mode, audit_all } => {
+            let old = state.access();
+            let new = AccessSettings { mode: *mode, audit_all: audit_all.unwrap_or(old.audit_all) };
+            Vec::from_iter((new != old).then_some(AccessFact::ModeSet(new)))
+        }
+        AccessCommand::AddToken(new) => vec![add_token(state, new, by)?],
+        AccessCommand::AddSession { id, hash, ttl } => {
+            add_session(state, invitation(state, *id, *hash, Some(*ttl), by), by)?
+        }
+        AccessCommand::AddInvite { id, hash, ttl } => {
+            vec![add(state, invitation(state, *id, *hash, Some(*ttl), by))?]
+        }
+        AccessCommand::Revoke(id) => revoke(state, *id)?,
+        AccessCommand::UseInvite { id, node } => {
+            let invite = state.valid_token(id).filter(|row| row.kind == TokenKind::Invite);
+            vec![AccessFact::Joined { invite: invite.ok_or(AccessRejection::InviteEnded)?.id, node: *node }]
+        }
+        AccessCommand::SetSecret { name, sealed, workflows } => {
+            check_patterns(workflows)?;
+            check_room(state, name, sealed)?;
+            vec![AccessFact::SecretSet { name: name.clone(), workflows: workflows.clone() }]
+        }
+        AccessCommand::RewrapSecret { name, old, .. } => {
+            if sealed_of(state, name)? != old {
+                return Err(AccessRejection::SecretChanged(name.clone()).into());
+            }
+            vec![AccessFact::SecretRewrapped { name: name.clone() }]
+        }
+        AccessCommand::DeleteSecret { name } => {
+            sealed_of(state, name)?;
+            vec![AccessFact::SecretDeleted { name: name.clone() }]
+        }
+        AccessCommand::Note(note) => {
+            vec![AccessFact::Noted(Note { what: shortened(&note.what), subject: shortened(&note.subject) })]
+        }
+        AccessCommand::Refused(refusals) => vec![refused(refusals)],
+    };
+    Ok(facts.into_iter().map(|fact| fact.by(by.cloned())).collect())
+}
+
+pub(super) fn check_rules(state: &State) -> Result<(), Rejection> {
+    if state.rules() >= Rules::V4 {
+        return Ok(());
+    }
+    Err(Rejection::Invalid(
+        "this cluster has not enabled tokens and stored secrets: run `orc cluster upgrade`".into(),
+    ))
+}
+
+/// Builds a row without any rights. Tokens and sessions start from it, too.
+fn invitation(
+    state: &State,
+    id: TokenId,
+    hash: TokenHash,
+    ttl: Option<Duration>,
+    by: Option<&Author>,
+) -> AccessToken {
+    let creator = match by.map(|by| by.caller) {
+        Some(Caller::Token(id)) => state.tokens.get(&id),
+        Some(Caller::Attempt(..) | Caller::Local(_)) | None => None,
+    };
+    AccessToken {
+        id,
+        kind: TokenKind::Invite,
+        name: "invitation".into(),
+        hash,
+        roles: Vec::new(),
+        limits: TokenLimits::default(),
+        parent: creator.map(|creator| creator.parent.unwrap_or(creator.id)),
+        created_at: state.meta.now,
+        created_by: by.map(|by| by.name.clone()),
+        expires_at: ttl.map(|ttl| state.meta.now + ttl),
+        revoked_at: None,
+    }
+}
+
+fn add_token(state: &State, new: &NewToken, by: Option<&Author>) -> Result<AccessFact, Rejection> {
+    new.check()?;
+    let NewToken { id, name, hash, mut roles, limits, ttl } = new.clone();
+    roles.sort_unstable();
+    roles.dedup();
+    let blank = invitation(state, id, hash, ttl, by);
+    add(state, AccessToken { kind: TokenKind::Token, name, roles, limits, parent: None, ..blank })
+}
+
+impl NewToken {
+    /// Checks the name, patterns and roles.
+    pub fn check(&self) -> Result<(), Rejection> {
+        let NewToken { name, roles, limits, .. } = self;
+        check_name(name)?;
+        for patterns in [&limits.workflows, &limits.keys, &limits.actions] {
+            check_patterns(patterns)?;
+        }
+        if roles.is_empty() {
+            return Err(Rejection::Invalid("a token needs at least one role".into()));
+        }
+        Ok(())
+    }
+}
+
+/// A name has no `,`, which separates starters, and no `:`, which marks the name of a task.
+fn check_name(name: &str) -> Result<(), Rejection> {
+    if name == LOCAL_NAME {
+        return Err(Rejection::Invalid(format!(
+            "the name `{LOCAL_NAME}` stands for a node's local key: choose another one"
+        )));
+    }
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@/+".contains(&byte);
+    if name.len() <= NAME_BYTES_MAX && name.starts_with(char::is_alphanumeric) && name.bytes().all(is_legal) {
+        return Ok(());
+    }
+    Err(Rejection::Invalid(format!(
+        "a token's name has at most {NAME_BYTES_MAX} letters, digits and `._-@/+`, and begins with a letter or digit"
+    )))
+}
+
+fn check_patterns(patterns: &[Text]) -> Result<(), Rejection> {
+    if patterns.len() <= PATTERNS_MAX && patterns.iter().all(|pattern| pattern.len() <= PATTERN_BYTES_MAX) {
+        return Ok(());
+    }
+    Err(Rejection::Invalid(format!(
+        "a list has at most {PATTERNS_MAX} patterns of at most {PATTERN_BYTES_MAX} bytes"
+    )))
+}
+
+fn add_session(state: &State, blank: AccessToken, by: Option<&Author>) -> Result<Vec<AccessFact>, Rejection> {
+    // If a session could open another one, a stolen cookie would last as long as the token.
+    let parent = blank.parent.filter(|id| by.is_some_and(|by| by.caller == Caller::Token(*id)));
+    let Some(token) = parent.and_then(|id| state.valid_token(&id)) else {
+        return Err(Rejection::Invalid(
+            "only a token opens a session: create one with `orc token create`".into(),
+        ));
+    };
+    let sessions =
+        || state.valid_tokens().filter(|row| row.kind == TokenKind::Session && row.parent == parent);
+    let oldest =
+        sessions().min_by_key(|row| row.created_at).filter(|_| sessions().count() >= SESSIONS_PER_TOKEN_MAX);
+    let AccessToken { name, roles, limits, expires_at, .. } = token.clone();
+    let expires_at = expires_at.into_iter().chain(blank.expires_at).min();
+    let added =
+        add(state, AccessToken { kind: TokenKind::Session, name, roles, limits, expires_at, ..blank })?;
+    Ok(oldest.map(revoked).into_iter().chain([added]).collect())
+}
+
+fn add(state: &State, row: AccessToken) -> Result<AccessFact, Rejection> {
+    if state.tokens.contains(&row.id) {
+        return Err(Rejection::Invalid(format!("the id {} is taken: try again", row.id)));
+    }
+    if state.valid_tokens().filter(|known| known.kind == row.kind).count() >= TOKENS_MAX as usize {
+        let what = match row.kind {
+            TokenKind::Token => Limited::Tokens,
+            TokenKind::Session => Limited::Sessions,
+            TokenKind::Invite => Limited::Invites,
+        };
+        return Err(Rejection::LimitExceeded { what, limit: TOKENS_MAX });
+    }
+    Ok(AccessFact::Added(Box::new(row)))
+}
+
+fn revoke(state: &State, id: TokenId) -> Result<Vec<AccessFact>, Rejection> {
+    state.tokens.get(&id).ok_or(AccessRejection::TokenUnknown(id))?;
+    let dependents = state.valid_tokens().filter(|row| row.parent == Some(id));
+    Ok(state.valid_token(&id).into_iter().chain(dependents).map(revoked).collect())
+}
+
+fn revoked(row: &AccessToken) -> AccessFact {
+    AccessFact::Revoked { id: row.id, kind: row.kind, name: row.name.clone() }
+}
+
+fn sealed_of<'a>(state: &'a State, name: &Text) -> Result<&'a Sealed, AccessRejection> {
+    state
+        .secrets
+        .get(name)
+        .map(|secret| &secret.sealed)
+        .ok_or_else(|| AccessRejection::SecretUnknown(name.clone()))
+}
+
+fn check_room(state: &State, name: &Text, sealed: &Sealed) -> Result<(), Rejection> {
+    let others =
+        || state.secrets.iter().filter(|(known, _)| *known != name).map(|(_, row)| row.sealed.bytes.len());
+    if others().count() >= SECRETS_MAX as usize {
+        return Err(Rejection::LimitExceeded { what: Limited::Secrets, limit: SECRETS_MAX });
+    }
+    if sealed.bytes.len() > SEALED_BYTES_MAX {
+        return Err(Rejection::Invalid(format!("an encrypted secret has at most {SEALED_BYTES_MAX} bytes")));
+    }
+    if others().sum::<usize>() + sealed.bytes.len() > SEALED_TOTAL_MIB_MAX << 20 {
+        let message =
+            format!("all secrets together have at most {SEALED_TOTAL_MIB_MAX} MiB: delete unused ones");
+        return Err(Rejection::Invalid(message));
+    }
+    Ok(())
+}
+
+fn refused(refusals: &Refusals) -> AccessFact {
+    let examples = refusals.examples.iter().take(EXAMPLES_MAX).map(|calls| RefusedCalls {
+        reason: shortened(&calls.reason),
+        name: calls.name.as_deref().map(shortened),
+        address: shortened(&calls.address),
+        route: shortened(&calls.route),
+        count: calls.count,
+    });
+    AccessFact::Refused(Refusals { examples: examples.collect(), ..*refusals })
+}

@@ -1,0 +1,126 @@
+//! Decisions that depend on the caller of a command: whether its credential has ended, which components it
+//! owns, and which runs it has started. Unless access is on, a caller only gives a command its name.
+
+use alloc::format;
+
+use crate::{
+    AccessCommand, AccessMode, AccessRejection, Author, Caller, Command, ComponentId, CreateRun, Event,
+    LOCAL_NAME, MessageCommand, Rejection, State, Text, TokenKind, USER_LABEL,
+    decide::{Decided, access, component, decide},
+    state::access::add_starter,
+};
+
+/// Returns the author of a command that has a caller. This check precedes idempotent replays.
+pub(crate) fn identify(state: &State, command: &Command) -> Result<Option<Author>, Rejection> {
+    let Command::By(by) = command else { return Ok(None) };
+    access::check_rules(state)?;
+    let name = match by.caller {
+        Caller::Token(id) => {
+            state.valid_token(&id).filter(|row| row.kind != TokenKind::Invite).map(|row| row.name.clone())
+        }
+        Caller::Attempt(task, token) => {
+            state.tasks.get(&task).filter(|row| row.is_current(token)).map(|_| format!("task:{task}").into())
+        }
+        Caller::Local(_) => Some(LOCAL_NAME.into()),
+    };
+    match name {
+        Some(name) => Ok(Some(Author { name, caller: by.caller, request_id: by.request_id.clone() })),
+        None if state.access().mode == AccessMode::On || changes_rights(&by.command) => {
+            Err(AccessRejection::CallerEnded.into())
+        }
+        None => Ok(None),
+    }
+}
+
+/// Whether the caller's credential must be valid in every mode.
+fn changes_rights(command: &Command) -> bool {
+    let Command::Access(command) = command else { return false };
+    !matches!(
+        **command,
+        AccessCommand::SetSecret { .. } | AccessCommand::DeleteSecret { .. } | AccessCommand::Note(_)
+    )
+}
+
+/// Like [`decide`], for a command whose caller is known.
+pub(crate) fn decide_by(state: &State, command: &Command, by: &Author) -> Decided {
+    if let Some(component) = acting_component(state, command) {
+        check_owner(state, component, Some(&by.name))?;
+    }
+    match command {
+        Command::Access(command) => access::decide(state, command, Some(by)),
+        Command::RegisterComponent(info) => {
+            let mut info = info.clone();
+            info.labels.insert(USER_LABEL.into(), by.name.clone());
+            component::register(state, &info)
+        }
+        Command::DecideApproval { by: name, .. }
+            if *name != by.name && state.access().mode == AccessMode::On =>
+        {
+            Err(AccessRejection::OtherName { name: by.name.clone() }.into())
+        }
+        Command::CreateRun(_) | Command::TriggerSchedule { .. } | Command::TriggerTitledSchedule { .. } => {
+            let mut events = decide(state, command)?;
+            for event in &mut events {
+                if let Event::RunCreated(create) = event {
+                    name_starters(state, create, by);
+                }
+            }
+            Ok(events)
+        }
+        _ => decide(state, command),
+    }
+}
+
+/// The component for which a command speaks. A stale result has none, and is rejected as stale.
+fn acting_component<'a>(state: &'a State, command: &'a Command) -> Option<&'a ComponentId> {
+    match command {
+        Command::ConnectComponent { component, .. } | Command::ReconnectComponent { component, .. } => {
+            Some(component)
+        }
+        Command::CompleteTask { task, token, .. }
+        | Command::CompleteTaskWithVars { task, token, .. }
+        | Command::FailTask { task, token, .. }
+        | Command::FailTaskWithOutput { task, token, .. } => {
+            let assignment = state.tasks.get(task)?.assignment.as_ref()?;
+            (assignment.token == *token).then_some(&assignment.component)
+        }
+        Command::Message(
+            MessageCommand::Acknowledge { message, .. } | MessageCommand::Return { message, .. },
+        ) => state.indexes.messages.place_of(*message).map(|(component, _)| component),
+        _ => None,
+    }
+}
+
+/// While access is on, rejects every name but that of the component's owner, if it has one.
+pub(super) fn check_owner(
+    state: &State,
+    id: &ComponentId,
+    name: Option<&Text>,
+) -> Result<(), AccessRejection> {
+    match state.components.get(id).and_then(|component| component.owner()) {
+        Some(owner) if Some(owner) != name && state.access().mode == AccessMode::On => {
+            Err(AccessRejection::NotOwner { component: id.clone(), owner: owner.clone() })
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Labels a new run with its user. A repeated run comes with the labels of the earlier run, whose users remain
+/// starters. A task acts for the starters of its own run.
+fn name_starters(state: &State, create: &mut CreateRun, by: &Author) {
+    let labels = &mut create.labels;
+    let earlier_user = labels.remove(USER_LABEL).filter(|_| create.earlier.is_some());
+    match by.caller {
+        Caller::Token(_) | Caller::Local(_) => {
+            labels.insert(USER_LABEL.into(), by.name.clone());
+        }
+        Caller::Attempt(task, _) => {
+            if let Some((run, _)) = task.step() {
+                state.pass_on_starters(run, labels);
+            }
+        }
+    }
+    if let Some(user) = earlier_user {
+        add_starter(labels, &user);
+    }
+}

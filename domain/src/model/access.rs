@@ -1,0 +1,221 @@
+//! The rows of access control: the mode, tokens, browser sessions, invitations and stored secrets. The rules
+//! never see the text of a credential or the value of a secret. Add new variants only at the end.
+
+use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
+use core::{fmt, str::FromStr};
+use serde::{Deserialize, Serialize};
+
+use crate::model::ids::{BadId, Text, Timestamp};
+
+/// Names the user who started a run or owns a component.
+pub const USER_LABEL: &str = "orc.user";
+/// Lists the further users who count as starters of a run, separated by commas. They started a run that this
+/// run repeats or descends from, or one of its manual steps.
+pub const STARTERS_LABEL: &str = "orc.starters";
+/// The name of a caller with a node's local key. No token can have this name.
+pub const LOCAL_NAME: &str = "local";
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AccessMode {
+    /// Every call is accepted.
+    #[default]
+    Open,
+    /// Every call is accepted, and nodes count those that `On` would refuse.
+    Observe,
+    On,
+}
+
+impl AccessMode {
+    pub const ALL: [AccessMode; 3] = [AccessMode::Open, AccessMode::Observe, AccessMode::On];
+
+    /// The name that users see.
+    pub fn name(self) -> &'static str {
+        match self {
+            AccessMode::Open => "open",
+            AccessMode::Observe => "observe",
+            AccessMode::On => "on",
+        }
+    }
+
+    pub fn named(name: &str) -> Option<AccessMode> {
+        AccessMode::ALL.into_iter().find(|mode| mode.name() == name)
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessSettings {
+    pub mode: AccessMode,
+    /// Whether the audit also records state writes, new tasks and messages.
+    pub audit_all: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum AccessRole {
+    Viewer,
+    Developer,
+    Operator,
+    Approver,
+    Worker,
+    Metrics,
+    Admin,
+}
+
+impl AccessRole {
+    pub const ALL: [AccessRole; 7] = [
+        Self::Viewer,
+        Self::Developer,
+        Self::Operator,
+        Self::Approver,
+        Self::Worker,
+        Self::Metrics,
+        Self::Admin,
+    ];
+
+    /// The name that users see.
+    pub fn name(self) -> &'static str {
+        match self {
+            AccessRole::Viewer => "viewer",
+            AccessRole::Developer => "developer",
+            AccessRole::Operator => "operator",
+            AccessRole::Approver => "approver",
+            AccessRole::Worker => "worker",
+            AccessRole::Metrics => "metrics",
+            AccessRole::Admin => "admin",
+        }
+    }
+
+    pub fn named(name: &str) -> Option<AccessRole> {
+        AccessRole::ALL.into_iter().find(|role| role.name() == name)
+    }
+}
+
+/// The public part of a token, session or invitation: 10 characters of base 62.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TokenId(pub [u8; 10]);
+
+impl TokenId {
+    pub fn as_str(&self) -> &str {
+        core::str::from_utf8(&self.0).unwrap_or_default()
+    }
+}
+
+impl FromStr for TokenId {
+    type Err = BadId;
+    fn from_str(text: &str) -> Result<Self, BadId> {
+        match <[u8; 10]>::try_from(text.as_bytes()) {
+            Ok(id) if id.iter().all(u8::is_ascii_alphanumeric) => Ok(TokenId(id)),
+            // The text may be a whole token, so the error quotes only its public start.
+            _ => Err(BadId {
+                text: text.chars().take(15).collect(),
+                expected: "a token id (10 letters and digits)",
+            }),
+        }
+    }
+}
+
+impl fmt::Display for TokenId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl fmt::Debug for TokenId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The SHA-256 of a credential's whole text.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenHash(pub [u8; 32]);
+
+impl fmt::Debug for TokenHash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TokenHash(..)")
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TokenKind {
+    Token,
+    /// A browser session. It has the name, roles and limits of its token.
+    Session,
+    /// An invitation of a node. It has no roles and cannot be a caller.
+    Invite,
+}
+
+/// The patterns that restrict a token. An empty list sets no limit of its kind.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenLimits {
+    pub workflows: Vec<Text>,
+    pub keys: Vec<Text>,
+    pub actions: Vec<Text>,
+}
+
+/// A token, session or invitation. Only `revoked_at` ever changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessToken {
+    pub id: TokenId,
+    pub kind: TokenKind,
+    pub name: Text,
+    pub hash: TokenHash,
+    pub roles: Vec<AccessRole>,
+    pub limits: TokenLimits,
+    /// The token that created this session or invitation. Revoking it revokes this row, too.
+    pub parent: Option<TokenId>,
+    pub created_at: Timestamp,
+    pub created_by: Option<Text>,
+    pub expires_at: Option<Timestamp>,
+    /// Using an invitation revokes it.
+    pub revoked_at: Option<Timestamp>,
+}
+
+impl AccessToken {
+    pub fn is_valid(&self, now: Timestamp) -> bool {
+        self.revoked_at.is_none() && self.expires_at.is_none_or(|end| now < end)
+    }
+}
+
+/// An encrypted value, which the rules never interpret.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sealed {
+    /// Identifies the key that decrypts the bytes.
+    pub key_id: Text,
+    pub bytes: Vec<u8>,
+}
+
+impl fmt::Debug for Sealed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sealed").field("key_id", &self.key_id).finish_non_exhaustive()
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredSecret {
+    pub name: Text,
+    pub sealed: Sealed,
+    /// Patterns of the stored workflows that may use the secret. An empty list allows every workflow.
+    pub workflows: Vec<Text>,
+    /// Counts the values from 1. It starts again after a deletion, and a rewrap does not change it.
+    pub version: u64,
+    pub created_at: Timestamp,
+    pub updated_at: Timestamp,
+    pub updated_by: Option<Text>,
+}
+
+/// A consistent copy of all access rows, for readers outside the state machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AccessRows {
+    pub settings: AccessSettings,
+    /// Includes rows that have ended recently. See [`AccessToken::is_valid`].
+    pub tokens: BTreeMap<TokenId, Arc<AccessToken>>,
+    pub secrets: BTreeMap<Text, Arc<StoredSecret>>,
+}
+
+/// The patterns of a workflow's `permissions`, which extend the rights of its running tasks.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Permissions {
+    pub state: Vec<Text>,
+    pub events: Vec<Text>,
+    pub start: Vec<Text>,
+}

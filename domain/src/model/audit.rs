@@ -1,0 +1,250 @@
+//! The events of the audit: who did what to which subject. They are stored, so add new variants only at the end.
+
+use alloc::{
+    boxed::Box,
+    string::{String, ToString},
+    vec::Vec,
+};
+use core::fmt;
+use serde::{Deserialize, Serialize};
+
+use crate::{AccessSettings, AccessToken, Caller, Event, NodeId, RunId, Text, TokenId, TokenKind};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessEvent {
+    /// `None` if a node acted by itself, or if a call had no credential.
+    pub by: Option<Author>,
+    pub fact: AccessFact,
+}
+
+/// A caller whose credential was valid when its command was applied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Author {
+    /// The name of the token, `local`, or `task:` and the id of a task.
+    pub name: Text,
+    pub caller: Caller,
+    pub request_id: Option<Text>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AccessFact {
+    ModeSet(AccessSettings),
+    /// A token, session or invitation was created.
+    Added(Box<AccessToken>),
+    Revoked {
+        id: TokenId,
+        kind: TokenKind,
+        name: Text,
+    },
+    Joined {
+        invite: TokenId,
+        node: NodeId,
+    },
+    SecretSet {
+        name: Text,
+        workflows: Vec<Text>,
+    },
+    SecretRewrapped {
+        name: Text,
+    },
+    SecretDeleted {
+        name: Text,
+    },
+    /// A command was accepted. This is the last event of that command.
+    Did(Operation, Subject),
+    Noted(Note),
+    Refused(Refusals),
+}
+
+/// Announces an action that is no command of the log, such as a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    /// A noun and a verb, such as `node.remove`.
+    pub what: Text,
+    pub subject: Text,
+}
+
+/// The calls that one node has refused since its last report.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusals {
+    pub node: NodeId,
+    pub count: u64,
+    /// The rules keep the first ten.
+    pub examples: Vec<RefusedCalls>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedCalls {
+    pub reason: Text,
+    pub name: Option<Text>,
+    pub address: Text,
+    pub route: Text,
+    pub count: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Subject {
+    Cluster,
+    Run(RunId),
+    Named(Text),
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Subject::Cluster => f.write_str("cluster"),
+            Subject::Run(run) => run.fmt(f),
+            Subject::Named(name) => f.write_str(name),
+        }
+    }
+}
+
+macro_rules! operations {
+    ($($variant:ident => $name:literal,)+) => {
+        /// The kind of an accepted command.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+        pub enum Operation {
+            $($variant,)+
+        }
+
+        impl Operation {
+            /// The name that users see.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Operation::$variant => $name,)+
+                }
+            }
+        }
+    };
+}
+
+operations! {
+    StartRun => "run.start",
+    RepeatRun => "run.repeat",
+    CancelRun => "run.cancel",
+    PauseRun => "run.pause",
+    ResumeRun => "run.resume",
+    TerminateRun => "run.terminate",
+    SignalRun => "run.signal",
+    PlayStep => "run.play",
+    SetVars => "run.setVars",
+    DeleteRun => "run.delete",
+    Approve => "approval.approve",
+    Reject => "approval.reject",
+    CreateTask => "task.create",
+    CancelTask => "task.cancel",
+    SetTaskPriority => "task.setPriority",
+    RequeueTask => "task.requeue",
+    DropTask => "task.drop",
+    PauseAction => "action.pause",
+    ResumeAction => "action.resume",
+    LimitAction => "action.limit",
+    RegisterComponent => "component.register",
+    DrainComponent => "component.drain",
+    DeregisterComponent => "component.deregister",
+    ApplyWorkflow => "workflow.apply",
+    DeleteWorkflow => "workflow.delete",
+    PauseWorkflow => "workflow.pause",
+    ResumeWorkflow => "workflow.resume",
+    SetSchedule => "schedule.set",
+    DeleteSchedule => "schedule.delete",
+    PauseSchedule => "schedule.pause",
+    ResumeSchedule => "schedule.resume",
+    TriggerSchedule => "schedule.trigger",
+    SetState => "state.set",
+    DeleteState => "state.delete",
+    Transact => "state.transact",
+    CreateSnapshot => "snapshot.create",
+    RestoreSnapshot => "snapshot.restore",
+    DeleteSnapshot => "snapshot.delete",
+    SendMessage => "message.send",
+    RequeueMessage => "message.requeue",
+    DropMessage => "message.drop",
+    PostEvent => "event.post",
+    DeleteCache => "cache.delete",
+    Configure => "cluster.configure",
+    RaiseRules => "cluster.upgrade",
+}
+
+impl AccessFact {
+    /// What was done, as a noun and a verb.
+    pub fn what(&self) -> &str {
+        match self {
+            AccessFact::ModeSet(_) => "access.set",
+            AccessFact::Added(token) => match token.kind {
+                TokenKind::Token => "token.create",
+                TokenKind::Session => "session.create",
+                TokenKind::Invite => "invite.create",
+            },
+            AccessFact::Revoked { kind: TokenKind::Token, .. } => "token.revoke",
+            AccessFact::Revoked { kind: TokenKind::Session, .. } => "session.revoke",
+            AccessFact::Revoked { kind: TokenKind::Invite, .. } => "invite.revoke",
+            AccessFact::Joined { .. } => "invite.use",
+            AccessFact::SecretSet { .. } => "secret.set",
+            AccessFact::SecretRewrapped { .. } => "secret.rewrap",
+            AccessFact::SecretDeleted { .. } => "secret.delete",
+            AccessFact::Did(operation, _) => operation.name(),
+            AccessFact::Noted(note) => &note.what,
+            AccessFact::Refused(_) => "access.refused",
+        }
+    }
+
+    /// The id or name of the thing that was affected.
+    pub fn subject(&self) -> String {
+        match self {
+            AccessFact::ModeSet(settings) => settings.mode.name().into(),
+            AccessFact::Added(token) => token.id.to_string(),
+            AccessFact::Revoked { id, .. } | AccessFact::Joined { invite: id, .. } => id.to_string(),
+            AccessFact::SecretSet { name, .. }
+            | AccessFact::SecretRewrapped { name }
+            | AccessFact::SecretDeleted { name } => name.to_string(),
+            AccessFact::Did(_, subject) => subject.to_string(),
+            AccessFact::Noted(note) => note.subject.to_string(),
+            AccessFact::Refused(refusals) => refusals.node.to_string(),
+        }
+    }
+
+    /// Whether this is everyday work, which callers with few rights can cause in large numbers. Such records
+    /// have their own retention limit, so they never displace changes of access, workflows or the cluster.
+    pub fn is_routine(&self) -> bool {
+        use Operation::{
+            ApplyWorkflow, Approve, Configure, DeleteSchedule, DeleteSnapshot, DeleteWorkflow, RaiseRules,
+            Reject, RestoreSnapshot, SetSchedule,
+        };
+        match self {
+            AccessFact::Did(operation, _) => !matches!(
+                operation,
+                ApplyWorkflow
+                    | DeleteWorkflow
+                    | SetSchedule
+                    | DeleteSchedule
+                    | Approve
+                    | Reject
+                    | RestoreSnapshot
+                    | DeleteSnapshot
+                    | Configure
+                    | RaiseRules
+            ),
+            AccessFact::Added(token) => token.kind == TokenKind::Session,
+            AccessFact::Revoked { kind, .. } => *kind == TokenKind::Session,
+            AccessFact::Refused(_) => true,
+            AccessFact::ModeSet(_)
+            | AccessFact::Joined { .. }
+            | AccessFact::SecretSet { .. }
+            | AccessFact::SecretRewrapped { .. }
+            | AccessFact::SecretDeleted { .. }
+            | AccessFact::Noted(_) => false,
+        }
+    }
+
+    pub fn by(self, by: Option<Author>) -> Event {
+        Event::Access(Box::new(AccessEvent { by, fact: self }))
+    }
+}
+
+impl Event {
+    /// Returns the audit record if this event is one. Only admins may see these events.
+    pub fn access(&self) -> Option<&AccessEvent> {
+        if let Event::Access(event) = self { Some(event) } else { None }
+    }
+}
