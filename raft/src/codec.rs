@@ -16,9 +16,10 @@ pub mod parsers;
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use orc_domain::{
-    Artifact, ArtifactHold, CachedOutput, Component, DeadMessage, DeadTask, DebouncedRun, Definition,
-    ForEachItems, KeyRecord, Meta, Proposal, QueuedMessage, Run, RunLabels, SavedKey, Schedule, SchedulerRow,
-    Snapshot, Task, VersionRecord, Workflow, WorkflowVersion, Workspace,
+    AccessSettings, AccessToken, Artifact, ArtifactHold, CachedOutput, Component, DeadMessage, DeadTask,
+    DebouncedRun, Definition, ForEachItems, KeyRecord, Meta, Proposal, QueuedMessage, Run, RunLabels,
+    SavedKey, Schedule, SchedulerRow, Snapshot, StoredSecret, Task, VersionRecord, Workflow, WorkflowVersion,
+    Workspace,
 };
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -85,6 +86,10 @@ pub enum Kind {
     DebouncedRun = 40,
     Artifact = 50,
     ArtifactHold = 51,
+    AccessSettings = 60,
+    /// A token, browser session or invitation.
+    Token = 61,
+    Secret = 62,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -144,6 +149,7 @@ stored! {
     DeadMessage => DeadMessage, Workspace => Workspace, SchedulerRow => Scheduler,
     BackupManifest => Backup, BackupEnd => BackupEnd, Gone => Gone, RunLabels => RunLabels,
     DebouncedRun => DebouncedRun, Artifact => Artifact, ArtifactHold => ArtifactHold,
+    AccessSettings => AccessSettings, AccessToken => Token, StoredSecret => Secret,
 }
 
 /// The size limit for decoding, which no valid value reaches. bincode allocates memory for a declared length

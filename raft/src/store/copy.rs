@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use orc_domain::AccessMode;
 use rocksdb::{WriteBatch, WriteOptions};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -69,14 +70,14 @@ impl StateReader {
 }
 
 /// Checks every row of a copied database, and makes it the state of a new single-node cluster. This call
-/// blocks.
+/// blocks. Returns true if the state uses access control or secrets, and therefore needs a cluster key.
 pub(crate) fn adopt(
     folders: &Folders,
     folder: &Path,
     manifest: &BackupManifest,
     node: u64,
     member: Member,
-) -> Result<(), AdoptError> {
+) -> Result<bool, AdoptError> {
     let disk = StateDisk::open(folder).map_err(AdoptError::Database)?;
     let loaded = disk.load().map_err(AdoptError::Rows)?;
     let mut position = loaded.encoder.position().clone();
@@ -91,7 +92,9 @@ pub(crate) fn adopt(
     disk.db.write_opt(writes, &options).map_err(AdoptError::Database)?;
     drop(disk);
     let file = |source| AdoptError::Folder(StartError::File { path: folder.to_owned(), source });
-    sync_folder(folder).and_then(|()| folders.switch(folder)).map_err(file)
+    sync_folder(folder).and_then(|()| folders.switch(folder)).map_err(file)?;
+    let state = &loaded.state;
+    Ok(state.access().mode != AccessMode::Open || !state.tokens.is_empty() || !state.secrets.is_empty())
 }
 
 #[derive(Debug)]

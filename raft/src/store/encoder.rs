@@ -1,20 +1,22 @@
 //! Encodes the changes of the state as one database write. Also maintains the state hash, which is used to
-//! compare replicas. The hash excludes events and the stored answers to idempotent requests, because each
+//! compare replicas. The hash excludes events, the audit and the answers to idempotent requests, because each
 //! node groups and trims them independently.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use orc_domain::{
-    AnswerRecord, Artifact, ArtifactHold, ArtifactId, CacheKey, CachedOutput, Change, Component, ComponentId,
-    DeadMessage, DeadTask, DebounceId, DebouncedRun, Definition, DefinitionId, ForEachItems, ForEachItemsKey,
-    KeyRecord, MessageId, MessagePlace, Meta, QueuedMessage, Recorded, Run, RunId, RunLabels, SavedKey,
-    SavedPlace, Schedule, ScheduleId, SchedulerRow, Snapshot, State, StateKey, Task, TaskId, Text, Timestamp,
-    VersionRecord, Workflow, WorkflowName, WorkflowVersion, Workspace, WorkspaceKey,
+    AccessSettings, AccessToken, AnswerRecord, Artifact, ArtifactHold, ArtifactId, CacheKey, CachedOutput,
+    Change, Component, ComponentId, DeadMessage, DeadTask, DebounceId, DebouncedRun, Definition,
+    DefinitionId, ForEachItems, ForEachItemsKey, KeyRecord, MessageId, MessagePlace, Meta, QueuedMessage,
+    Recorded, Run, RunId, RunLabels, SavedKey, SavedPlace, Schedule, ScheduleId, SchedulerRow, Snapshot,
+    State, StateKey, StoredSecret, Task, TaskId, Text, Timestamp, TokenId, VersionRecord, Workflow,
+    WorkflowName, WorkflowVersion, Workspace, WorkspaceKey,
 };
 use rocksdb::WriteBatch;
 
 use super::{
     apply::AppliedPosition,
+    audit::AuditWriter,
     disk::StateDisk,
     hash::row_hash,
     index::{self, CountChanges, Indexed},
@@ -58,6 +60,9 @@ pub struct Changes {
     pub artifact_holds: Vec<Change<RunId, ArtifactHold>>,
     pub run_labels: Vec<Change<WorkflowName, RunLabels>>,
     pub debounced: Vec<Change<DebounceId, DebouncedRun>>,
+    pub access_settings: Vec<Change<u64, AccessSettings>>,
+    pub tokens: Vec<Change<TokenId, AccessToken>>,
+    pub secrets: Vec<Change<Text, StoredSecret>>,
     pub events: Vec<Arc<Recorded>>,
     pub answers: Vec<AnswerRecord>,
     pub meta: Meta,
@@ -91,6 +96,9 @@ impl Changes {
             workspaces: state.workspaces.drain(),
             scheduler: state.scheduler.drain(),
             debounced: state.debounced.drain(),
+            access_settings: state.access_settings.drain(),
+            tokens: state.tokens.drain(),
+            secrets: state.secrets.drain(),
             events: std::mem::take(&mut state.journal.events),
             answers: std::mem::take(&mut state.journal.answers),
             meta: state.meta.clone(),
@@ -112,6 +120,7 @@ pub struct Encoder {
     events_aged: Timestamp,
     /// The adjustments that the current batch makes to the index's row counts.
     counts: CountChanges,
+    audit: AuditWriter,
     key: Vec<u8>,
     value: Vec<u8>,
 }
@@ -128,6 +137,7 @@ impl Encoder {
             answers_first: 0,
             events_aged: Timestamp(0),
             counts: CountChanges::new(),
+            audit: AuditWriter::default(),
             key: Vec::new(),
             value: Vec::new(),
         }
@@ -184,11 +194,15 @@ impl Encoder {
         self.table(disk, &mut batch, keys::ARTIFACTS, &changes.artifacts)?;
         self.table(disk, &mut batch, keys::WORKSPACES, &changes.workspaces)?;
         self.table(disk, &mut batch, keys::SCHEDULER, &changes.scheduler)?;
+        self.table(disk, &mut batch, keys::ACCESS_SETTINGS, &changes.access_settings)?;
+        self.table(disk, &mut batch, keys::TOKENS, &changes.tokens)?;
+        self.table(disk, &mut batch, keys::SECRETS, &changes.secrets)?;
         self.table(disk, &mut batch, keys::DEBOUNCED, &changes.debounced)?;
         self.key.clear();
         self.key.extend_from_slice(&keys::META);
         self.put_live(&mut batch, &changes.meta);
         self.journal(&mut batch, changes);
+        self.audit.write(disk, &mut batch, &changes.events, &changes.meta)?;
         self.trim_events(disk, &mut batch, &changes.meta, event_retention)?;
         self.trim_answers(&mut batch, changes.answers_rev_min);
         let AppliedPosition { applied, membership, gone } = &changes.applied_position;

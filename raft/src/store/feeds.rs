@@ -1,8 +1,12 @@
 //! The [`StateReader`] methods for subscriptions, progress reports, and requests to the store's threads.
 
-use std::{path::PathBuf, sync::atomic::Ordering, time::Duration};
+use std::{
+    path::PathBuf,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
-use orc_domain::{State, Timestamp};
+use orc_domain::{AccessRows, State, Timestamp};
 use tokio::sync::{broadcast, oneshot, watch};
 
 use super::{
@@ -26,6 +30,20 @@ impl StateReader {
     /// [`StateReader::events_since`].
     pub fn events(&self) -> broadcast::Receiver<Events> {
         self.core.published.events.subscribe()
+    }
+
+    /// The access rows. Drop the result quickly, because it blocks their next change.
+    pub fn access(&self) -> watch::Ref<'_, Arc<AccessRows>> {
+        self.core.published.access.borrow()
+    }
+
+    pub fn watch_access(&self) -> watch::Receiver<Arc<AccessRows>> {
+        self.core.published.access.subscribe()
+    }
+
+    /// False before the first log entry is applied, and while a snapshot is being loaded.
+    pub fn access_is_known(&self) -> bool {
+        self.core.published.access_is_known.load(Ordering::Acquire)
     }
 
     /// The cluster time of the last applied log entry.

@@ -4,9 +4,10 @@
 use std::{collections::BTreeMap, hash::Hasher};
 
 use orc_domain::{
-    Artifact, ArtifactHold, CachedOutput, Component, DeadMessage, DeadTask, DebouncedRun, Definition, Facet,
-    ForEachItems, KeyRecord, Listed, QueuedMessage, Run, RunId, RunLabels, SavedKey, Schedule, SchedulerRow,
-    Snapshot, Task, TaskId, Timestamp, VersionRecord, Workflow, WorkflowVersion, Workspace,
+    AccessSettings, AccessToken, Artifact, ArtifactHold, CachedOutput, Component, DeadMessage, DeadTask,
+    DebouncedRun, Definition, Facet, ForEachItems, KeyRecord, Listed, QueuedMessage, Run, RunId, RunLabels,
+    SavedKey, Schedule, SchedulerRow, Snapshot, StoredSecret, Task, TaskId, Timestamp, VersionRecord,
+    Workflow, WorkflowVersion, Workspace,
 };
 use rocksdb::{DB, WriteBatch};
 use siphasher::sip::SipHasher13;
@@ -85,6 +86,9 @@ impl Indexed for RunLabels {}
 impl Indexed for Workspace {}
 impl Indexed for SchedulerRow {}
 impl Indexed for DebouncedRun {}
+impl Indexed for AccessSettings {}
+impl Indexed for AccessToken {}
+impl Indexed for StoredSecret {}
 
 impl Indexed for Run {
     fn entries(&self) -> Option<Entries> {

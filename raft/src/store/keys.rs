@@ -2,7 +2,7 @@
 
 use orc_domain::{
     CacheKey, ComponentId, DefinitionId, ForEachItemsKey, MessageId, RunId, SavedPlace, ScheduleId, StateKey,
-    TaskId, Text, WorkflowName, WorkspaceKey,
+    TaskId, Text, TokenId, WorkflowName, WorkspaceKey,
 };
 use uuid::Uuid;
 
@@ -19,6 +19,8 @@ pub const EVENTS: u8 = b'e';
 /// The prefix of rows with answers to idempotent requests. Each row is keyed by the log index of its last
 /// answer.
 pub const ANSWERS: u8 = b'a';
+/// The prefixes of audit rows: first for routine records, then for all others.
+pub const AUDIT: [u8; 2] = *b"EA";
 
 /// The key prefixes of one table.
 #[derive(Debug, Clone, Copy)]
@@ -84,6 +86,9 @@ pub const SCHEDULER: Rows = Rows { live: b'6', archive: b'7', index: None };
 pub const ARTIFACTS: Rows = Rows { live: b'2', archive: b'3', index: None };
 pub const ARTIFACT_HOLDS: Rows = Rows { live: b'0', archive: b'1', index: None };
 pub const RUN_LABELS: Rows = Rows { live: b'l', archive: b'L', index: None };
+pub const ACCESS_SETTINGS: Rows = Rows { live: b'b', archive: b'B', index: None };
+pub const TOKENS: Rows = Rows { live: b'u', archive: b'U', index: None };
+pub const SECRETS: Rows = Rows { live: b'z', archive: b'Z', index: None };
 
 pub const TABLES: &[Rows] = &[
     RUNS,
@@ -107,6 +112,9 @@ pub const TABLES: &[Rows] = &[
     ARTIFACTS,
     WORKSPACES,
     SCHEDULER,
+    ACCESS_SETTINGS,
+    TOKENS,
+    SECRETS,
     DEBOUNCED,
 ];
 
@@ -331,6 +339,20 @@ impl RowKey for orc_domain::ArtifactId {
 
     fn spread(&self) -> usize {
         uuid_spread(&self.0)
+    }
+}
+
+impl RowKey for TokenId {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.0);
+    }
+
+    fn read(bytes: &[u8]) -> Option<Self> {
+        bytes.try_into().ok().map(TokenId)
+    }
+
+    fn spread(&self) -> usize {
+        usize::from(self.0[9])
     }
 }
 

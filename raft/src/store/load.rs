@@ -99,6 +99,9 @@ impl Pass<'_> {
         self.table(keys::DEBOUNCED, &mut state.debounced, None)?;
         self.table(keys::ARTIFACTS, &mut state.artifacts, None)?;
         self.table(keys::ARTIFACT_HOLDS, &mut state.artifact_holds, None)?;
+        self.table(keys::ACCESS_SETTINGS, &mut state.access_settings, None)?;
+        self.table(keys::TOKENS, &mut state.tokens, None)?;
+        self.table(keys::SECRETS, &mut state.secrets, None)?;
         self.table(keys::RUN_LABELS, &mut state.run_labels, None)
     }
 

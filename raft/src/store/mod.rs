@@ -2,6 +2,7 @@
 //! thread can read. [`open`] is the only entry point.
 
 mod apply;
+mod audit;
 mod copy;
 mod disk;
 mod encoder;
@@ -40,12 +41,10 @@ use tokio::sync::{
 
 use crate::error::{FatalHandler, ReadError};
 
-pub(crate) use self::{
-    copy::{AdoptError, StateCopy, adopt},
-    folders::Folders,
-};
 pub use self::{
+    audit::{AuditPage, AuditQuery},
     events::{EventPage, EventsError},
+    files::{create_folder, replace as replace_file, sync_folder},
     flusher::FlusherHandle,
     index::Group,
     lists::Page,
@@ -57,6 +56,10 @@ pub use self::{
     search::{Found, Order, Place, Query},
     snapshot::{MANIFEST, snapshot_damage, verify_snapshot},
     state_keys::{KeyDifference, Keys},
+};
+pub(crate) use self::{
+    copy::{AdoptError, StateCopy, adopt},
+    folders::Folders,
 };
 
 /// The folder of the only Raft group.

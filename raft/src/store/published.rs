@@ -4,12 +4,12 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use orc_domain::{ClusterConfig, Effect, Recorded, Rules, State, Timestamp};
+use orc_domain::{AccessRows, ClusterConfig, Effect, Recorded, Rules, State, Timestamp};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{broadcast, watch};
 
@@ -28,6 +28,9 @@ const LAG_MAX: usize = 4_096;
 
 pub struct Published {
     pub view: View,
+    pub access: watch::Sender<Arc<AccessRows>>,
+    /// False before the first log entry, and while a snapshot is being loaded.
+    pub access_is_known: AtomicBool,
     pub ring: RwLock<Ring>,
     /// The sequence number of the first event that can still be read.
     pub events_first: AtomicU64,
@@ -61,6 +64,8 @@ impl Published {
     pub fn new(state: &State, applied: Option<LogId>, events_first: u64) -> Published {
         let published = Published {
             view: View::default(),
+            access: watch::Sender::new(Arc::new(state.access_rows())),
+            access_is_known: AtomicBool::new(applied.is_some()),
             ring: RwLock::new(Ring::new(state.meta.seq + 1)),
             events_first: AtomicU64::new(events_first),
             events: broadcast::Sender::new(LAG_MAX),
@@ -91,6 +96,7 @@ impl Published {
         effects: Vec<Effect>,
     ) {
         self.newest.store(applied.index, Ordering::Release);
+        self.refresh_access(state);
         self.view.refresh(state);
         if !new_events.is_empty() {
             self.ring.write().push(new_events);
@@ -105,6 +111,19 @@ impl Published {
         }
     }
 
+    /// Access rows are published before all others, so a reader never sees newer data with older rights.
+    fn refresh_access(&self, state: &mut State) {
+        let changed = state.access_settings.take_fresh().len()
+            + state.tokens.take_fresh().len()
+            + state.secrets.take_fresh().len();
+        if changed > 0 {
+            self.access.send_replace(Arc::new(state.access_rows()));
+        }
+        if self.applied.borrow().is_none() {
+            self.access_is_known.store(true, Ordering::Release);
+        }
+    }
+
     /// Announces that the events before `seq` are about to be deleted.
     pub(super) fn raise_events_first(&self, seq: u64) {
         self.events_first.fetch_max(seq, Ordering::AcqRel);
@@ -113,6 +132,7 @@ impl Published {
     /// Publishes the log index and the first event number of an installed snapshot. Must be called before
     /// readers can see the snapshot's database.
     pub(super) fn announce(&self, applied: Option<LogId>, events_first: u64) {
+        self.access_is_known.store(false, Ordering::Release);
         self.newest.fetch_max(applied.map_or(0, |id| id.index), Ordering::AcqRel);
         self.raise_events_first(events_first);
     }
@@ -121,6 +141,10 @@ impl Published {
     /// effects.
     pub(super) fn replace(&self, state: &State, applied: LogId, events_first: u64) {
         self.newest.store(applied.index, Ordering::Release);
+        self.access.send_modify(|rows| {
+            *rows = Arc::new(state.access_rows());
+            self.access_is_known.store(true, Ordering::Release);
+        });
         self.view.replace(state);
         *self.ring.write() = Ring::new(state.meta.seq + 1);
         self.events_first.store(events_first, Ordering::Release);

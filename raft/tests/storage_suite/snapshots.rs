@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 
 use crate::node::{Node, options, place, set, task_id};
 
-async fn build(node: &mut Node) -> Snapshot {
+pub async fn build(node: &mut Node) -> Snapshot {
     node.machine.get_snapshot_builder().await.build_snapshot().await.unwrap()
 }
 
@@ -32,7 +32,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-async fn receive(node: &mut Node, snapshot: &Snapshot) -> Box<SnapshotFolder> {
+pub async fn receive(node: &mut Node, snapshot: &Snapshot) -> Box<SnapshotFolder> {
     let folder = node.machine.begin_receiving_snapshot().await.unwrap();
     copy(&snapshot.snapshot.path, &folder.path);
     folder
