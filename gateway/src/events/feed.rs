@@ -7,13 +7,14 @@ use std::{sync::Arc, time::Duration};
 use orc_actors::{Filter, SubscribeError, Subscription};
 use orc_api::{codes, headers};
 use orc_domain::{ComponentId, Event, Recorded, RunId, Unavailable};
-use orc_raft::store::EventsError;
+use orc_raft::store::{EventPage, EventsError};
 use orc_workflow::pattern::Pattern;
 use tokio::time::{Instant, timeout};
 
 use crate::{
     Gateway,
     events::{
+        audit::{self, AuditView},
         names::EventNames,
         view::{component_of, envelope, kind},
     },
@@ -47,10 +48,16 @@ pub struct EventFilter {
     pub component: Option<ComponentId>,
     /// An event is sent only if its log entry comes after this index.
     pub above_rev: u64,
+    pub audit: AuditView,
 }
 
 impl EventFilter {
     pub fn accepts(&self, event: &Event) -> bool {
+        match self.audit {
+            AuditView::Hidden if event.access().is_some() => return false,
+            AuditView::Only(_) => return event.access().is_some(),
+            AuditView::Hidden | AuditView::Included => {}
+        }
         if !self.types.is_empty() && !self.types.iter().any(|pattern| pattern.matches(kind(event))) {
             return false;
         }
@@ -61,6 +68,14 @@ impl EventFilter {
             (Some(run), Some(of), _, _) => run == of,
             (_, _, Some(pattern), Event::StateChanged(change)) => pattern.matches(change.key.as_str()),
             (run, _, key, _) => !self.types.is_empty() || (run.is_none() && key.is_none()),
+        }
+    }
+
+    /// Applies the filters that need the position or time of an event.
+    fn sends(&self, recorded: &Recorded) -> bool {
+        match &self.audit {
+            AuditView::Only(filter) => filter.accepts(recorded),
+            AuditView::Hidden | AuditView::Included => recorded.rev > self.above_rev,
         }
     }
 }
@@ -78,6 +93,10 @@ impl Gateway {
             // heartbeat gives the client a valid event id.
             (after, wanted.above_rev) = (self.cluster.last_seq(), 0);
             opening.extend([sse::reset(after + 1), sse::heartbeat(after)]);
+        }
+        // A token that is limited to keys cannot ask `/events` for the position at which its watch starts.
+        if !resumes && wanted.key.is_some() && call.headers.contains_key("authorization") {
+            opening.push_str(&sse::heartbeat(after));
         }
         let wanted = Arc::new(wanted);
         // Make a trial subscription. If the node has too many subscribers, the call is refused before the
@@ -183,9 +202,7 @@ impl Feed {
                 false => self.pieces.try_reserve(bytes, BATCH_MAX),
             };
             let Some(room) = room else { return Ok(CatchUp::Behind) };
-            let wanted = self.wanted.clone();
-            let filter = move |recorded: &Recorded| wanted.accepts(&recorded.event);
-            match self.gateway.cluster.events_within(self.after, BATCH_MAX, bytes_max, filter).await {
+            match self.stored(bytes_max).await {
                 Ok(page) => {
                     let found = weight(&page.events);
                     if found > bytes {
@@ -212,6 +229,15 @@ impl Feed {
                 }
             }
         }
+    }
+
+    async fn stored(&self, bytes_max: usize) -> Result<EventPage, EventsError> {
+        if let AuditView::Only(filter) = &self.wanted.audit {
+            return Ok(audit::next_page(&self.gateway, filter.clone(), self.after, BATCH_MAX).await?);
+        }
+        let wanted = self.wanted.clone();
+        let filter = move |recorded: &Recorded| wanted.accepts(&recorded.event);
+        self.gateway.cluster.events_within(self.after, BATCH_MAX, bytes_max, filter).await
     }
 
     /// Sends live events. Returns when the reader falls behind, or when the subscription is closed because it
@@ -260,12 +286,15 @@ impl Feed {
             }
             batch.retain(|event| event.seq > self.after);
             let Some(room) = self.pieces.try_reserve(bytes, batch.len().max(1)) else { return Ok(()) };
+            let is_silent = !batch.iter().any(|event| self.wanted.sends(event));
             self.send_events(room, &batch).await?;
             self.after = batch.last().map_or(self.after, |event| event.seq);
             if cut {
                 return Ok(());
             }
-            beat = Instant::now() + HEARTBEAT;
+            if !is_silent {
+                beat = Instant::now() + HEARTBEAT;
+            }
         }
     }
 
@@ -276,7 +305,7 @@ impl Feed {
     ) -> Result<(), StreamEnd> {
         let (mut text, mut count) = (String::new(), 0);
         self.gateway.load_event_names(events, &mut self.names).await;
-        for recorded in events.iter().filter(|recorded| recorded.rev > self.wanted.above_rev) {
+        for recorded in events.iter().filter(|recorded| self.wanted.sends(recorded)) {
             sse::event(&mut text, &envelope(recorded, &self.names));
             count += 1;
         }

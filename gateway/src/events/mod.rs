@@ -1,5 +1,7 @@
 //! `/events`: reads events from any position, as pages or as a stream, and records events posted by clients.
 
+mod access_view;
+pub mod audit;
 pub mod feed;
 mod flow_view;
 pub mod names;
@@ -15,7 +17,8 @@ use warp::http::StatusCode;
 
 use crate::{
     Gateway,
-    events::{feed::EventFilter, names::EventNames, view::envelope},
+    access::Need,
+    events::{audit::AuditView, feed::EventFilter, names::EventNames, view::envelope},
     http::{
         call::Call,
         paging,
@@ -52,6 +55,10 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     };
     let event = found.first().filter(|event| event.seq == seq);
     let event = event.ok_or_else(|| Refusal::not_found(format!("there is no event {seq} yet")))?;
+    if event.event.access().is_some() && !call.caller.has(Need::Admin) {
+        let detail = format!("event {seq} belongs to the audit, which only admins can read");
+        return Err(Refusal::not_found(detail).hint("use a token with the role `admin`"));
+    }
     let mut names = EventNames::default();
     gateway.load_event_names(std::slice::from_ref(event), &mut names).await;
     Ok(Reply::json(&envelope(event, &names)))
@@ -74,16 +81,12 @@ pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 async fn page(gateway: &Gateway, call: &Call, query: EventsQuery) -> Answered {
     let limit = paging::limit(query.limit)?;
-    let wanted = Arc::new(wanted(&query)?);
+    let wanted = Arc::new(wanted(call, &query)?);
     gateway.await_consistency(call).await?;
     let last_seq = gateway.cluster.last_seq();
-    let found = match query.sort.as_deref() {
-        None | Some("seq") => gateway.oldest_events(query.since, limit, &wanted).await?,
-        Some("-seq") => gateway.newest_events(query.since, limit, &wanted).await?,
-        Some(other) => {
-            let detail = format!("in the query: `sort` must be seq or -seq, not `{other}`");
-            return Err(Refusal::bad_request(detail));
-        }
+    let found = match is_newest_first(query.sort.as_deref())? {
+        false => gateway.oldest_events(query.since, limit, &wanted).await?,
+        true => gateway.newest_events(query.since, limit, &wanted).await?,
     };
     let mut names = EventNames::default();
     gateway.load_event_names(&found, &mut names).await;
@@ -171,7 +174,7 @@ impl Gateway {
 /// `GET /events/stream`
 pub async fn stream(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: EventsQuery = call.query()?;
-    let wanted = wanted(&query)?;
+    let wanted = wanted(&call, &query)?;
     let since = resume(&call, query.since)?;
     gateway.await_consistency(&call).await?;
     let after = since.unwrap_or_else(|| gateway.cluster.last_seq());
@@ -192,12 +195,25 @@ pub fn resume(call: &Call, since: Option<u64>) -> Result<Option<u64>, Refusal> {
     }
 }
 
-fn wanted(query: &EventsQuery) -> Result<EventFilter, Refusal> {
-    let types = paging::words(query.types.as_deref()).into_iter();
-    let types = types.map(|word| pattern(if word == "*" { "**" } else { &word }));
+fn is_newest_first(sort: Option<&str>) -> Result<bool, Refusal> {
+    match sort {
+        None | Some("seq") => Ok(false),
+        Some("-seq") => Ok(true),
+        Some(other) => {
+            Err(Refusal::bad_request(format!("in the query: `sort` must be seq or -seq, not `{other}`")))
+        }
+    }
+}
+
+fn type_patterns(list: Option<&str>) -> Result<Vec<Pattern>, Refusal> {
+    paging::words(list).iter().map(|word| pattern(if word == "*" { "**" } else { word })).collect()
+}
+
+fn wanted(call: &Call, query: &EventsQuery) -> Result<EventFilter, Refusal> {
     let wrong = |error: BadId| Refusal::bad_request(format!("in the query: {error}"));
     Ok(EventFilter {
-        types: types.collect::<Result<_, _>>()?,
+        types: type_patterns(query.types.as_deref())?,
+        audit: AuditView::of(call),
         run: query.run.as_deref().map(str::parse).transpose().map_err(wrong)?,
         key: query.key.as_deref().map(pattern).transpose()?,
         component: query.component.as_deref().map(str::parse).transpose().map_err(wrong)?,

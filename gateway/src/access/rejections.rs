@@ -1,0 +1,28 @@
+//! Converts the state machine's rejections about access to HTTP refusals.
+
+use orc_api::codes;
+use orc_domain::AccessRejection;
+
+use crate::http::problem::Refusal;
+
+impl From<AccessRejection> for Refusal {
+    fn from(rejection: AccessRejection) -> Refusal {
+        let (code, hint) = match &rejection {
+            AccessRejection::CallerEnded => {
+                (codes::UNAUTHENTICATED, "ask an admin for a new token; a task's token ends with its attempt")
+            }
+            AccessRejection::NotOwner { .. } => {
+                (codes::FORBIDDEN, "use another component id, or ask an operator to remove this component")
+            }
+            AccessRejection::OtherName { .. } => (codes::FORBIDDEN, "leave the name out"),
+            AccessRejection::SelfApproval { .. } => (codes::FORBIDDEN, "another approver has to decide"),
+            AccessRejection::TokenUnknown(_) => (codes::NOT_FOUND, "`orc token list` shows the ids"),
+            AccessRejection::InviteEnded => {
+                (codes::UNAUTHENTICATED, "create a new one: `orc cluster invite`")
+            }
+            AccessRejection::SecretUnknown(_) => (codes::NOT_FOUND, "`orc secret list` shows the names"),
+            AccessRejection::SecretChanged(_) => (codes::INVALID_TRANSITION, "try again"),
+        };
+        Refusal::new(code, rejection.to_string()).hint(hint)
+    }
+}
