@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use serde::de::DeserializeOwned;
 
 use crate::{
+    access,
     automaton::{self, Expected, Plans},
     guards::{self, Guards, Injection},
     history::History,
@@ -100,6 +101,7 @@ impl Folder {
         messages::check(&history, &receipts, &log, guards.everything_ended, &mut findings)?;
         let expected = Expected { plans, everything_ended: guards.everything_ended };
         automaton::check(&log, &expected, &mut findings)?;
+        access::check(&log, &mut findings)?;
         guards::check_work(&guards, &mut findings);
         for path in &self.watches {
             watch::check(path, &log, guards.watched_to_the_end, &mut findings)?;
