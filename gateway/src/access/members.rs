@@ -60,7 +60,12 @@ async fn own_report(gateway: &Gateway, rev: u64) -> Report {
     timeout(APPLY_TIMEOUT, cluster.wait_applied(rev)).await.ok();
     let mut node = NodeAccess::default();
     (node.id, node.reachable) = (cluster.node().to_string(), true);
-    node.mode = Some(cluster.access_mode().name().into());
+    let mode = cluster.access_mode();
+    // A node confirms a change only once it is on disk. Otherwise, a crash could bring back open access until
+    // the node has caught up.
+    let is_durable =
+        rev == 0 || matches!(timeout(RESPONSE_TIMEOUT, cluster.replica().reader().sync()).await, Ok(Ok(_)));
+    node.mode = is_durable.then(|| mode.name().into());
     node.key = cluster.replica().trust().map(|trust| trust.key().fingerprint());
     let links = cluster.replica().links();
     (node.tls_links, node.plain_links) = (links.tls as u64, links.plain as u64);
