@@ -5,11 +5,12 @@ use std::{collections::BTreeMap, io::Write as _};
 use anyhow::{Context, Result, ensure};
 use orc_check::log::StateHash;
 use orc_client::Client;
+use reqwest::Method;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::harness::Harness;
+use super::{harness::Harness, http::HttpClient};
 
 const EQUAL_WITHIN: Duration = Duration::from_secs(30);
 const PAGE_WITHIN: Duration = Duration::from_secs(10);
@@ -45,10 +46,11 @@ pub async fn logs(harness: &Harness, urls: &[String]) -> Result<()> {
 }
 
 pub async fn log(url: &str, to: &mut impl std::io::Write) -> Result<()> {
-    let http = reqwest::Client::builder().timeout(PAGE_WITHIN).build()?;
+    let http = HttpClient::new()?;
     let mut since = 0;
     loop {
-        let asked = http.get(format!("{url}/api/v1/events?since={since}&limit=500&consistency=stale"));
+        let path = format!("/events?since={since}&limit=500&consistency=stale");
+        let asked = http.request(Method::GET, url, &path).timeout(PAGE_WITHIN);
         let page: Page = asked.send().await?.error_for_status()?.json().await?;
         let mut text = Vec::new();
         for event in &page.items {

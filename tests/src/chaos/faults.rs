@@ -26,6 +26,8 @@ pub struct Fault {
     pub(super) lasts_ms: (u64, u64),
     pub(super) target: Target,
     pub(super) kind: Kind,
+    /// Whether access is switched on before the first injection.
+    pub(super) is_secured: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -42,6 +44,8 @@ pub(super) enum Kind {
     Links(Links),
     RollingRestart,
     RollingUpgrade,
+    RotateKey,
+    RevokeToken,
     Damage(Part),
     DamageRunning(Part),
     TornLog,
@@ -79,9 +83,10 @@ const fn of(name: &'static str, kind: Kind, target: Target, about: &'static str)
         Kind::NoWorkers => (20_000, 22_000),
         Kind::RollingRestart | Kind::RollingUpgrade | Kind::FailPoints | Kind::Members(_) => (0, 1),
         Kind::Damage(_) | Kind::DamageRunning(_) | Kind::TornLog | Kind::Behind(_) => (0, 1),
+        Kind::RotateKey | Kind::RevokeToken => (0, 1),
         Kind::SnapshotNeeded | Kind::FolderSetBack | Kind::NewAddresses => (0, 1),
     };
-    Fault { name, about, nodes: 3, spares: 0, outage_max: None, lasts_ms, target, kind }
+    Fault { name, about, nodes: 3, spares: 0, outage_max: None, lasts_ms, target, kind, is_secured: false }
 }
 
 const fn links(name: &'static str, links: Links, target: Target, about: &'static str) -> Fault {
@@ -176,6 +181,11 @@ pub const FAULTS: &[Fault] = &[
         Target::All,
         "all nodes are upgraded to another version and back, one after another",
     ),
+    of("rotate-key", Kind::RotateKey, Target::Any, "the cluster's key is replaced").secured(),
+    of("revoke-token", Kind::RevokeToken, Target::All, "200 tokens are revoked while in use").secured(),
+    of("secure-power", Kind::Power, Target::All, "access is on, and all nodes lose power").secured(),
+    of("secure-clocks", Kind::WallClock, Target::All, "access is on, and the wall clocks jump").secured(),
+    links("secure-isolate", Links::Cut, Target::Any, "access is on, and a node is cut off").secured(),
     of("damage-log", Kind::Damage(Part::Log), Target::Any, "the log's file of a stopped node is damaged"),
     of(
         "damage-rows",
@@ -343,6 +353,10 @@ impl Fault {
 
     const fn lasting(self, seconds: u64) -> Fault {
         Fault { lasts_ms: (seconds * 1_000, seconds * 1_000 + 1), ..self }
+    }
+
+    const fn secured(self) -> Fault {
+        Fault { is_secured: true, ..self }
     }
 
     const fn of_five(self) -> Fault {

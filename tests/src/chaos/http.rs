@@ -1,32 +1,55 @@
-//! Makes one call to one node over plain HTTP, and classifies the outcome: succeeded, certainly not executed,
-//! or unknown. The client library cannot be used, because it retries.
+//! Makes one call to one node, and classifies the outcome: succeeded, certainly not executed, or unknown.
+//! The client library cannot be used, because it retries.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use anyhow::Result;
 use orc_check::history::{Answer, Outcome};
-use reqwest::{Method, RequestBuilder, Response, StatusCode};
+use reqwest::{Certificate, Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
+
+use crate::login;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client process in the history. The client reuses connections across calls.
 #[derive(Clone)]
-pub struct PlainHttpClient {
-    http: reqwest::Client,
+pub struct HttpClient {
+    plain: reqwest::Client,
+    /// Built for the first call after the process has received its credentials.
+    secure: Arc<OnceLock<reqwest::Client>>,
 }
 
-impl PlainHttpClient {
+impl HttpClient {
     pub fn new() -> Result<Self> {
-        let http = reqwest::Client::builder().timeout(TIMEOUT).connect_timeout(CONNECT_TIMEOUT).build()?;
-        Ok(PlainHttpClient { http })
+        Ok(HttpClient { plain: builder().build()?, secure: Arc::default() })
     }
 
-    /// A request to a path below `/api/v1` of a node.
+    /// A request to a path below `/api/v1` of a node, with the current credentials.
     pub fn request(&self, method: Method, url: &str, path: &str) -> RequestBuilder {
-        self.http.request(method, format!("{url}/api/v1{path}"))
+        match login::current() {
+            Some(login) => self.request_as(&login.admin_token, method, url, path),
+            None => self.plain.request(method, format!("{url}/api/v1{path}")),
+        }
     }
+
+    /// A request over TLS with the given token.
+    pub fn request_as(&self, token: &str, method: Method, url: &str, path: &str) -> RequestBuilder {
+        let secure = self.secure.get_or_init(|| {
+            let login = login::current().expect("tokens exist only in a secured cluster");
+            let authorities = Certificate::from_pem_bundle(login.ca.as_bytes());
+            authorities.and_then(|all| builder().tls_certs_only(all).build()).expect("the authority is valid")
+        });
+        secure.request(method, format!("{}/api/v1{path}", login::https(url))).bearer_auth(token)
+    }
+}
+
+fn builder() -> reqwest::ClientBuilder {
+    reqwest::Client::builder().timeout(TIMEOUT).connect_timeout(CONNECT_TIMEOUT)
 }
 
 /// Sends a request and classifies its outcome. `answer` parses the body of a successful response. For a read,

@@ -17,8 +17,9 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     harness::Harness,
-    http::{PlainHttpClient, outcome},
+    http::{HttpClient, outcome},
 };
+use crate::login;
 
 const PAUSE: Duration = Duration::from_millis(40);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -38,7 +39,7 @@ pub async fn register(client: &Client) -> Result<()> {
 
 /// Sends messages until the load ends.
 pub async fn send(harness: Arc<Harness>, name: String, mut rng: Rng) -> Result<()> {
-    let (http, mut number) = (PlainHttpClient::new()?, 0u64);
+    let (http, mut number) = (HttpClient::new()?, 0u64);
     while harness.should_continue().await {
         number += 1;
         let mark = format!("{name}-{number}");
@@ -66,8 +67,8 @@ pub async fn send(harness: Arc<Harness>, name: String, mut rng: Rng) -> Result<(
     Ok(())
 }
 
-/// Receives messages until the harness is closed.
-pub async fn receive(harness: Arc<Harness>, client: Client, name: &'static str, rng: Rng) -> Result<()> {
+/// Receives messages until the harness is closed. The component restarts when the credentials change.
+pub async fn receive(harness: Arc<Harness>, name: &'static str, rng: Rng) -> Result<()> {
     let (noted, shared_rng) = (harness.clone(), Arc::new(std::sync::Mutex::new(rng)));
     let handle = move |mark: String| {
         let got = noted.record_receipt(name, Delivery::Message { mark: mark.clone() });
@@ -80,8 +81,19 @@ pub async fn receive(harness: Arc<Harness>, client: Client, name: &'static str, 
             }
         }
     };
-    let worker = Worker::new(client).id(name).slots(0).on_message("n", handle);
-    worker.run(async move { harness.closed().await }).await.context("a component that gets messages")
+    while !harness.is_closed() {
+        let (mut logins, closing) = (login::changes(), harness.clone());
+        let client = login::client(&harness.urls).timeout(TAKEN_WITHIN).build()?;
+        let worker = Worker::new(client).id(name).slots(0).on_message("n", handle.clone());
+        let stop = async move {
+            tokio::select! {
+                () = closing.closed() => {}
+                _ = logins.changed() => {}
+            }
+        };
+        worker.run(stop).await.context("a component that gets messages")?;
+    }
+    Ok(())
 }
 
 /// Waits until every message has been acknowledged or dead-lettered.

@@ -88,6 +88,8 @@ impl Fault {
             Kind::NewAddresses => injector.move_all(&nodes).await?,
             Kind::NoWorkers => injector.without_workers(lasts).await?,
             Kind::RollingUpgrade => return injector.upgrade_each().await,
+            Kind::RotateKey => injector.rotate_key(nodes[0]).await?,
+            Kind::RevokeToken => injector.revoke_tokens().await?,
             Kind::FailPoints => return injector.end_at_points().await,
             Kind::Members(change) => return injector.change_members(change).await,
         }

@@ -5,14 +5,13 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use fastrand::Rng;
-use orc_client::Client;
 use tokio::task::JoinSet;
 
 use super::{
     harness::Harness,
     inbox, registers,
     retrying::{self, Calls},
-    starts,
+    revocation, starts,
     timers::{self, Timers},
     watchers::Watcher,
     workers,
@@ -32,8 +31,8 @@ pub struct Load {
 }
 
 impl Load {
-    /// Starts the load. `client` is used by components that are built on the client library.
-    pub fn start(harness: &Arc<Harness>, client: &Client, rng: &mut Rng) -> Result<Self> {
+    /// Starts the load.
+    pub fn start(harness: &Arc<Harness>, rng: &mut Rng) -> Result<Self> {
         let (mut clients, mut retrying, mut timers) = (JoinSet::new(), JoinSet::new(), JoinSet::new());
         let (mut components, mut watchers) = (JoinSet::new(), JoinSet::new());
         for number in 0..REGISTERS {
@@ -49,7 +48,7 @@ impl Load {
             components.spawn(component.work());
         }
         for name in inbox::INBOXES {
-            components.spawn(inbox::receive(harness.clone(), client.clone(), name, rng.fork()));
+            components.spawn(inbox::receive(harness.clone(), name, rng.fork()));
         }
         for _ in 0..4 {
             timers.spawn(timers::work(harness.clone(), rng.fork()));
@@ -57,6 +56,7 @@ impl Load {
         for home in 0..3 {
             watchers.spawn(Watcher::new(harness.clone(), home, rng.fork())?.work());
         }
+        clients.spawn(revocation::race(harness.clone(), rng.fork()));
         Ok(Load { clients, retrying, timers, components, watchers })
     }
 

@@ -1,6 +1,7 @@
 //! Chaos tests, which inject real faults into a cluster under load. The nodes are real processes on simulated
 //! machines. `orc-check` verifies the recording. See [`round::run`].
 
+mod access;
 mod behind;
 mod clocks;
 mod damage;
@@ -22,6 +23,7 @@ pub mod pipelines;
 mod processes;
 mod registers;
 pub mod retrying;
+mod revocation;
 pub mod round;
 mod slow_snapshots;
 mod starts;

@@ -15,7 +15,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{
     harness::Harness,
-    http::{PlainHttpClient, outcome},
+    http::{HttpClient, outcome},
     watchers::LAST_KEY,
 };
 
@@ -34,14 +34,14 @@ pub struct Client {
     name: String,
     /// The index of the client's only node, or `None` if the client uses all nodes.
     home: Option<usize>,
-    http: PlainHttpClient,
+    http: HttpClient,
     rng: Rng,
     op: u64,
 }
 
 impl Client {
     pub fn new(harness: Arc<Harness>, name: String, home: Option<usize>, rng: Rng) -> Result<Self> {
-        Ok(Client { harness, name, home, http: PlainHttpClient::new()?, rng, op: 0 })
+        Ok(Client { harness, name, home, http: HttpClient::new()?, rng, op: 0 })
     }
 
     /// Makes one call after another until the load ends.

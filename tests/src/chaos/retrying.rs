@@ -12,7 +12,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{
     harness::Harness,
-    http::{PlainHttpClient, outcome},
+    http::{HttpClient, outcome},
     registers::{KEYS, key},
 };
 use crate::load::three_echo_steps;
@@ -43,14 +43,14 @@ impl Calls {
 pub struct Client {
     harness: Arc<Harness>,
     name: String,
-    http: PlainHttpClient,
+    http: HttpClient,
     rng: Rng,
     calls: Calls,
 }
 
 impl Client {
     pub fn new(harness: Arc<Harness>, name: String, rng: Rng) -> Result<Self> {
-        Ok(Client { harness, name, http: PlainHttpClient::new()?, rng, calls: Calls::default() })
+        Ok(Client { harness, name, http: HttpClient::new()?, rng, calls: Calls::default() })
     }
 
     /// Keeps writing keys and starting runs until the load ends.

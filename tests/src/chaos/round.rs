@@ -34,6 +34,7 @@ use super::{
 use crate::{
     check::{every_run_completed, keep_logs, no_process_panicked},
     cluster::{Cluster, Options},
+    login,
     machines::FileSystem,
 };
 
@@ -103,6 +104,7 @@ pub async fn run(fault: &Fault, plan: &Plan, folder: &Path) -> Result<Outcomes> 
     fs::write(folder.join("disks.json"), serde_json::to_string(&disks)?)?;
     let within = FAULT_MAX + ROUND_MAX * plan.rounds;
     let result = timeout(within, run_rounds(fault, plan, folder, &mut cluster)).await;
+    login::set(None);
     let result = result.unwrap_or_else(|_| Err(anyhow!("the test timed out")));
     let outcomes = result.and_then(|(retrying, timers)| {
         no_process_panicked(cluster.folder())?;
@@ -133,10 +135,14 @@ async fn run_rounds(
     serde_json::to_writer(harness.file("guards.json")?, &guards(fault))?;
     serde_json::to_writer(harness.file("plans.json")?, &starts::plans())?;
     let mut rng = Rng::with_seed(plan.seed);
-    let mut load = Load::start(&harness, &client, &mut rng)?;
+    let mut load = Load::start(&harness, &mut rng)?;
     sleep(Duration::from_secs(2)).await;
     let injections = harness.file("injections.jsonl")?;
     let mut injector = Injector { cluster, harness: &harness, rng, injections, round: 0 };
+    if fault.is_secured {
+        injector.secure().await?;
+    }
+    let client = injector.cluster.client()?;
     for round in 1..=plan.rounds {
         fault.inject(&mut injector).await?;
         let calm = injector.rng.u64(plan.calm.clone());
@@ -151,7 +157,7 @@ async fn run_rounds(
     fault.conclude(&mut injector).await?;
     harness.finish();
     let seen = load.finish().await?;
-    let urls = cluster.urls();
+    let (client, urls) = (cluster.client()?, cluster.urls());
     let settled = settle(&harness, &mut load, &client, &urls, folder).await;
     export::logs(&harness, &urls).await?;
     settled?;

@@ -10,7 +10,7 @@ use tokio::time::{Duration, Instant, sleep};
 use super::{
     damage::Part,
     harness::Harness,
-    http::{PlainHttpClient, outcome},
+    http::{HttpClient, outcome},
     injector::{ENDS_WITHIN, Injector},
 };
 
@@ -80,7 +80,7 @@ impl Injector<'_> {
 
     /// Writes the filler values. They are random, so that the snapshot compresses poorly.
     async fn write_large_values(&mut self, node: u64) -> Result<()> {
-        let (http, url) = (PlainHttpClient::new()?, self.cluster.url(node));
+        let (http, url) = (HttpClient::new()?, self.cluster.url(node));
         let name = Harness::node(self.harness.place(&url)?);
         for number in 1..=LARGE_VALUES {
             let value: String = (0..LARGE_VALUE_BYTES).map(|_| self.rng.alphanumeric()).collect();

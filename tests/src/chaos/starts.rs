@@ -16,7 +16,7 @@ use tokio::time::{Duration, sleep};
 
 use super::{
     harness::Harness,
-    http::{PlainHttpClient, outcome},
+    http::{HttpClient, outcome},
     workers,
 };
 use crate::load::three_echo_steps;
@@ -91,7 +91,7 @@ pub fn plans() -> Plans {
 
 /// Keeps starting new runs and tasks until the load ends.
 pub async fn work(harness: Arc<Harness>, name: String, mut rng: Rng) -> Result<()> {
-    let http_clients: Vec<PlainHttpClient> = (0..3).map(|_| PlainHttpClient::new()).collect::<Result<_>>()?;
+    let http_clients: Vec<HttpClient> = (0..3).map(|_| HttpClient::new()).collect::<Result<_>>()?;
     let (mut number, mut op) = (0u64, 0);
     while harness.should_continue().await {
         number += 1;
@@ -123,7 +123,7 @@ pub async fn work(harness: Arc<Harness>, name: String, mut rng: Rng) -> Result<(
 
 async fn start(
     harness: &Harness,
-    http: &PlainHttpClient,
+    http: &HttpClient,
     process: String,
     op: u64,
     place: usize,

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use anyhow::Result;
 use fastrand::Rng;
 use futures::future::select_ok;
-use reqwest::Client;
+use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{harness::Harness, outages::Outages};
+use super::{harness::Harness, http::HttpClient, outages::Outages};
 
 const PAUSE: Duration = Duration::from_millis(100);
 /// A run is measured only if its start request is answered within this time.
@@ -107,14 +107,14 @@ fn beyond(delay: &Delay, outages: &Outages) -> Duration {
 
 /// Starts one run after another until the load ends.
 pub async fn work(harness: Arc<Harness>, mut rng: Rng) -> Result<Timers> {
-    let http = Client::builder().timeout(START_TIMEOUT).connect_timeout(Duration::from_secs(1)).build()?;
+    let http = HttpClient::new()?;
     let mut timers = Timers::default();
     while harness.should_continue().await {
         let lasts = Duration::from_millis(rng.u64(300..5000));
         let url = &harness.urls[rng.usize(..harness.urls.len())];
         let steps = json!([{"name": "Wait", "delay": lasts.as_millis() as u64}]);
         let body = json!({"definition": {"name": "A while", "steps": steps}});
-        let request = http.post(format!("{url}/api/v1/runs")).json(&body);
+        let request = http.request(Method::POST, url, "/runs").timeout(START_TIMEOUT).json(&body);
         let asked = harness.now();
         let run = async { request.send().await?.error_for_status()?.json::<Value>().await };
         if let Ok(run) = run.await
@@ -134,9 +134,10 @@ pub async fn work(harness: Arc<Harness>, mut rng: Rng) -> Result<Timers> {
 }
 
 /// Waits until a node reports that the run has ended.
-async fn ends(http: &Client, url: &str, run: &str, deadline: Instant) -> Result<(), ()> {
+async fn ends(http: &HttpClient, url: &str, run: &str, deadline: Instant) -> Result<(), ()> {
     while Instant::now() < deadline {
-        let asked = http.get(format!("{url}/api/v1/runs/{run}/wait?timeout=15000")).send();
+        let path = format!("/runs/{run}/wait?timeout=15000");
+        let asked = http.request(Method::GET, url, &path).timeout(START_TIMEOUT).send();
         let run = async { asked.await?.error_for_status()?.json::<Value>().await };
         if run.await.is_ok_and(|run| run["status"] == "completed") {
             return Ok(());

@@ -1,6 +1,6 @@
 //! Upgrades a cluster under load. The cluster starts on the previous version of the program, and its nodes
-//! are then upgraded and downgraded one at a time. Finally, all nodes are upgraded and the rules version is
-//! raised.
+//! are then upgraded and downgraded one at a time. Finally, all nodes are upgraded, the rules version is
+//! raised, and access is switched on.
 
 use std::{fs, path::PathBuf};
 
@@ -32,8 +32,8 @@ impl Injector<'_> {
         Ok(self.cluster.ids())
     }
 
-    /// Restarts every node with the new program, and then raises the rules version. Checks that the version
-    /// cannot be raised before the restarts.
+    /// Restarts every node with the new program, and then switches access on, which raises the rules
+    /// version. Checks that the version cannot be raised while a node runs the previous program.
     pub(super) async fn upgrade_for_good(&mut self) -> Result<()> {
         let client = self.cluster.client()?;
         let before = client.cluster().status().await?.rules;
@@ -41,11 +41,23 @@ impl Injector<'_> {
         let early = client.cluster().upgrade().await;
         let was_raised = early.as_ref().is_ok_and(|raised| raised.rules > before);
         ensure!(!was_raised, "the rules were raised while nodes ran the previous version: {early:?}");
+        self.token_is_refused_beside_an_old_node().await?;
         self.run_all(None).await?;
-        let now = client.cluster().upgrade().await?.rules;
+        self.secure().await?;
+        let now = self.cluster.client()?.cluster().status().await?.rules;
         ensure!(now > before, "the rules stay at version {before}");
         sleep(Duration::from_secs(2)).await;
         self.record_hashes(&format!("hashes-rules-{now}.json")).await
+    }
+
+    async fn token_is_refused_beside_an_old_node(&mut self) -> Result<()> {
+        for node in [1, 2] {
+            self.cluster.set_program(node, None)?;
+            self.restart_each(&[node]).await?;
+        }
+        let refusal = self.create_token(1, "admin").await.err().context("a token was created too early")?;
+        ensure!(refusal.to_string().contains("node-3"), "the refusal does not name node-3: {refusal}");
+        Ok(())
     }
 
     /// Restarts the nodes one at a time with the given program. Afterwards, all nodes must have the same

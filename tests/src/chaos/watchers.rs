@@ -7,11 +7,11 @@ use anyhow::{Result, ensure};
 use fastrand::Rng;
 use futures::StreamExt;
 use orc_check::watch::{Line, Open};
-use reqwest::Response;
+use reqwest::{Method, Response};
 use serde_json::Value;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::harness::Harness;
+use super::{harness::Harness, http::HttpClient};
 
 const PATTERN: &str = "hot.*";
 /// This key is written last, when all other writes have ended.
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct Watcher {
     harness: Arc<Harness>,
     record: File,
-    http: reqwest::Client,
+    http: HttpClient,
     rng: Rng,
     /// Selects the node that the watcher connects to at the end of the round.
     home: usize,
@@ -38,7 +38,7 @@ impl Watcher {
     /// The watcher begins with the first event of the log.
     pub fn new(harness: Arc<Harness>, home: usize, rng: Rng) -> Result<Self> {
         let record = harness.file(&format!("watch-{home}.jsonl"))?;
-        let http = reqwest::Client::builder().connect_timeout(Duration::from_secs(1)).build()?;
+        let http = HttpClient::new()?;
         Ok(Watcher { harness, record, http, rng, home, last: 0, has_ended: false })
     }
 
@@ -60,8 +60,9 @@ impl Watcher {
                 );
                 place = self.harness.last_place(self.home);
             }
-            let url = format!("{}/api/v1/state/watch?pattern={PATTERN}", self.harness.urls[place]);
-            let request = self.http.get(url).header("last-event-id", self.last);
+            let path = format!("/state/watch?pattern={PATTERN}");
+            let request = self.http.request(Method::GET, &self.harness.urls[place], &path);
+            let request = request.timeout(LAST_WITHIN).header("last-event-id", self.last);
             if let Ok(Ok(response)) = timeout(SILENCE_MAX, request.send()).await
                 && response.status().is_success()
             {

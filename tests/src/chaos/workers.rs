@@ -20,7 +20,7 @@ use tokio::{
 
 use super::{
     harness::Harness,
-    http::{PlainHttpClient, outcome},
+    http::{HttpClient, outcome},
 };
 
 /// The action that these components offer.
@@ -36,7 +36,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 pub struct Component {
     harness: Arc<Harness>,
     name: String,
-    http: PlainHttpClient,
+    http: HttpClient,
     rng: Rng,
     /// The number of received attempts.
     received: u64,
@@ -52,7 +52,7 @@ enum Polled {
 impl Component {
     /// Creates a component without registering it.
     pub fn new(harness: Arc<Harness>, name: String, rng: Rng) -> Result<Self> {
-        Ok(Component { harness, name, http: PlainHttpClient::new()?, rng, received: 0 })
+        Ok(Component { harness, name, http: HttpClient::new()?, rng, received: 0 })
     }
 
     /// Executes attempts until the harness is closed, and then finishes the running attempts.
@@ -153,7 +153,7 @@ enum Behaviour {
 
 struct Attempt {
     harness: Arc<Harness>,
-    http: PlainHttpClient,
+    http: HttpClient,
     rng: Rng,
     /// A unique name for the attempt. The component also reports this name as the attempt's result.
     name: String,
