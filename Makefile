@@ -10,6 +10,8 @@ SHELL := /bin/bash
 # The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
 SIMULATION := tests/simulation
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
+# Tests and benchmarks must not use the cluster that `orc login` has saved.
+export ORC_CONTEXT := none
 # A copy of the source with the planted bugs of tests/mutants/bugs.patch.
 MUTANTS := $(TARGET_DIR)/mutants
 # A build without --tests selects other features, and would compile many dependencies a second time.
@@ -86,7 +88,7 @@ docker-demo: ## three containers, a run completed, a node killed and back (needs
 	@docker/demo.sh
 
 # CI injects each of these faults once, into the debug build.
-SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bridge rolling-restart membership-replace
+SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bridge rolling-restart membership-replace rotate-key
 
 chaos: setup ## real faults on real nodes under load, checked, about 55 minutes; root; FAULT=power-all for one, ARGS="--rounds 10 --seed 7"
 	@tools/chaos_needs.sh
@@ -130,7 +132,7 @@ rolling-upgrade: setup ## every node restarted with the program BEFORE=path of a
 	cargo build --release --bin orc --bin chaos
 	ORC_BIN_BEFORE=$(abspath $(BEFORE)) timeout 15m $(TARGET_DIR)/release/chaos rolling-upgrade --rounds $(or $(ROUNDS),3) --no-failed-calls
 
-chaos-smoke: setup ## eight of the faults once, with the programs that the tests use, about 3 minutes
+chaos-smoke: setup ## nine of the faults once, with the programs that the tests use, about 3 minutes
 	@tools/chaos_needs.sh
 	$(BUILD_FOR_TESTS)
 	timeout 10m $(TARGET_DIR)/debug/chaos $(SMOKE) --rounds 1

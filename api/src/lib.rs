@@ -55,6 +55,7 @@ macro_rules! open_enum {
     };
 }
 
+mod access;
 mod approvals;
 mod artifacts;
 mod batches;
@@ -63,6 +64,7 @@ mod cluster;
 pub mod codes;
 mod components;
 pub mod container;
+pub mod credential;
 mod debounce;
 mod events;
 pub mod headers;
@@ -79,6 +81,7 @@ mod runs;
 mod scalars;
 mod schedules;
 mod scheduling;
+mod secrets;
 pub mod session;
 pub mod setup;
 mod snapshots;
@@ -87,6 +90,7 @@ mod tasks;
 mod workflows;
 mod workspaces;
 
+pub use access::*;
 pub use approvals::*;
 pub use artifacts::*;
 pub use batches::*;
@@ -106,6 +110,7 @@ pub use runs::*;
 pub use scalars::*;
 pub use schedules::*;
 pub use scheduling::*;
+pub use secrets::*;
 pub use snapshots::*;
 pub use state::*;
 pub use tasks::*;

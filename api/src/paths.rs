@@ -77,6 +77,11 @@ pub const WORKFLOW_RESUME: &str = "/api/v1/workflows/{name}/resume";
 /// `GET` reads the JSON Schema of workflow files.
 pub const WORKFLOW_SCHEMA: &str = "/api/v1/schemas/workflow.json";
 
+/// `GET` lists the stored secrets, without their values.
+pub const SECRETS: &str = "/api/v1/secrets";
+/// `PUT` creates or replaces a secret. `DELETE` deletes it.
+pub const SECRET: &str = "/api/v1/secrets/{name}";
+
 /// `POST` creates a schedule. `GET` lists schedules.
 pub const SCHEDULES: &str = "/api/v1/schedules";
 /// `GET` reads a schedule. `PUT` creates or changes it. `DELETE` deletes it.
@@ -247,6 +252,27 @@ pub const CLUSTER_UPGRADE: &str = "/api/v1/cluster/upgrade";
 pub const CLUSTER_BACKUP: &str = "/api/v1/cluster/backup";
 /// `GET` reads the status of the system.
 pub const STATUS: &str = "/api/v1/status";
+
+/// `GET` reads the access mode and what each member reports about its links. `PUT` changes the mode.
+pub const ACCESS: &str = "/api/v1/access";
+/// `GET` reads the certificate of the cluster's authority.
+pub const ACCESS_CA: &str = "/api/v1/access/ca.pem";
+/// `GET` describes the caller.
+pub const ACCESS_ME: &str = "/api/v1/access/me";
+/// `POST` exchanges a token for the cookie of a browser session. `DELETE` ends the session.
+pub const ACCESS_SESSION: &str = "/api/v1/access/session";
+/// `POST` creates a token. `GET` lists the valid tokens.
+pub const ACCESS_TOKENS: &str = "/api/v1/access/tokens";
+/// `GET` describes a token. `DELETE` revokes it.
+pub const ACCESS_TOKEN: &str = "/api/v1/access/tokens/{id}";
+/// `POST` creates an invitation for a new node.
+pub const ACCESS_INVITES: &str = "/api/v1/access/invites";
+/// `GET` reads a page of the audit log.
+pub const ACCESS_LOG: &str = "/api/v1/access/log";
+/// `GET` reads the audit log as an event stream.
+pub const ACCESS_LOG_STREAM: &str = "/api/v1/access/log/stream";
+/// `POST` replaces the cluster key on all members, or continues an interrupted rotation.
+pub const ACCESS_KEY_ROTATE: &str = "/api/v1/access/key/rotate";
 
 /// `GET` succeeds as long as the process is alive.
 pub const HEALTHZ: &str = "/healthz";

@@ -1,6 +1,7 @@
 //! Defines the command tree and the shared flags, and dispatches commands. Except for `orc server` and
 //! `orc dev`, commands reach the cluster only through `orc_client`.
 
+mod access;
 mod approval;
 mod args;
 mod artifacts;
@@ -10,16 +11,20 @@ mod cluster;
 mod component;
 mod confirm;
 mod connect;
+mod context;
 mod dev;
 mod event;
 mod failure;
 mod healthcheck;
 pub mod logging;
+mod login;
 mod logs;
 mod node;
 mod output;
+mod private_file;
 mod runs;
 mod schedule;
+mod secret;
 mod server;
 mod signals;
 mod state;
@@ -87,6 +92,12 @@ pub struct Global {
     /// The source of the addresses: `--addr`, `ORC_ADDR`, or empty for the default address.
     #[arg(skip)]
     pub addr_origin: &'static str,
+    /// Uses this saved context, instead of the current one and of ORC_CONTEXT, ORC_ADDR and ORC_TOKEN
+    #[arg(long, global = true, value_name = "NAME")]
+    pub context: Option<String>,
+    /// Acts as the administrator of the running node that has this data folder
+    #[arg(long, global = true, env = "ORC_LOCAL", value_name = "DIR")]
+    pub local: Option<std::path::PathBuf>,
     /// Output format
     #[arg(short, long, global = true, env = "ORC_OUTPUT", value_enum, default_value_t = Format::Table)]
     pub output: Format,
@@ -118,6 +129,7 @@ pub enum Command {
     /// Starts a cluster on this machine, in the foreground
     Dev(dev::command::DevArgs),
     /// Runs one node of a cluster
+    #[command(alias = "se")]
     Server(Box<server::ServerArgs>),
     /// Starts a run from a workflow file or a stored workflow
     Run(Box<runs::start::RunArgs>),
@@ -126,6 +138,7 @@ pub enum Command {
     Runs(runs::RunsCommand),
     /// Shows the logs of a run or a task, from all nodes
     #[command(after_help = "Examples:\n  orc logs @last -f\n  orc logs task_01JD2… --tail 50")]
+    #[command(aliases = ["l", "lo", "log"])]
     Logs(logs::RunLogsArgs),
     /// Shows and stops batches, which apply one action to many runs
     #[command(subcommand, alias = "batches")]
@@ -138,9 +151,11 @@ pub enum Command {
     Approval(approval::ApprovalCommand),
     /// Schedules and lists tasks
     #[command(subcommand, alias = "tasks")]
+    #[command(alias = "t")]
     Task(task::TaskCommand),
     /// Sets and lists the rate limits of actions
     #[command(subcommand, alias = "actions")]
+    #[command(alias = "ac")]
     Action(task::action::ActionCommand),
     /// Lists components and sends them messages
     #[command(subcommand, alias = "components")]
@@ -155,6 +170,14 @@ pub enum Command {
     /// Shows and changes the cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Shows and changes whether callers need a token
+    #[command(subcommand)]
+    Access(access::AccessCommand),
+    /// Creates, lists and revokes tokens
+    #[command(subcommand, alias = "tokens")]
+    Token(access::tokens::TokenCommand),
+    /// Shows who did what, and which calls were refused
+    Audit(access::audit::AuditArgs),
     /// Shows, lists and posts events
     #[command(subcommand, alias = "events")]
     Event(event::EventCommand),
@@ -166,6 +189,20 @@ pub enum Command {
     /// Manages schedules, which start runs at given times
     #[command(subcommand, alias = "schedules")]
     Schedule(schedule::ScheduleCommand),
+    /// Manages secrets, which workflows use by name
+    #[command(subcommand, alias = "secrets")]
+    Secret(secret::SecretCommand),
+    /// Checks a token and saves it, with the cluster's addresses, as the current context
+    Login(login::LoginArgs),
+    /// Removes the saved token of a context
+    #[command(after_help = "Examples:\n  orc logout\n  orc logout --context prod")]
+    Logout,
+    /// Shows the name, roles and limits of the token in use
+    #[command(after_help = "Example:\n  orc whoami")]
+    Whoami,
+    /// Lists and selects the clusters that `orc login` has saved
+    #[command(subcommand, alias = "contexts")]
+    Context(context::ContextCommand),
     /// Measures the performance of a cluster, by default a temporary one
     Bench(Box<bench::command::BenchArgs>),
     /// Prints the completion script for a shell
@@ -204,14 +241,22 @@ pub async fn dispatch(
         Command::State(command) => state::run(&global, &out, command).await,
         Command::Status(args) => status::run(&global, &out, args).await,
         Command::Cluster(command) => cluster::run(&global, &out, node, command).await,
+        Command::Access(command) => access::run(&global, &out, command).await,
+        Command::Token(command) => access::tokens::run(&global, &out, command).await,
+        Command::Audit(args) => access::audit::run(&global, &out, args).await,
         Command::Event(command) => event::run(&global, &out, command).await,
         Command::Healthcheck(args) => healthcheck::run(&global, &args).await,
         Command::Workflow(command) => workflow::run(&global, &out, command).await,
         Command::Schedule(command) => schedule::run(&global, &out, command).await,
+        Command::Secret(command) => secret::run(&global, &out, command).await,
         Command::Dev(args) => dev::command::run(&global, args).await,
         Command::Server(args) => node.serve(global.verbose, &args).await,
         Command::Bench(args) => bench::command::run(&global, &out, *args).await,
         Command::Completions { shell } => completions(shell),
+        Command::Login(args) => login::login(&global, &out, args).await,
+        Command::Logout => login::logout(&global, &out),
+        Command::Whoami => login::whoami(&global, &out).await,
+        Command::Context(command) => context::run(&out, command),
         Command::Options => args::options(&out),
         Command::Version => version(&out),
     }

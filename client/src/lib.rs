@@ -4,6 +4,7 @@
 
 #![warn(missing_docs)]
 
+mod access;
 mod approvals;
 mod artifacts;
 mod backoff;
@@ -12,6 +13,8 @@ mod channel;
 mod client;
 mod cluster;
 mod components;
+pub mod contexts;
+mod credential;
 mod download;
 mod error;
 mod events;
@@ -21,6 +24,7 @@ mod logs;
 mod progress;
 mod runs;
 mod schedules;
+mod secrets;
 mod snapshots;
 mod socket;
 mod sse;
@@ -36,6 +40,7 @@ mod workspaces;
 /// The types of the HTTP API.
 pub use orc_api as wire;
 
+pub use access::Access;
 pub use approvals::Approvals;
 pub use artifacts::{ArtifactDownload, Artifacts, Upload};
 pub use batches::Batches;
@@ -48,6 +53,7 @@ pub use events::{EventStream, Events};
 pub use logs::LogFollower;
 pub use runs::{RunHandle, RunResult, RunWait, Runs, Start, Workflow};
 pub use schedules::Schedules;
+pub use secrets::Secrets;
 pub use snapshots::Snapshots;
 pub use state::{Change, Changes, Set, State};
 pub use tasks::{Schedule, TaskHandle, TaskResult, TaskWait, Tasks};

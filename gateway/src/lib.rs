@@ -1,10 +1,12 @@
 //! The HTTP gateway of a node: turns requests into commands and reads, and their outcomes into answers. It
 //! owns routes, request limits, and streams.
 
+pub mod access;
 pub mod artifacts;
 pub mod health;
 pub mod metrics;
 pub mod replica;
+pub mod secrets;
 pub mod settings;
 pub mod task_logs;
 
@@ -46,8 +48,8 @@ use crate::{
     task_logs::LogStore,
 };
 
+pub use http::routes::endpoints;
 /// The parts of the gateway that a node uses directly, in addition to the handlers.
-pub use cluster::secrets;
 pub use http::{listen, starting};
 pub use runs::progress;
 
@@ -71,6 +73,7 @@ pub struct Gateway {
     artifacts: artifacts::ArtifactStore,
     router: Router,
     guard: Guard,
+    authorizer: access::authorize::Authorizer,
     limits: BodyLimits,
     /// Memory for requests and answers.
     calls: Arc<Budget>,
@@ -78,7 +81,8 @@ pub struct Gateway {
     streams: Arc<Budget>,
     exports: Arc<Semaphore>,
     waiters: Waiters,
-    secrets: Secrets,
+    task_signer: access::task::TaskSigner,
+    secrets: secrets::SecretStore,
     batches: Batches,
     actors: OnceLock<Actors>,
     phase: tokio_watch::Sender<Phase>,
@@ -131,20 +135,23 @@ impl Gateway {
         settings: GatewaySettings,
     ) -> Arc<Gateway> {
         let catalog = Catalog::new(cluster.replica().clone());
+        let secrets = secrets::SecretStore::new(settings.secrets, cluster.clone());
         Arc::new(Gateway {
             cluster,
             metrics,
             logs,
             artifacts,
             router: Router::new(),
+            authorizer: access::authorize::Authorizer::default(),
             guard: Guard::new(settings.browsers),
             limits: settings.limits,
             calls: Budget::new(CALLS_BYTES_MAX),
             streams: Budget::new(STREAMS_BYTES_MAX),
             exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
             waiters: Waiters::default(),
+            task_signer: access::task::TaskSigner::default(),
             catalog,
-            secrets: settings.secrets,
+            secrets,
             batches: Batches::default(),
             actors: OnceLock::new(),
             phase: tokio_watch::Sender::new(Phase::Starting),
@@ -161,6 +168,9 @@ impl Gateway {
 
     /// Advances to a later phase. An attempt to enter an earlier phase has no effect.
     pub fn enter(&self, phase: Phase) {
+        if phase == Phase::Ready {
+            self.set_mode_known(true);
+        }
         self.phase.send_if_modified(|now| {
             let later = phase > *now;
             *now = phase.max(*now);

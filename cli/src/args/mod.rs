@@ -35,7 +35,14 @@ fn read(words: &[OsString]) -> Result<Cli, clap::Error> {
     let mut command = command();
     let mut matches = command.try_get_matches_from_mut(words)?;
     let addr_source = matches.value_source("addr");
+    let local_source = matches.value_source("local");
     let mut cli = Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+    // A flag that names a cluster comes before `ORC_LOCAL`.
+    if local_source == Some(ValueSource::EnvVariable)
+        && (addr_source == Some(ValueSource::CommandLine) || cli.global.context.is_some())
+    {
+        cli.global.local = None;
+    }
     let addr = &mut cli.global.addr;
     addr.retain(|part| !part.trim().is_empty());
     if addr.is_empty() && addr_source == Some(ValueSource::CommandLine) {
@@ -148,6 +155,15 @@ mod tests {
         }
         for line in ["orc logs @last -f", "orc log run_1", "orc runs log run_1", "orc e ls"] {
             read(&words(line)).unwrap_or_else(|error| panic!("{line}: {error}"));
+        }
+    }
+
+    #[test]
+    fn newer_commands_do_not_make_abbreviations_ambiguous() {
+        for (short, full) in
+            [("t", "task"), ("ac", "action"), ("se", "server"), ("l", "logs"), ("lo", "logs")]
+        {
+            assert_eq!(help(&format!("orc {short} -h")), help(&format!("orc {full} -h")));
         }
     }
 

@@ -215,6 +215,11 @@ impl From<Rejection> for Refusal {
                 Refusal::new(codes::INVALID_TRANSITION, detail)
                     .hint(format!("POST /api/v1/runs/{run}/cancel"))
             }
+            Rejection::Access(rejection) => rejection.into(),
+            Rejection::LimitExceeded {
+                what: Limited::Tokens | Limited::Sessions | Limited::Invites, ..
+            } => Refusal::new(codes::LIMIT_EXCEEDED, detail)
+                .hint("revoke unused tokens, or wait until some have expired"),
             Rejection::Artifact(rejection) => rejection.into(),
             Rejection::StaleAttempt { .. } => Refusal::new(codes::STALE_ATTEMPT, detail)
                 .hint("drop the attempt: it has ended, was lost or was assigned to another component"),
@@ -240,7 +245,7 @@ impl From<Rejection> for Refusal {
                     .hint("GET /api/v1/tasks/backlog lists them: resume one")
             }
             Rejection::LimitExceeded {
-                what: Limited::Workflows | Limited::WorkflowVersions | Limited::Schedules,
+                what: Limited::Workflows | Limited::WorkflowVersions | Limited::Schedules | Limited::Secrets,
                 ..
             } => Refusal::new(codes::LIMIT_EXCEEDED, detail).hint("delete some that are no longer needed"),
             Rejection::LimitExceeded { .. } => Refusal::new(codes::LIMIT_EXCEEDED, detail)

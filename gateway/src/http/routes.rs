@@ -7,7 +7,10 @@ use orc_api::paths;
 use warp::http::Method;
 
 use crate::{
-    Gateway, artifacts,
+    Gateway,
+    access::{Need, Scope, session as browser},
+    access::{identity, invitations, mode, rotation, tokens},
+    artifacts,
     cluster::{self, backup, config, nodes, system},
     components::{self, attempts, durable, messages, poll, session},
     events,
@@ -15,6 +18,7 @@ use crate::{
     logs::{self, store as logs_take, stream as logs_stream},
     manual,
     runs::{self, approvals, batches, explain, family, repeat as repeats, start as runs_start, steps},
+    secrets::handlers as secrets,
     state::{self, history as state_kept, snapshots, watch, write as state_write},
     tasks::{self, backlog as tasks_backlog, create as tasks_create, dead_letters as tasks_dead},
     workflows::{self, hooks, schedules, validate, versions as workflow_versions},
@@ -24,7 +28,10 @@ pub type Handler = fn(Arc<Gateway>, Call) -> Pin<Box<dyn Future<Output = Answere
 
 /// The handler for one HTTP method on a path.
 pub struct Endpoint {
-    method: Method,
+    pub method: Method,
+    /// The caller's roles must cover one of these needs.
+    pub needs: &'static [Need],
+    pub scope: Scope,
     pub handler: Handler,
     /// Whether the call adds data. A node whose disk or memory is nearly full refuses such calls.
     pub adds_data: bool,
@@ -33,7 +40,7 @@ pub struct Endpoint {
 pub struct Route {
     /// The path with placeholders; also the route's label in metrics.
     pub template: &'static str,
-    endpoints: &'static [Endpoint],
+    pub endpoints: &'static [Endpoint],
 }
 
 /// `GET` the steps of a run.
@@ -53,12 +60,18 @@ const DOCS_PROBLEM: &str = "/docs/problems/{code}";
 macro_rules! routes {
     (@is adds) => { true };
     (@is) => { false };
-    ($($path:expr => $($method:ident $(@$adds:ident)? $($handler:ident)::+),+;)+) => {
+    (@scope $scope:ident) => { Scope::$scope };
+    (@scope) => { Scope::Cluster };
+    ($($path:expr => $(
+        $method:ident [$($need:ident)|+ $(, $scope:ident)?] $(@$adds:ident)? $($handler:ident)::+
+    ),+;)+) => {
         &[$(Route {
             template: $path,
             endpoints: &[$(Endpoint {
                 method: Method::$method,
                 handler: |gateway, call| Box::pin($($handler)::+(gateway, call)),
+                needs: &[$(Need::$need),+],
+                scope: routes!(@scope $($scope)?),
                 adds_data: routes!(@is $($adds)?),
             }),+],
         }),+]
@@ -66,129 +79,160 @@ macro_rules! routes {
 }
 
 pub static ROUTES: &[Route] = routes! {
-    paths::CALLS => GET calls::connect;
-    paths::RUNS => GET runs::list, POST @adds runs_start::start;
-    paths::RUN => GET runs::get, DELETE runs::delete;
-    paths::RUN_WAIT => GET runs::wait;
-    RUN_STEPS => GET runs::steps;
-    paths::RUN_CANCEL => POST runs::cancel;
-    paths::RUN_PAUSE => POST runs::pause;
-    paths::RUN_RESUME => POST runs::resume;
-    paths::BATCHES => GET batches::list, POST batches::start;
-    paths::BATCH => GET batches::get;
-    paths::BATCH_CANCEL => POST batches::cancel;
-    paths::RUN_TERMINATE => POST runs::terminate;
-    paths::RUN_SIGNAL => POST runs::signal;
-    paths::RUN_RETRY => POST @adds repeats::retry;
-    paths::RUN_RERUN => POST @adds repeats::rerun;
-    paths::RUN_PLAY => POST @adds runs::manual::play;
-    paths::RUN_VARS => POST runs::manual::set_vars;
-    paths::RUN_CHILDREN => GET family::children;
-    paths::RUN_GRAPH => GET family::graph;
-    paths::RUN_STEP => GET steps::get;
-    paths::RUN_ITEMS => GET steps::items;
-    paths::APPROVALS => GET approvals::list;
-    paths::APPROVAL_APPROVE => POST approvals::approve;
-    paths::APPROVAL_REJECT => POST approvals::reject;
-    paths::RUN_LOGS => GET logs::of_run;
-    paths::RUN_LOGS_STREAM => GET logs_stream::of_run;
-    paths::RUN_EXPLAIN => GET explain::run;
-    paths::TASKS => GET tasks::list, POST @adds tasks_create::create;
-    paths::TASK => GET tasks::get, PATCH tasks_backlog::change;
-    paths::TASK_WAIT => GET tasks::wait;
-    paths::TASK_CANCEL => POST tasks::cancel;
-    paths::TASK_RETRY => POST @adds tasks_dead::retry;
-    paths::TASK_EXPLAIN => GET explain::task;
-    paths::TASKS_BACKLOG => GET tasks_backlog::list;
-    paths::TASKS_DEAD => GET tasks_dead::list;
-    paths::TASKS_DEAD_REQUEUE => POST @adds tasks_dead::requeue;
-    paths::TASKS_DEAD_DROP => POST tasks_dead::drop_dead;
-    paths::ACTION_PAUSE => POST tasks_backlog::pause;
-    paths::ACTION_RESUME => POST tasks_backlog::resume;
-    paths::ACTION_LIMIT => PUT tasks::limits::set, DELETE tasks::limits::remove;
-    paths::ACTION_LIMITS => GET tasks::limits::list;
-    paths::WORKSPACES => GET tasks::workspaces::list;
-    paths::TASK_COMPLETE => POST attempts::complete;
-    paths::TASK_FAIL => POST attempts::fail;
-    paths::TASK_HEARTBEAT => POST attempts::heartbeat;
-    paths::TASK_LOGS => GET logs::of_task, POST logs_take::post;
-    paths::TASK_LOGS_STREAM => GET logs_stream::of_task;
-    paths::COMPONENTS => GET components::list;
-    paths::COMPONENT => GET components::get, PUT components::register, DELETE components::deregister;
-    paths::COMPONENT_CONNECT => GET session::connect;
-    paths::COMPONENT_POLL => POST poll::poll;
-    paths::COMPONENT_HEARTBEAT => POST poll::heartbeat;
-    paths::COMPONENT_DRAIN => POST components::drain;
-    paths::COMPONENT_MESSAGES => GET durable::queue, POST messages::send;
-    paths::COMPONENTS_BROADCAST => POST messages::broadcast;
-    paths::MESSAGE_REPLY => POST messages::reply;
-    paths::MESSAGE => GET durable::get;
-    paths::MESSAGE_ACK => POST durable::acknowledge;
-    paths::MESSAGE_NACK => POST durable::give_back;
-    paths::MESSAGES_DEAD => GET durable::list_dead;
-    paths::MESSAGES_DEAD_REQUEUE => POST durable::requeue;
-    paths::MESSAGES_DEAD_DROP => POST durable::drop_dead;
-    paths::STATE_KEYS => GET state::list;
-    paths::STATE_TXN => POST @adds state_kept::transact;
-    paths::STATE_EXPORT => GET state_kept::export;
-    paths::STATE_RESTORE => POST @adds state_kept::restore;
-    paths::STATE_DIFF => GET state_kept::diff;
-    paths::SNAPSHOTS => GET snapshots::list, POST @adds snapshots::create;
-    paths::SNAPSHOT => GET snapshots::get, DELETE snapshots::delete;
-    paths::SNAPSHOT_KEYS => GET snapshots::keys;
-    paths::SNAPSHOT_DIFF => GET snapshots::diff;
-    paths::SNAPSHOT_RESTORE => POST @adds snapshots::restore;
-    paths::STATE_KEY => GET state::get, PUT @adds state_write::set, DELETE state_write::delete;
-    paths::STATE_VERSIONS => GET state::versions;
-    STATE_VERSION => GET state::version;
-    paths::STATE_WATCH => GET watch::watch;
-    paths::EVENTS => GET events::list, POST @adds events::post;
-    paths::EVENT => GET events::get;
-    paths::RUN_EVENTS => GET events::of_run;
-    paths::EVENTS_STREAM => GET events::stream;
-    paths::CLUSTER => GET cluster::status;
-    paths::CLUSTER_NODES => GET nodes::list, POST nodes::add;
-    paths::CLUSTER_NODE => GET nodes::get, DELETE nodes::remove;
-    paths::CLUSTER_PROMOTE => POST nodes::promote;
-    paths::CLUSTER_CONFIG => GET config::get, PUT config::put;
-    paths::CLUSTER_TRANSFER => POST nodes::transfer;
-    paths::CLUSTER_SNAPSHOT => POST cluster::snapshot;
-    paths::CLUSTER_UPGRADE => POST cluster::upgrade;
-    paths::CLUSTER_BACKUP => GET backup::backup;
-    paths::WORKFLOWS_VALIDATE => POST validate::validate;
-    paths::WORKFLOWS => GET workflows::list, POST @adds workflows::apply;
-    paths::WORKFLOW => GET workflows::get, PUT @adds workflows::put, DELETE workflows::delete;
-    paths::WORKFLOW_VERSIONS => GET workflow_versions::list;
-    paths::WORKFLOW_VERSION => GET workflow_versions::get;
-    paths::WORKFLOW_DIFF => GET workflow_versions::diff;
-    paths::WORKFLOW_GRAPH => GET workflow_versions::graph;
-    paths::WORKFLOW_PAUSE => POST workflows::pause;
-    paths::WORKFLOW_RESUME => POST workflows::resume;
-    paths::WORKFLOW_SCHEMA => GET workflow_versions::schema;
-    paths::SCHEDULES => GET schedules::list, POST @adds schedules::create;
-    paths::SCHEDULE => GET schedules::get, PUT @adds schedules::put, DELETE schedules::delete;
-    paths::SCHEDULE_PAUSE => POST schedules::pause;
-    paths::SCHEDULE_RESUME => POST schedules::resume;
-    paths::SCHEDULE_TRIGGER => POST @adds schedules::trigger;
-    paths::SCHEDULE_NEXT => GET schedules::next;
-    paths::RUN_ARTIFACTS => GET artifacts::lists::of_run;
-    paths::TASK_ARTIFACTS => POST artifacts::upload::artifact;
-    paths::TASK_CACHES => POST artifacts::upload::cache;
-    paths::TASK_CACHE_FIND => POST artifacts::lists::find_cache;
-    paths::ARTIFACT => GET artifacts::download::get;
-    paths::ARTIFACT_CONTENT => GET artifacts::download::content;
-    paths::CACHES => GET artifacts::lists::caches;
-    paths::CACHE => DELETE artifacts::lists::delete_cache;
-    paths::HOOK => POST hooks::receive;
-    paths::STATUS => GET system::status;
-    INFO => GET system::info;
-    paths::HEALTHZ => GET system::healthz;
-    paths::READYZ => GET system::readyz;
-    paths::METRICS => GET system::metrics;
-    DOCS => GET manual::contents;
-    DOCS_PROBLEM => GET manual::problem;
-    DOCS_PAGE => GET manual::page;
+    paths::CALLS => GET [Any] calls::connect;
+    paths::RUNS => GET [Read, RunList] runs::list, POST [Write, Start] @adds runs_start::start;
+    paths::RUN => GET [Read, Run] runs::get, DELETE [Operate] runs::delete;
+    paths::RUN_WAIT => GET [Read, Run] runs::wait;
+    RUN_STEPS => GET [Read, Run] runs::steps;
+    paths::RUN_CANCEL => POST [Write, Run] runs::cancel;
+    paths::RUN_PAUSE => POST [Write, Run] runs::pause;
+    paths::RUN_RESUME => POST [Write, Run] runs::resume;
+    paths::BATCHES => GET [Read] batches::list, POST [Operate] batches::start;
+    paths::BATCH => GET [Read] batches::get;
+    paths::BATCH_CANCEL => POST [Operate] batches::cancel;
+    paths::RUN_TERMINATE => POST [Write, Run] runs::terminate;
+    paths::RUN_SIGNAL => POST [Write, Signal] runs::signal;
+    paths::RUN_RETRY => POST [Write, Run] @adds repeats::retry;
+    paths::RUN_RERUN => POST [Write, Rerun] @adds repeats::rerun;
+    paths::RUN_PLAY => POST [Write, Run] @adds runs::manual::play;
+    paths::RUN_VARS => POST [Write, Run] runs::manual::set_vars;
+    paths::RUN_CHILDREN => GET [Read, Run] family::children;
+    paths::RUN_GRAPH => GET [Read, Run] family::graph;
+    paths::RUN_STEP => GET [Read, Run] steps::get;
+    paths::RUN_ITEMS => GET [Read, Run] steps::items;
+    paths::APPROVALS => GET [Read, ApprovalList] approvals::list;
+    paths::APPROVAL_APPROVE => POST [Approve, Approval] approvals::approve;
+    paths::APPROVAL_REJECT => POST [Approve, Approval] approvals::reject;
+    paths::RUN_LOGS => GET [Read, Run] logs::of_run;
+    paths::RUN_LOGS_STREAM => GET [Read, Run] logs_stream::of_run;
+    paths::RUN_EXPLAIN => GET [Read, Run] explain::run;
+    paths::TASKS => GET [Read] tasks::list, POST [Write] @adds tasks_create::create;
+    paths::TASK => GET [Read] tasks::get, PATCH [Write] tasks_backlog::change;
+    paths::TASK_WAIT => GET [Read] tasks::wait;
+    paths::TASK_CANCEL => POST [Write] tasks::cancel;
+    paths::TASK_RETRY => POST [Write] @adds tasks_dead::retry;
+    paths::TASK_EXPLAIN => GET [Read] explain::task;
+    paths::TASKS_BACKLOG => GET [Read] tasks_backlog::list;
+    paths::TASKS_DEAD => GET [Read] tasks_dead::list;
+    paths::TASKS_DEAD_REQUEUE => POST [Operate] @adds tasks_dead::requeue;
+    paths::TASKS_DEAD_DROP => POST [Operate] tasks_dead::drop_dead;
+    paths::ACTION_PAUSE => POST [Operate] tasks_backlog::pause;
+    paths::ACTION_RESUME => POST [Operate] tasks_backlog::resume;
+    paths::ACTION_LIMIT => PUT [Operate] tasks::limits::set, DELETE [Operate] tasks::limits::remove;
+    paths::ACTION_LIMITS => GET [Read] tasks::limits::list;
+    paths::WORKSPACES => GET [Read | Work] tasks::workspaces::list;
+    paths::TASK_COMPLETE => POST [Work] attempts::complete;
+    paths::TASK_FAIL => POST [Work] attempts::fail;
+    paths::TASK_HEARTBEAT => POST [Work, Attempt] attempts::heartbeat;
+    paths::TASK_LOGS => GET [Read] logs::of_task, POST [Work, Attempt] logs_take::post;
+    paths::TASK_LOGS_STREAM => GET [Read] logs_stream::of_task;
+    paths::COMPONENTS => GET [Read] components::list;
+    paths::COMPONENT =>
+        GET [Read] components::get,
+        PUT [Work] components::register,
+        DELETE [Operate | Work] components::deregister;
+    paths::COMPONENT_CONNECT => GET [Work] session::connect;
+    paths::COMPONENT_POLL => POST [Work] poll::poll;
+    paths::COMPONENT_HEARTBEAT => POST [Work] poll::heartbeat;
+    paths::COMPONENT_DRAIN => POST [Operate | Work] components::drain;
+    paths::COMPONENT_MESSAGES => GET [Read] durable::queue, POST [Write] messages::send;
+    paths::COMPONENTS_BROADCAST => POST [Write] messages::broadcast;
+    paths::MESSAGE_REPLY => POST [Work] messages::reply;
+    paths::MESSAGE => GET [Read] durable::get;
+    paths::MESSAGE_ACK => POST [Work] durable::acknowledge;
+    paths::MESSAGE_NACK => POST [Work] durable::give_back;
+    paths::MESSAGES_DEAD => GET [Read] durable::list_dead;
+    paths::MESSAGES_DEAD_REQUEUE => POST [Operate] durable::requeue;
+    paths::MESSAGES_DEAD_DROP => POST [Operate] durable::drop_dead;
+    paths::STATE_KEYS => GET [Read, KeyList] state::list;
+    paths::STATE_TXN => POST [Write, Transaction] @adds state_kept::transact;
+    paths::STATE_EXPORT => GET [Read] state_kept::export;
+    paths::STATE_RESTORE => POST [Write, Key] @adds state_kept::restore;
+    paths::STATE_DIFF => GET [Read, Key] state_kept::diff;
+    paths::SNAPSHOTS => GET [Read] snapshots::list, POST [Operate] @adds snapshots::create;
+    paths::SNAPSHOT => GET [Read] snapshots::get, DELETE [Operate] snapshots::delete;
+    paths::SNAPSHOT_KEYS => GET [Read] snapshots::keys;
+    paths::SNAPSHOT_DIFF => GET [Read] snapshots::diff;
+    paths::SNAPSHOT_RESTORE => POST [Operate] @adds snapshots::restore;
+    paths::STATE_KEY =>
+        GET [Read, Key] state::get,
+        PUT [Write, Key] @adds state_write::set,
+        DELETE [Write, Key] state_write::delete;
+    paths::STATE_VERSIONS => GET [Read, Key] state::versions;
+    STATE_VERSION => GET [Read, Key] state::version;
+    paths::STATE_WATCH => GET [Read, Watch] watch::watch;
+    paths::EVENTS => GET [Read, EventList] events::list, POST [Write, Event] @adds events::post;
+    paths::EVENT => GET [Read] events::get;
+    paths::RUN_EVENTS => GET [Read, RunEvents] events::of_run;
+    paths::EVENTS_STREAM => GET [Read, EventList] events::stream;
+    paths::CLUSTER => GET [Read] cluster::status;
+    paths::CLUSTER_NODES => GET [Read] nodes::list, POST [Operate] nodes::add;
+    paths::CLUSTER_NODE => GET [Read] nodes::get, DELETE [Operate] nodes::remove;
+    paths::CLUSTER_PROMOTE => POST [Operate] nodes::promote;
+    paths::CLUSTER_CONFIG => GET [Read] config::get, PUT [Operate] config::put;
+    paths::CLUSTER_TRANSFER => POST [Operate] nodes::transfer;
+    paths::CLUSTER_SNAPSHOT => POST [Operate] cluster::snapshot;
+    paths::CLUSTER_UPGRADE => POST [Operate] cluster::upgrade;
+    paths::CLUSTER_BACKUP => GET [Operate] backup::backup;
+    paths::WORKFLOWS_VALIDATE => POST [Read] validate::validate;
+    paths::WORKFLOWS => GET [Read] workflows::list, POST [Write] @adds workflows::apply;
+    paths::WORKFLOW =>
+        GET [Read, Workflow] workflows::get,
+        PUT [Write] @adds workflows::put,
+        DELETE [Write] workflows::delete;
+    paths::WORKFLOW_VERSIONS => GET [Read, Workflow] workflow_versions::list;
+    paths::WORKFLOW_VERSION => GET [Read, Workflow] workflow_versions::get;
+    paths::WORKFLOW_DIFF => GET [Read, Workflow] workflow_versions::diff;
+    paths::WORKFLOW_GRAPH => GET [Read, Workflow] workflow_versions::graph;
+    paths::WORKFLOW_PAUSE => POST [Write, Workflow] workflows::pause;
+    paths::WORKFLOW_RESUME => POST [Write, Workflow] workflows::resume;
+    paths::WORKFLOW_SCHEMA => GET [Any] workflow_versions::schema;
+    paths::SCHEDULES => GET [Read] schedules::list, POST [Write] @adds schedules::create;
+    paths::SCHEDULE =>
+        GET [Read, Schedule] schedules::get,
+        PUT [Write] @adds schedules::put,
+        DELETE [Write] schedules::delete;
+    paths::SCHEDULE_PAUSE => POST [Write, Schedule] schedules::pause;
+    paths::SCHEDULE_RESUME => POST [Write, Schedule] schedules::resume;
+    paths::SCHEDULE_TRIGGER => POST [Write, Schedule] @adds schedules::trigger;
+    paths::SCHEDULE_NEXT => GET [Read, Schedule] schedules::next;
+    paths::SECRETS => GET [Read] secrets::list;
+    paths::SECRET => PUT [Operate] secrets::put, DELETE [Operate] secrets::delete;
+    paths::RUN_ARTIFACTS => GET [Read, Run] artifacts::lists::of_run;
+    paths::TASK_ARTIFACTS => POST [Work] artifacts::upload::artifact;
+    paths::TASK_CACHES => POST [Work] artifacts::upload::cache;
+    paths::TASK_CACHE_FIND => POST [Work] artifacts::lists::find_cache;
+    paths::ARTIFACT => GET [Read | Work, Artifact] artifacts::download::get;
+    paths::ARTIFACT_CONTENT => GET [Read | Work, Artifact] artifacts::download::content;
+    paths::CACHES => GET [Read] artifacts::lists::caches;
+    paths::CACHE => DELETE [Operate] artifacts::lists::delete_cache;
+    paths::ACCESS_LOG => GET [Admin] events::audit::list;
+    paths::ACCESS_LOG_STREAM => GET [Admin] events::audit::stream;
+    paths::ACCESS => GET [Admin] mode::get, PUT [Admin] mode::put;
+    paths::ACCESS_TOKENS => GET [Admin] tokens::list, POST [Admin] tokens::create;
+    paths::ACCESS_TOKEN => GET [Admin] tokens::get, DELETE [Admin] tokens::revoke;
+    paths::ACCESS_INVITES => POST [Admin] invitations::create;
+    paths::ACCESS_KEY_ROTATE => POST [Admin] rotation::rotate;
+    paths::ACCESS_ME => GET [Identified] identity::me;
+    paths::ACCESS_CA => GET [Open] identity::authority;
+    paths::ACCESS_SESSION => POST [Identified] browser::sign_in, DELETE [Identified] browser::sign_out;
+    paths::HOOK => POST [Open] hooks::receive;
+    paths::STATUS => GET [Read] system::status;
+    INFO => GET [Any] system::info;
+    paths::HEALTHZ => GET [Open] system::healthz;
+    paths::READYZ => GET [Open] system::readyz;
+    paths::METRICS => GET [Metrics] system::metrics;
+    DOCS => GET [Open] manual::contents;
+    DOCS_PROBLEM => GET [Open] manual::problem;
+    DOCS_PAGE => GET [Open] manual::page;
 };
+
+/// The method and the path template of every endpoint.
+pub fn endpoints() -> impl Iterator<Item = (&'static str, &'static str)> {
+    ROUTES
+        .iter()
+        .flat_map(|route| route.endpoints.iter().map(|endpoint| (endpoint.method.as_str(), route.template)))
+}
 
 /// The result of looking up a path and a method.
 pub enum Found {

@@ -20,7 +20,7 @@ use pages::PAGES;
 
 const ERRORS: &str = "/docs/reference/errors";
 /// The content security policy of the manual. Its pages run no scripts and load no other resources.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
 const STYLE: &str = "body{font:16px/1.6 system-ui,sans-serif;max-width:52rem;margin:0 auto;padding:1rem;\
 color:#1c2024;background:#fff}a{color:#0b62c4}pre,code{font:14px/1.5 ui-monospace,monospace;background:#f3f4f6;\
 border-radius:4px}code{padding:.1em .3em}pre{padding:.8rem;overflow-x:auto}pre code{padding:0}\

@@ -1,6 +1,7 @@
 //! Tests the gateway as its clients see it, by calling real nodes over HTTP and WebSocket on loopback. Tests
 //! always wait for a condition, with a time limit.
 
+mod access;
 mod artifact_store;
 mod backups;
 mod browsers;
@@ -20,6 +21,9 @@ mod examples;
 mod exposition;
 mod health;
 mod invalid_requests;
+mod leak_check;
+#[path = "../../../tests/src/leaks.rs"]
+mod leaks;
 mod lifecycle;
 mod lists;
 mod logs;

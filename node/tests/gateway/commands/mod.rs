@@ -41,6 +41,7 @@ const UNREACHABLE: &str = "127.0.0.1:1";
 fn spawned(node: &NodeClient, arguments: &[&str]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
     command.args(["--addr", &node.base, "--color", "never"]).args(arguments);
+    command.env("ORC_TOKEN", crate::leaks::token());
     piped(command)
 }
 
@@ -64,7 +65,10 @@ async fn run_with_stdin(node: &NodeClient, input: &str, arguments: &[&str]) -> O
     stdin.write_all(input.as_bytes()).await.ok();
     drop(stdin);
     let output = timeout(WAIT_TIMEOUT, child.wait_with_output()).await;
-    output.unwrap_or_else(|_| panic!("orc {arguments:?} does not end")).expect("the command ends")
+    let output =
+        output.unwrap_or_else(|_| panic!("orc {arguments:?} does not end")).expect("the command ends");
+    crate::leaks::assert_none(&crate::leaks::in_bytes("stderr", &output.stderr));
+    output
 }
 
 fn text(bytes: &[u8]) -> String {

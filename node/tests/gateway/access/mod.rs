@@ -1,0 +1,19 @@
+//! Tests of access control, TLS, the audit log and stored secrets.
+
+mod administration;
+mod approvals;
+mod audit;
+mod authority;
+mod callers;
+mod certificates;
+mod command_line;
+mod founding;
+mod https_clients;
+mod keys;
+mod leaks;
+mod limits;
+mod matrix;
+mod secrets;
+mod support;
+mod tasks;
+mod workers;
