@@ -12,6 +12,7 @@ import sys
 import tarfile
 import tempfile
 import time
+import tomllib
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -22,6 +23,7 @@ Steps = list[dict[str, Any]]
 
 ECHO = {"id": "a", "action": "echo", "with": {"v": 7}}
 FAIL = {"id": "b", "run": "echo reason=tests >> $ORC_OUTPUT; exit 3", "retry": {"limit": 1}}
+USE_SECRET = {"id": "c", "run": 'test "${#S}" = 19', "env": {"S": "${{ secrets.STORED }}"}}
 STORED_WORKFLOWS: dict[str, Steps] = {"child": [ECHO], "broken": [ECHO, FAIL]}
 ENDED_RUNS: dict[str, Steps] = {
     "gate": [{"id": "gate", "condition": "1 > 2"}, ECHO],
@@ -42,7 +44,8 @@ ENDED_RUNS: dict[str, Steps] = {
 }
 # `tests/tests/stored.rs` looks these runs up by their names.
 LIVE_RUNS: dict[str, Steps] = {
-    "approval": [{"id": "ok", "approval": {"prompt": "go?"}}, ECHO],
+    "approval": [{"id": "ok", "approval": {"prompt": "go?"}}, ECHO, USE_SECRET],
+    "second person": [{"id": "ok", "approval": {"prompt": "go?", "selfApproval": False}}],
     "signal": [{"id": "go", "wait": {"signal": "go"}}, {**FAIL, "manual": True}, ECHO],
     "delay": [{"id": "later", "delay": "24h"}],
     "no worker": [{"steps": [{"id": "train", "action": "train_on_gpu", "fairness": {"key": "ml"}}], "retry": 2}],
@@ -59,6 +62,9 @@ PATHS = [
     "/components/processor",
     "/cluster/config",
     "/approvals",
+    "/secrets",
+    "/access/tokens",
+    "/access/log?limit=20",
 ]
 
 
@@ -76,8 +82,9 @@ def main(folder: Path) -> None:
     with tempfile.TemporaryDirectory() as temporary:
         data = Path(temporary) / "data"
         addresses = [f"--listen={ADDRESS}", f"--peer-listen={free_address()}"]
-        with running("server", "--node-id=1", "--bootstrap", f"--data-dir={data}", *addresses):
+        with running("server", "--node-id=1", "--bootstrap", "--access=on", f"--data-dir={data}", *addresses):
             wait_until_ready()
+            store_access(data, Path(temporary) / "token")
             store_state_and_workflows()
             with running("worker", "--allow=echo,run", f"--workspaces={temporary}/work", f"--addr={ADDRESS}"):
                 ended = finish_work()
@@ -86,6 +93,7 @@ def main(folder: Path) -> None:
             subprocess.run([os.environ["ORC_BIN"], *backup], check=True, timeout=30)
         with tarfile.open(folder / "data.tar.gz", "w:gz") as archive:
             archive.add(data, "data")
+            archive.add(Path(temporary) / "token", "token")
     (folder / "answers.json").write_text(json.dumps(recorded, indent=1) + "\n")
 
 
@@ -107,6 +115,18 @@ def wait_until_ready() -> None:
         except OSError:
             time.sleep(0.1)
     sys.exit("error: the node is not ready after 30 s. Its log is above.")
+
+
+def store_access(data: Path, token_file: Path) -> None:
+    os.environ["ORC_TOKEN"] = tomllib.loads((data / "local.key").read_text())["token"]
+    os.environ["ORC_TOKEN"] = call("POST", "/access/tokens", {"name": "admin", "roles": ["admin"]})["token"]
+    token_file.write_text(os.environ["ORC_TOKEN"])
+    limited = {"name": "ci", "roles": ["developer"], "workflows": ["deploy.*"], "keys": ["ci.**"]}
+    call("POST", "/access/tokens", limited)
+    call("DELETE", f"/access/tokens/{call('POST', '/access/tokens', limited)['id']}")
+    call("POST", "/access/invites", {})
+    call("PUT", "/secrets/STORED", {"value": "nineteen characters"})
+    call("PUT", "/secrets/LIMITED", {"value": "for one workflow", "workflows": ["child"]})
 
 
 def store_state_and_workflows() -> None:
@@ -146,7 +166,8 @@ def leave_work_and_read(ended: list[str]) -> dict[str, Any]:
 
 
 def start(name: str, steps: Steps) -> str:
-    definition = {"name": name, "title": f"Run of {name}", "vars": {"stage": "test"}, "steps": steps}
+    definition: dict[str, Any] = {"name": name, "title": f"Run of {name}", "vars": {"stage": "test"}, "steps": steps}
+    definition |= {"secrets": ["STORED"], "permissions": {"state": ["ci.**"]}}
     return str(call("POST", "/runs", {"definition": definition})["runId"])
 
 
@@ -156,10 +177,10 @@ def schedule(name: str, action: str, **fields: object) -> str:
 
 def call(method: str, path: str, body: object = None) -> Any:
     data = None if body is None else json.dumps(body).encode()
-    headers = {"content-type": "application/json"}
+    headers = {"content-type": "application/json", "authorization": f"Bearer {os.environ['ORC_TOKEN']}"}
     request = urllib.request.Request(f"http://{ADDRESS}/api/v1{path}", data, headers, method=method)
     with urllib.request.urlopen(request, timeout=30) as answer:
-        return json.load(answer)
+        return json.loads(answer.read() or "null")
 
 
 if __name__ == "__main__":

@@ -15,15 +15,25 @@ use orc_tests::{
     Process, TempDir, binary, free_ports,
     machines::clock::{self, Clocks},
 };
-use reqwest::Method;
+use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 /// Fields whose values depend on the time of the request. A backup has no files, so a restored node may
 /// remove itself from the `nodes` of an artifact.
-const TIME_DEPENDENT_FIELDS: [&str; 9] =
-    ["next", "missed", "waitingFor", "age", "lastSeen", "plannedAt", "nextAt", "durationMs", "nodes"];
+const TIME_DEPENDENT_FIELDS: [&str; 10] = [
+    "next",
+    "missed",
+    "waitingFor",
+    "age",
+    "lastSeen",
+    "plannedAt",
+    "nextAt",
+    "durationMs",
+    "nodes",
+    "lastSeq",
+];
 /// The node's wall clock is set to the time of the recording plus this many seconds. If the node used the
 /// real time, timeouts and retention periods would expire.
 const CLOCK_OFFSET_SECONDS: i64 = 60;
@@ -45,10 +55,11 @@ struct Node {
     url: String,
     clock: PathBuf,
     process: Process,
+    token: Option<String>,
 }
 
 impl Node {
-    async fn start(folder: &Path, data: &Path, made_at: &str) -> Result<Node> {
+    async fn start(folder: &Path, data: &Path, made_at: &str, token: Option<String>) -> Result<Node> {
         let clock = folder.join("clock");
         clock::set(&clock, seconds(made_at)? + CLOCK_OFFSET_SECONDS - now()?)?;
         let ports = free_ports(2)?;
@@ -63,8 +74,8 @@ impl Node {
             "--set=disk.full-percent=0",
             &format!("--data-dir={}", data.display()),
         ];
-        let process = run(folder, &clock, "node", &arguments)?;
-        let node = Node { folder: folder.to_owned(), url, clock, process };
+        let process = Process::run(folder, "node", command(&clock)?.args(arguments))?;
+        let node = Node { folder: folder.to_owned(), url, clock, process, token };
         let deadline = Instant::now() + TIMEOUT;
         while !matches!(node.call(Method::GET, "/status").await, Ok((200, status)) if status["initialized"] == true)
         {
@@ -77,6 +88,7 @@ impl Node {
     async fn call(&self, method: Method, path: &str) -> Result<(u16, Value)> {
         let request = reqwest::Client::new().request(method.clone(), format!("{}/api/v1{path}", self.url));
         let request = if method == Method::POST { request.json(&json!({})) } else { request };
+        let request = self.token.iter().fold(request, RequestBuilder::bearer_auth);
         let answer = request.timeout(Duration::from_secs(10)).send().await?;
         Ok((answer.status().as_u16(), serde_json::from_slice(&answer.bytes().await?).unwrap_or_default()))
     }
@@ -100,7 +112,9 @@ impl Node {
             "--addr",
             &self.url,
         ];
-        let _worker = run(&self.folder, &self.clock, "worker", &[&["worker"], &actions[..]].concat())?;
+        let mut worker = command(&self.clock)?;
+        worker.arg("worker").args(actions).envs(self.token.iter().map(|token| ("ORC_TOKEN", token)));
+        let _worker = Process::run(&self.folder, "worker", &mut worker)?;
         let (_, approvals) = self.call(Method::GET, "/approvals").await?;
         let waiting = approvals["items"].as_array().into_iter().flatten();
         let approval = waiting
@@ -126,11 +140,11 @@ impl Node {
     }
 }
 
-/// Starts the program with its own wall clock.
-fn run(folder: &Path, clock: &Path, name: &str, arguments: &[&str]) -> Result<Process> {
+/// The program with its own wall clock.
+fn command(clock: &Path) -> Result<Command> {
     let mut command = Command::new(binary()?);
     clock::use_clock(&mut command, clock, Clocks::Wall)?;
-    Process::run(folder, name, command.args(arguments))
+    Ok(command)
 }
 
 /// Lists the parts of the old answer that are missing or different in the new answer.
@@ -171,7 +185,7 @@ fn data_of(release: &Path, folder: &Path, kind: &str) -> Result<PathBuf> {
         _ => Command::new(binary()?),
     };
     match kind {
-        "data" => command.arg("-xzf").arg(release.join("data.tar.gz")).arg("-C").arg(folder),
+        "data" => command.arg("-xzf").arg(release.join("data.tar.gz")).arg("-C").arg(folder).arg("data"),
         _ => command
             .args(["cluster", "restore", "--node-id=1"])
             .arg(release.join("backup"))
@@ -182,7 +196,17 @@ fn data_of(release: &Path, folder: &Path, kind: &str) -> Result<PathBuf> {
     if !output.status.success() {
         bail!("{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     }
+    // A backup has no key, but its secrets need the key of their time.
+    if let Some(key) = archived(release, "data/cluster.pem")? {
+        fs::write(data.join("cluster.pem"), key)?;
+    }
     Ok(data)
+}
+
+/// Reads a file from the release's archive. Older formats have neither a key nor a token.
+fn archived(release: &Path, file: &str) -> Result<Option<String>> {
+    let output = Command::new("tar").arg("-xzOf").arg(release.join("data.tar.gz")).arg(file).output()?;
+    Ok(output.status.success().then_some(String::from_utf8(output.stdout)?))
 }
 
 async fn opens_whole(kind: &str) -> Result<()> {
@@ -196,7 +220,7 @@ async fn opens_whole(kind: &str) -> Result<()> {
         let stored: Stored = serde_json::from_slice(&fs::read(release.join("answers.json"))?)?;
         let folder = TempDir::new("stored")?;
         let data = data_of(&release, folder.path(), kind)?;
-        let node = Node::start(folder.path(), &data, &stored.made_at).await?;
+        let node = Node::start(folder.path(), &data, &stored.made_at, archived(&release, "token")?).await?;
         node.answers_as(&stored).await.context("with the old version of the rules")?;
         let (status, raised) = node.call(Method::POST, "/cluster/upgrade").await?;
         ensure!(status == 200, "the rules stay as they are: {raised}");
