@@ -27,10 +27,21 @@ def page(name: str) -> Callable[[Scenario], Scenario]:
     return lambda scenario: SCENARIOS.setdefault(name, scenario)
 
 
+def invitation(session: Session, command: str) -> str:
+    return str(re.findall(r"orcj_\w+", session.run(command))[0])
+
+
+def start_three_machines(session: Session) -> None:
+    session.follow(before="cluster invite")
+    for _ in range(2):
+        invited = invitation(session, session.take("cluster invite"))
+        session.start(session.take("--invite").replace("orcj_…", invited))
+
+
 @page("README.md")
 def readme(session: Session) -> None:
     session.sandbox.copy_examples()
-    session.follow()
+    session.follow(before="--bootstrap")
     session.background[0].stop()
     requests = start_mock_service(session.sandbox)
     session.sandbox.stub("./build.sh", "measure")
@@ -38,6 +49,9 @@ def readme(session: Session) -> None:
     session.start("orc worker --exec measure_quality=measure")
     session.run_workflow("Release", "-i version=1.0")
     require(requests, "the release was not published")
+    for process in reversed(session.background[1:]):
+        process.stop()
+    start_three_machines(session)
 
 
 @page("examples/README.md")
@@ -169,7 +183,9 @@ def workspaces(session: Session) -> None:
 def secrets(session: Session) -> None:
     requests = start_mock_service(session.sandbox)
     session.sandbox.stub("./deploy.sh")
-    session.start_dev()
+    session.sandbox.environment |= SECRETS
+    session.start("orc dev --workdir .")
+    session.follow()
     session.run_workflow("Deploy")
     require(f"Bearer {SECRETS['DEPLOY_TOKEN']}" in "".join(requests), f"the token is missing from {requests}")
 
@@ -216,7 +232,11 @@ def backup(session: Session) -> None:
 
 @page("docs/operations/deploy.md")
 def deploy(session: Session) -> None:
+    start_three_machines(session)
+    session.follow(before="orc cluster status")
+    session.run('''echo "oauth2-bearer = $ORC_TOKEN" >> "$HOME/.curlrc" ''')
     session.follow(before="runuser")
+    session.run(". ./ann.env && ORC_ADDR=$NODES")
     bootstrap = session.take("runuser").partition(" -- ")[2]
 
     # This replaces `systemctl restart orc` on the second machine.
@@ -228,7 +248,7 @@ def deploy(session: Session) -> None:
 
     printed = session.find("orc cluster add").shown_output.splitlines()[0]
     session.follow(before="orc cluster remove")
-    session.start(printed.replace("DIR", "/var/lib/orc"))
+    session.start(printed.replace("DIR", "/var/lib/orc") + " --invite " + invitation(session, "orc cluster invite"))
     session.wait_for_voters(4)
     session.follow()
 
@@ -237,6 +257,7 @@ def deploy(session: Session) -> None:
         process.kill()
     shutil.rmtree(session.sandbox.root / "machine-1")
     session.start(bootstrap)
+    session.run("ORC_LOCAL=/var/lib/orc")
     session.run_inline("orc cluster config")
 
 
@@ -261,10 +282,27 @@ def monitoring(session: Session) -> None:
     session.start_dev("--nodes 3 --set cluster.healthCheckInterval=1s")
 
 
+@page("docs/operations/secure-a-cluster.md")
+def secure_a_cluster(session: Session) -> None:
+    session.sandbox.allow("install")
+    session.follow(before="key new")
+    session.background[0].stop()
+    shutil.rmtree(session.sandbox.root / "machine-1")
+    session.run("unset ORC_TOKEN ORC_CA; ORC_ADDR=10.0.0.1:7420")
+
+    open_node = session.start_node(1, "--bootstrap --set rules=3")
+    session.follow(before="token create")
+    open_node.stop()
+    session.start_node(1, "")
+    session.follow()
+    session.run(f"curl --no-fail {API}/runs", "UNAUTHENTICATED")
+    session.run(". ./ci.env && orc runs list")
+
+
 @page("docs/operations/upgrade.md")
 def upgrade(session: Session) -> None:
     # A node that is limited to the old rules stands in for the old program.
-    old_node = session.start_node(1, "--bootstrap --set rules=2")
+    old_node = session.start_node(1, "--bootstrap --set rules=3")
     session.run_inline("orc cluster backup")
     old_node.stop()
     session.start_node(1, "")
