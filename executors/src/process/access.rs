@@ -12,7 +12,7 @@ use super::{Folder, Program};
 const IDENTITY: [&str; 4] = ["ORC_TOKEN", "ORC_TOKEN_FILE", "ORC_LOCAL", "ORC_CONTEXT"];
 
 impl Program {
-    /// Adds `ORC_TOKEN`, `ORC_ADDR` and `ORC_CA`. Values that the program already has take precedence.
+    /// Adds `ORC_TOKEN`, `ORC_ADDR` and `ORC_CA`. Values that the step sets take precedence.
     pub(crate) fn add_access(&mut self, ctx: &TaskCtx, folder: &Folder) -> Result<(), TaskError> {
         let Some(client) = ctx.client() else { return Ok(()) };
         if self.sets("ORC_LOCAL") || self.sets("ORC_CONTEXT") {
@@ -26,11 +26,11 @@ impl Program {
         {
             self.set("ORC_TOKEN", credential);
         }
-        if !self.has("ORC_ADDR") {
+        if !self.keeps("ORC_ADDR", ctx) {
             let addresses: Vec<String> = client.nodes().iter().map(|node| without_password(node)).collect();
             self.set("ORC_ADDR", addresses.join(","));
         }
-        if !self.has("ORC_CA")
+        if !self.keeps("ORC_CA", ctx)
             && let Some(pem) = client.ca_pem()
         {
             // A file suits `curl --cacert`, and containers see this folder under the same path.
@@ -47,8 +47,10 @@ impl Program {
         self.env.iter().any(|(own, _)| own == name)
     }
 
-    fn has(&self, name: &str) -> bool {
-        self.sets(name) || (!self.scrubbed && env::var_os(name).is_some_and(|value| !value.is_empty()))
+    /// A task with a token inherits no address, because the worker's environment may name another cluster.
+    fn keeps(&self, name: &str, ctx: &TaskCtx) -> bool {
+        let inherits = !self.scrubbed && ctx.credential().is_none();
+        self.sets(name) || (inherits && env::var_os(name).is_some_and(|value| !value.is_empty()))
     }
 
     fn set(&mut self, name: &str, value: impl Into<OsString>) {

@@ -57,7 +57,8 @@ async fn a_task_has_its_permissions_on_every_node_until_its_attempt_ends() {
 async fn programs_receive_the_token_of_their_task_and_not_of_their_worker() {
     let cluster = Secured::start(1).await;
     let mut command = cluster.orc(&cluster.token("gpu", &["worker"]).await);
-    command.env("ORC_SECRET_OWN", "1");
+    // The flag overrides the variable, so the task's token must not go to the variable's address.
+    command.env("ORC_SECRET_OWN", "1").env("ORC_ADDR", "127.0.0.1:1").args(["--addr", &cluster.url(0)]);
     let read = format!("'{}' runs get $ORC_RUN_ID >&2", env!("CARGO_BIN_EXE_orc"));
     let check = format!("{read} && ! env | grep -e =orct_ -e ^ORC_SECRET_ && echo $ORC_TOKEN >&2 && echo 1");
     let program = format!("a={check}");
