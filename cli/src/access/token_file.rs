@@ -9,7 +9,7 @@ use std::{
 
 use crate::Failure;
 
-pub(super) const PREFIX: &str = "orct_";
+const PREFIX: &str = "orct_";
 /// The size of the largest file that can be a token file. `ORC_CA` may hold many certificates.
 const BYTES_MAX: u64 = 1 << 20;
 
@@ -20,9 +20,14 @@ pub(super) fn exports(addresses: &str, token: &str, ca: Option<&str>) -> String 
     format!("export ORC_ADDR={}\nexport ORC_TOKEN={token}{ca}", quoted(addresses))
 }
 
+/// The part of a token that is not secret.
+pub(super) fn id_of(token: &str) -> Option<&str> {
+    token.strip_prefix(PREFIX)?.get(..10)
+}
+
 /// Returns the token in the file, or `None` if the file is missing or empty. Any other file is an error,
 /// because it must not be overwritten.
-pub(super) fn read(path: &Path) -> Result<Option<String>, Failure> {
+pub(super) fn read(path: &Path, wants_exports: bool) -> Result<Option<String>, Failure> {
     let foreign =
         || Failure::Usage(format!("{} exists and is not a token file: choose another file", path.display()));
     match fs::metadata(path) {
@@ -32,15 +37,23 @@ pub(super) fn read(path: &Path) -> Result<Option<String>, Failure> {
         Err(error) => return Err(failure(path, &error)),
     }
     let content = fs::read_to_string(path).map_err(|error| failure(path, &error))?;
-    let token = match content.trim() {
-        "" => return Ok(None),
-        text if text.starts_with("export ORC_ADDR='") => {
-            text.lines().find_map(|line| line.strip_prefix("export ORC_TOKEN="))
-        }
-        text => Some(text),
-    };
-    let token = token.filter(|text| text.starts_with(PREFIX) && !text.contains(char::is_whitespace));
-    Ok(Some(token.ok_or_else(foreign)?.to_owned()))
+    let text = content.trim_start_matches('\u{feff}').trim();
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let has_exports = text.starts_with("export ORC_ADDR='");
+    let exported = || text.lines().find_map(|line| line.strip_prefix("export ORC_TOKEN="));
+    let token = if has_exports { exported() } else { Some(text) };
+    let token = token.filter(|text| id_of(text).is_some() && !text.contains(char::is_whitespace));
+    let token = token.ok_or_else(foreign)?;
+    if has_exports != wants_exports {
+        let how = if has_exports { "with" } else { "without" };
+        return Err(Failure::Usage(format!(
+            "{} was written {how} --export: run the command {how} --export, or choose another file",
+            path.display()
+        )));
+    }
+    Ok(Some(token.to_owned()))
 }
 
 /// A private temporary file that replaces its target in one step. It is deleted unless it is committed.

@@ -16,7 +16,7 @@ use crate::{
     Failure, Global, Out,
     args::values,
     connect::{client, client_with_token, with_timeout},
-    output::{Column, column, optional_column, spare_column},
+    output::{Column, column, note, optional_column, spare_column},
 };
 
 #[derive(Debug, Subcommand)]
@@ -106,9 +106,10 @@ async fn create(global: &Global, out: &Out, client: &Client, args: CreateArgs) -
     let mut request = CreateToken::new(args.name, args.roles.iter().map(|role| role.as_str().into()));
     (request.workflows, request.keys, request.actions) = (args.workflows, args.keys, args.actions);
     request.ttl = args.ttl;
+    let earlier = args.out.as_deref().map(|path| token_file::read(path, args.export)).transpose()?.flatten();
     if let Some(path) = &args.out
-        && let Some(text) = token_file::read(path)?
-        && let Some(held) = describe(global, &text).await?
+        && let Some(text) = &earlier
+        && let Some(held) = describe(global, client, text).await?
     {
         let found = format!("{} already holds the valid token {}", path.display(), held.id);
         if !fulfils(&held, &request) {
@@ -120,7 +121,7 @@ async fn create(global: &Global, out: &Out, client: &Client, args: CreateArgs) -
     }
     // These steps come first, because a failure after the creation would lose the token.
     let file = args.out.as_deref().map(PendingFile::create).transpose()?;
-    let ca = authority(client).await?;
+    let ca = authority(global, client).await?;
     let created = client.access().create_token(&request).await.map_err(explain_old_node)?;
     report_raised_rules(created.rules_raised);
     let (token, info) = (&created.token, &created.info);
@@ -130,6 +131,9 @@ async fn create(global: &Global, out: &Out, client: &Client, args: CreateArgs) -
     let summary = format!("token {} for {}, expires {}", info.id, info.name, expiry(info, out));
     if let Some(file) = file {
         let path = file.commit(&text)?;
+        if let Some(id) = earlier.as_deref().and_then(token_file::id_of) {
+            note(&format!("replaced token {id}, which has ended or belongs to another cluster"));
+        }
         return out.item(info, &info.id, || format!("{} holds {summary}", path.display()));
     }
     if args.export {
@@ -143,8 +147,14 @@ async fn create(global: &Global, out: &Out, client: &Client, args: CreateArgs) -
     Ok(())
 }
 
-/// Asks the cluster about a token. Returns `None` if the token is not valid.
-async fn describe(global: &Global, token: &str) -> Result<Option<TokenInfo>, Failure> {
+/// Asks the cluster about a token. Returns `None` if the token is not valid. The token may belong to another
+/// cluster, so it is sent only if this cluster knows its id.
+async fn describe(global: &Global, admin: &Client, token: &str) -> Result<Option<TokenInfo>, Failure> {
+    match admin.access().token(token_file::id_of(token).unwrap_or_default()).await {
+        Ok(_) => {}
+        Err(error) if error.code() == codes::NOT_FOUND => return Ok(None),
+        Err(error) => return Err(error.into()),
+    }
     match client_with_token(global, token)?.access().me().await {
         Ok(identity) => Ok(Some(identity.info)),
         Err(error) if error.code() == codes::UNAUTHENTICATED => Ok(None),
@@ -170,10 +180,11 @@ fn advertised_url(global: &Global) -> Option<String> {
 }
 
 /// The certificate that the user of a new token should trust: the one that this client trusts, or else the
-/// cluster's own.
-async fn authority(client: &Client) -> Result<Option<String>, Failure> {
-    if let Some(pem) = client.ca_pem() {
-        return Ok(Some(pem));
+/// cluster's own. A local key names no authority if the node serves the operator's own certificate.
+async fn authority(global: &Global, client: &Client) -> Result<Option<String>, Failure> {
+    let trusted = client.ca_pem();
+    if trusted.is_some() || global.local.is_some() {
+        return Ok(trusted);
     }
     match client.access().ca().await {
         Ok(pem) => Ok(Some(pem)),
@@ -184,7 +195,7 @@ async fn authority(client: &Client) -> Result<Option<String>, Failure> {
 
 async fn revoke(out: &Out, client: &Client, target: &str, all: bool) -> Result<(), Failure> {
     // A user who found a leaked token may paste all of it. Only its id is used.
-    let target = target.strip_prefix(token_file::PREFIX).and_then(|rest| rest.get(..10)).unwrap_or(target);
+    let target = token_file::id_of(target).unwrap_or(target);
     let access = client.access();
     let mut tokens = access.tokens().await.map_err(explain_old_node)?;
     let is_id = tokens.iter().any(|token| token.id == target);

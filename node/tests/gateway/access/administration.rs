@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::support::{Secured, local_client};
-use crate::node::{Node, NodeClient, WAIT_TIMEOUT, server, start, until};
+use crate::node::{Answer, Node, NodeClient, WAIT_TIMEOUT, server, start, until};
 
 /// A command that runs beside the data folder, with the node's local key.
 fn command(data: &Path, line: &str) -> Command {
@@ -129,7 +129,10 @@ async fn a_token_file_is_replaced_only_when_its_token_has_ended() {
     assert!(!orc(data, create, true, "gpu.token holds").await.contains("orct_"));
     assert_eq!(fs::metadata(&file).expect("a file").permissions().mode() & 0o777, 0o600);
     let first = read();
+    fs::write(&file, format!("\u{feff}{}\r\n", first.trim())).expect("a file");
     orc(data, create, true, "already holds").await;
+    fs::write(&file, &first).expect("a file");
+    orc(data, &format!("{create} --export"), false, "was written without --export").await;
     orc(data, &format!("{create} --role viewer"), false, "other rights").await;
     assert!(read() == first);
     cluster.revoke(&first).await;
@@ -140,6 +143,15 @@ async fn a_token_file_is_replaced_only_when_its_token_has_ended() {
     orc(data, create, false, "not a token file").await;
     orc(data, "token create gpu --role worker --out missing/gpu.token", false, "--out").await;
     assert_eq!(orc(data, "token list gpu --quiet", true, "").await.lines().count(), 1);
+}
+
+#[tokio::test]
+async fn a_token_file_of_another_cluster_is_not_sent() {
+    let (cluster, other) = tokio::join!(Secured::start(1), Secured::start(1));
+    fs::write(cluster.folder.path().join("ci.token"), &other.admin_token).expect("a file");
+    orc(&cluster.data(0), "token create ci --role viewer --out ci.token", true, "another cluster").await;
+    let metrics = Answer::of(cluster.admin(0).get("/metrics").await).await.text;
+    assert!(!metrics.contains(r#"orc_access_refused_total{reason="unknown"} 1"#), "{metrics}");
 }
 
 #[tokio::test]
