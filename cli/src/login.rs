@@ -83,7 +83,7 @@ fn addresses(global: &Global, args: &LoginArgs, saved: &Contexts) -> Result<Vec<
             "an address must not hold a credential: give the token at the prompt or on stdin".to_owned(),
         ));
     }
-    let is_new = global.context.as_ref().is_some_and(|name| !saved.by_name.contains_key(name));
+    let is_new = chosen_name(global, saved).is_some_and(|name| !saved.by_name.contains_key(&name));
     let addresses = match args.addresses.is_empty() {
         false => args.addresses.clone(),
         true if is_new => global.addr.clone(),
@@ -92,9 +92,15 @@ fn addresses(global: &Global, args: &LoginArgs, saved: &Contexts) -> Result<Vec<
     Ok(Client::builder().nodes(addresses).without_token().build()?.nodes().to_vec())
 }
 
-/// Returns `--context`, else the name of a context with exactly these addresses, else the first address.
+/// Returns `--context`, else `ORC_CONTEXT` if no context has that name yet.
+fn chosen_name(global: &Global, saved: &Contexts) -> Option<String> {
+    let is_new = |name: &String| !name.is_empty() && name != NONE && !saved.by_name.contains_key(name);
+    global.context.clone().or_else(|| std::env::var("ORC_CONTEXT").ok().filter(is_new))
+}
+
+/// Returns the chosen name, else the name of a context with exactly these addresses, else the first address.
 fn context_name(global: &Global, saved: &Contexts, addresses: &[String]) -> Result<String, Failure> {
-    let Some(name) = &global.context else {
+    let Some(name) = chosen_name(global, saved) else {
         let selected = saved
             .select(addresses)
             .ok()
@@ -112,7 +118,7 @@ fn context_name(global: &Global, saved: &Contexts, addresses: &[String]) -> Resu
             "--context: write one word of at most {NAME_BYTES_MAX} ASCII characters, other than `{NONE}`"
         )));
     }
-    Ok(name.clone())
+    Ok(name)
 }
 
 fn client(global: &Global, context: &Context) -> Result<Client, Error> {

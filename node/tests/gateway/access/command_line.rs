@@ -69,7 +69,7 @@ async fn flags_come_before_variables_and_variables_before_the_current_context() 
     let cluster = &Secured::start(1).await;
     let (url, plain, ann) =
         (cluster.url(0), &cluster.nodes[0].address, cluster.token("ann", &["viewer"]).await);
-    orc(cluster, &format!("{} --context a", login(cluster)), &ann, 0).await;
+    orc(cluster, &format!("ORC_CONTEXT=a {}", login(cluster)), &ann, 0).await;
     orc(cluster, &format!("{} --context b", login(cluster)), &cluster.admin_token, 0).await;
     for (line, name) in [
         ("whoami", "admin"),
