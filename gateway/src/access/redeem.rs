@@ -24,6 +24,11 @@ pub async fn fetch_key(
     replica::redeem(addresses, pin, &request, Timings::default().join_timeout).await
 }
 
+/// Whether this is an invitation to a cluster that has another key.
+pub fn names_other_key(invitation: &str, key: &ClusterKey) -> bool {
+    parse(invitation).is_ok_and(|invitation| invitation.suffix() != key.pin())
+}
+
 /// Lets this node accept invitations.
 pub fn serve(gateway: &Arc<Gateway>) {
     // The gateway owns the replica, which owns the handler.

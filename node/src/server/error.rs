@@ -53,6 +53,8 @@ pub enum ServerError {
     NoClusterKey,
     #[error("this cluster was founded with a key that is missing now: pass the same --cluster-key again")]
     FoundingWithoutKey,
+    #[error("{0} is not the key of the cluster that made the invitation: delete the file, and start again")]
+    KeyOfOtherCluster(PathBuf),
     #[error("an invitation is for joining a cluster: pass --join with the peer address of a member")]
     InviteWithoutJoin,
     #[error(transparent)]
@@ -78,6 +80,7 @@ impl ServerError {
             | ServerError::Key(_)
             | ServerError::NoClusterKey
             | ServerError::FoundingWithoutKey
+            | ServerError::KeyOfOtherCluster(_)
             | ServerError::InviteWithoutJoin
             | ServerError::Certificate(_)
             | ServerError::CertificateDates

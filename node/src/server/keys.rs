@@ -12,7 +12,7 @@ use orc_raft::store::{create_folder, replace_file};
 use orc_runtime::tls::{ClusterKey, KEY_FILE, KeySource, Trust};
 
 use super::{ServerError, with_file};
-use crate::config::{ServerConfig, Start};
+use crate::config::{HttpTls, ServerConfig, Start};
 
 /// Opens the cluster key. A new node without one generates it, or gets it with its invitation.
 pub async fn open_cluster_key(
@@ -31,7 +31,13 @@ pub async fn open_cluster_key(
         with_file(&config.data_dir, create_folder).await?;
         with_file(&path, move |path| Ok(key.write(path))).await??;
     }
-    Ok(Some(with_file(&path, move |path| Ok(Trust::open(path, source))).await??))
+    let trust = with_file(&path, move |path| Ok(Trust::open(path, source))).await??;
+    // An earlier start that failed may have left a key behind.
+    let invitation = config.access.invite.as_ref().filter(|_| is_first_start);
+    if invitation.is_some_and(|invitation| redeem::names_other_key(&invitation.0, &trust.key())) {
+        return Err(ServerError::KeyOfOtherCluster(path));
+    }
+    Ok(Some(trust))
 }
 
 async fn first_key(config: &ServerConfig) -> Result<Option<ClusterKey>, ServerError> {
@@ -53,6 +59,8 @@ async fn first_key(config: &ServerConfig) -> Result<Option<ClusterKey>, ServerEr
 pub struct LocalKey {
     path: PathBuf,
     fields: toml::Table,
+    /// With the operator's own certificate, the cluster's authority is of no use to clients.
+    names_authority: bool,
 }
 
 impl LocalKey {
@@ -66,7 +74,8 @@ impl LocalKey {
         // Plain HTTP stays on this machine, and works even if the certificate has expired.
         let fields = [("address", format!("http://{bound}")), ("url", url), ("token", token)];
         let fields = fields.into_iter().map(|(name, text)| (name.to_owned(), text.into())).collect();
-        LocalKey { path: config.data_dir.join("local.key"), fields }
+        let names_authority = !matches!(config.access.tls, HttpTls::Files(_));
+        LocalKey { path: config.data_dir.join("local.key"), fields, names_authority }
     }
 
     /// Writes the file. The returned future rewrites it whenever the cluster key changes.
@@ -74,6 +83,7 @@ impl LocalKey {
         self,
         trust: Option<&Trust>,
     ) -> Result<impl Future<Output = ()> + use<>, ServerError> {
+        let trust = trust.filter(|_| self.names_authority);
         let changes = trust.map(Trust::changes);
         self.write(trust.map(Trust::key)).await?;
         Ok(async move {

@@ -23,7 +23,7 @@ use crate::{
     error::{EXIT_DATA, EXIT_REFUSED, REJOIN},
     store::files,
     transport::{
-        CallError, Refusal,
+        CallError, Peers, Refusal, Security,
         message::{Request, Response},
     },
 };
@@ -178,9 +178,7 @@ impl Checks {
         let mut calls = JoinSet::new();
         for address in self.joins.iter().cloned() {
             let peers = self.core.peers.clone();
-            calls.spawn(async move {
-                (peers.ask_once(&address, &Request::Status, SURVEY_TIMEOUT).await, address)
-            });
+            calls.spawn(async move { (ask_for_status(&peers, &address).await, address) });
         }
         let mut foreign = None;
         while let Some(Ok((answer, address))) = calls.join_next().await {
@@ -228,4 +226,15 @@ impl Checks {
             );
         }
     }
+}
+
+/// Another cluster has another key, so a TLS handshake with it fails without a reason. A plain request then
+/// gets the reason. Only a refusal counts, because a plain answer proves nothing.
+async fn ask_for_status(peers: &Peers, address: &str) -> Result<Response, CallError> {
+    let answer = peers.ask_once(address, &Request::Status, SURVEY_TIMEOUT).await;
+    if matches!(answer, Err(CallError::Unreachable { .. })) && peers.security().requires_tls() {
+        let plain = Peers::new(peers.local(), Security::default());
+        plain.ask_once(address, &Request::Status, SURVEY_TIMEOUT).await?;
+    }
+    answer
 }

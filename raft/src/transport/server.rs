@@ -118,7 +118,12 @@ async fn serve_connection(stream: TcpStream, server: &PeerServer) -> io::Result<
     let greeting = listen(&mut reader).await?;
     let verdict = greeting.and_then(|hello| {
         let lacks_tls = keys.is_none() && (server.security.requires_tls() || hello.class == Class::Key);
-        let checked = if lacks_tls { Err(Refusal::TlsRequired) } else { hello.check(server.local) };
+        let checked = match hello.check(server.local) {
+            // A node of another cluster cannot have the key, but it must learn of its mistake.
+            Err(Refusal::ForeignCluster) if hello.cluster.is_some() => Err(Refusal::ForeignCluster),
+            _ if lacks_tls => Err(Refusal::TlsRequired),
+            checked => checked,
+        };
         checked.and_then(|()| server.service.admit(&hello)).inspect_err(|refusal| {
             let mut logged_refusals = server.logged_refusals.lock();
             if logged_refusals.len() < LOGGED_REFUSALS_MAX && logged_refusals.insert((hello.node, *refusal)) {

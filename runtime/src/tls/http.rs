@@ -67,6 +67,8 @@ impl HttpCertificate {
 
     /// Parses an operator's own certificate chain and private key.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, CertificateError> {
+        // After a byte order mark, the parser would skip the first block of a file.
+        let [chain, key] = [chain, key].map(|pem| pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem));
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain).collect();
         let chain = chain.map_err(|_| CertificateError::Chain)?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| CertificateError::Key)?;

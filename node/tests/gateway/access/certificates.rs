@@ -70,6 +70,26 @@ async fn slowly_written_and_invalid_files_fail_no_call() {
 }
 
 #[tokio::test]
+async fn own_certificates_from_windows_are_served_and_no_other_authority_is_exported() {
+    let (folder, authority) = (tempfile::tempdir().expect("a folder"), Authority::new("own"));
+    let stem = folder.path().join("node");
+    let issued = authority.issue("127.0.0.1", [-1, 1]);
+    for (extension, pem) in [("crt", &issued.chain), ("key", &issued.key)] {
+        let saved = format!("\u{feff}{}", pem.replace('\n', "\r\n"));
+        fs::write(stem.with_extension(extension), saved).expect("a file");
+    }
+    let mut command = node::server(1, Some(&stem));
+    serve_files(command.args(["--bootstrap", "--access", "on"]), &stem);
+    let node = node::start(command).await;
+    assert!(is_served(&format!("https://{}", node.address), &authority.root).await);
+
+    let mut create = tokio::process::Command::new(env!("CARGO_BIN_EXE_orc"));
+    create.arg("--local").arg(&stem).args(["token", "create", "ann", "--role", "viewer", "--export"]);
+    let exports = String::from_utf8(create.output().await.expect("the binary starts").stdout).expect("UTF-8");
+    assert!(exports.contains("ORC_TOKEN=") && !exports.contains("ORC_CA"));
+}
+
+#[tokio::test]
 async fn a_node_does_not_start_with_unusable_certificate_files() {
     let (folder, authority) = (tempfile::tempdir().expect("a folder"), Authority::new("own"));
     let stem = folder.path().join("node");

@@ -108,6 +108,11 @@ async fn an_invited_node_restarts_with_its_used_invitation() {
     let mut mistyped = joiner("");
     mistyped.args(["--set", &invitation]);
     assert!(!refused_start(mistyped).await.1.contains(&invitation));
+    let leftover = cluster.data(1).join("cluster.pem");
+    fs::create_dir_all(cluster.data(1)).expect("a folder");
+    ClusterKey::generate().create(&leftover).expect("a file");
+    assert!(refused_start(joiner(&invitation)).await.1.contains("cluster.pem is not the key"));
+    fs::remove_file(leftover).expect("a file");
     for _ in 0..2 {
         let node = node::start(joiner(&invitation)).await;
         assert_eq!(
@@ -118,6 +123,16 @@ async fn an_invited_node_restarts_with_its_used_invitation() {
             401
         );
     }
+}
+
+#[tokio::test]
+async fn a_node_that_founded_its_own_cluster_by_mistake_exits_when_it_joins() {
+    let (mut mistake, cluster) = tokio::join!(Secured::start(1), Secured::start(1));
+    mistake.nodes.clear();
+    let mut command = mistake.server(0);
+    command.args(["--join", &cluster.peer_address(0).await]);
+    let (code, error) = refused_start(command).await;
+    assert!(code == Some(74) && error.contains("another cluster"), "{code:?} {error}");
 }
 
 #[tokio::test]
