@@ -41,7 +41,7 @@ pub use crate::model::artifact::{
     ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload,
 };
 pub use crate::model::audit::{
-    AccessEvent, AccessFact, Author, Note, Operation, Refusals, RefusedCalls, Subject,
+    AccessEvent, AccessFact, AuditSeries, Author, Note, Operation, Refusals, RefusedCalls, Subject,
 };
 pub use crate::model::cache::{CacheEvent, CacheKey, CachedOutput};
 pub use crate::model::child::{

@@ -166,6 +166,18 @@ operations! {
     RaiseRules => "cluster.upgrade",
 }
 
+/// A part of the audit log with its own retention limit. A caller who floods one series cannot displace the
+/// records of callers with more rights.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AuditSeries {
+    /// Everyday work and refused calls.
+    Routine,
+    /// Changes of workflows and schedules, and decisions of approvers.
+    Workflows,
+    /// Changes of access, secrets and the cluster.
+    Administration,
+}
+
 impl AccessFact {
     /// What was done, as a noun and a verb.
     pub fn what(&self) -> &str {
@@ -204,36 +216,29 @@ impl AccessFact {
         }
     }
 
-    /// Whether this is everyday work, which callers with few rights can cause in large numbers. Such records
-    /// have their own retention limit, so they never displace changes of access, workflows or the cluster.
-    pub fn is_routine(&self) -> bool {
+    /// The series of the audit log that keeps this fact.
+    pub fn series(&self) -> AuditSeries {
         use Operation::{
             ApplyWorkflow, Approve, Configure, DeleteSchedule, DeleteSnapshot, DeleteWorkflow, RaiseRules,
             Reject, RestoreSnapshot, SetSchedule,
         };
         match self {
-            AccessFact::Did(operation, _) => !matches!(
-                operation,
-                ApplyWorkflow
-                    | DeleteWorkflow
-                    | SetSchedule
-                    | DeleteSchedule
-                    | Approve
-                    | Reject
-                    | RestoreSnapshot
-                    | DeleteSnapshot
-                    | Configure
-                    | RaiseRules
-            ),
-            AccessFact::Added(token) => token.kind == TokenKind::Session,
-            AccessFact::Revoked { kind, .. } => *kind == TokenKind::Session,
-            AccessFact::Refused(_) => true,
-            AccessFact::ModeSet(_)
+            AccessFact::Did(ApplyWorkflow | DeleteWorkflow | SetSchedule | DeleteSchedule, _)
+            | AccessFact::Did(Approve | Reject, _) => AuditSeries::Workflows,
+            AccessFact::Did(RestoreSnapshot | DeleteSnapshot | Configure | RaiseRules, _) => {
+                AuditSeries::Administration
+            }
+            AccessFact::Did(..) | AccessFact::Refused(_) => AuditSeries::Routine,
+            AccessFact::Added(token) if token.kind == TokenKind::Session => AuditSeries::Routine,
+            AccessFact::Revoked { kind: TokenKind::Session, .. } => AuditSeries::Routine,
+            AccessFact::Added(_)
+            | AccessFact::Revoked { .. }
+            | AccessFact::ModeSet(_)
             | AccessFact::Joined { .. }
             | AccessFact::SecretSet { .. }
             | AccessFact::SecretRewrapped { .. }
             | AccessFact::SecretDeleted { .. }
-            | AccessFact::Noted(_) => false,
+            | AccessFact::Noted(_) => AuditSeries::Administration,
         }
     }
 

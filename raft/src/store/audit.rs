@@ -1,5 +1,5 @@
-//! The audit: a second copy of the access events, which is kept longer than the event log. Routine records
-//! and all others form two series, each with its own retention limit. See decision 033.
+//! The audit: a second copy of the access events, which is kept longer than the event log. The records form
+//! three series, each with its own retention limit. See decision 033.
 //!
 //! A row holds the records of one flush. Trimming empties the last expired row instead of deleting it, so its
 //! key still tells how far the series was trimmed.
@@ -66,7 +66,7 @@ fn page(disk: &StateDisk, query: &AuditQuery, last_seq: u64) -> Result<AuditPage
 #[derive(Default)]
 pub(super) struct AuditWriter {
     /// How many records each series has ever had, once that was read from the disk.
-    totals: [Option<u64>; 2],
+    totals: [Option<u64>; keys::AUDIT.len()],
     trimmed_at: Timestamp,
 }
 
@@ -82,10 +82,10 @@ impl AuditWriter {
         if meta.version < Rules::V4.number() {
             return Ok(());
         }
-        let mut added = [Vec::new(), Vec::new()];
+        let mut added = keys::AUDIT.map(|_| Vec::new());
         for recorded in events {
             if let Some(event) = recorded.event.access() {
-                added[usize::from(!event.fact.is_routine())].push(recorded.clone());
+                added[event.fact.series() as usize].push(recorded.clone());
             }
         }
         let trims = meta.now.since(self.trimmed_at) >= TRIM_EVERY;
@@ -213,11 +213,15 @@ mod tests {
 
     use super::*;
 
-    /// Writes one flush. Every tenth record is no routine.
+    /// Writes one flush. Record 10 changes the cluster, and record 11 changes a workflow.
     fn flush(disk: &StateDisk, mut writer: AuditWriter, seqs: Range<u64>, now: Duration) {
         let at = Timestamp(0) + now;
         let record = |seq: u64| {
-            let operation = if seq.is_multiple_of(10) { Operation::Configure } else { Operation::StartRun };
+            let operation = match seq {
+                10 => Operation::Configure,
+                11 => Operation::ApplyWorkflow,
+                _ => Operation::StartRun,
+            };
             Arc::new(Recorded {
                 seq,
                 rev: seq,
@@ -238,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_merge_both_series_across_rows() {
+    fn pages_merge_all_series_across_rows() {
         let folder = tempfile::tempdir().unwrap();
         let disk = StateDisk::open(folder.path()).unwrap();
         for seqs in [1..8, 8..9, 9..25] {
@@ -252,12 +256,15 @@ mod tests {
     }
 
     #[test]
-    fn routine_records_displace_only_each_other_and_all_records_expire() {
+    fn records_displace_only_their_own_series_and_all_records_expire() {
         let folder = tempfile::tempdir().unwrap();
         let disk = StateDisk::open(folder.path()).unwrap();
         flush(&disk, AuditWriter::default(), 1..15, TRIM_EVERY);
-        let flooded = AuditWriter { totals: [Some(2 * RECORDS_MAX), None], ..AuditWriter::default() };
-        flush(&disk, flooded, 15..17, 2 * TRIM_EVERY);
+        let (flood, flooded) =
+            (Some(2 * RECORDS_MAX), |totals| AuditWriter { totals, ..AuditWriter::default() });
+        flush(&disk, flooded([flood, None, None]), 15..17, 2 * TRIM_EVERY);
+        assert_eq!(read(&disk, 0..99, false), (vec![10, 11, 15, 16], 15));
+        flush(&disk, flooded([None, flood, None]), 17..17, 2 * TRIM_EVERY);
         assert_eq!(read(&disk, 0..99, false), (vec![10, 15, 16], 15));
         flush(&disk, AuditWriter::default(), 17..18, KEPT_FOR + 3 * TRIM_EVERY);
         assert_eq!(read(&disk, 0..99, false), (vec![17], 17));

@@ -19,8 +19,8 @@ pub const EVENTS: u8 = b'e';
 /// The prefix of rows with answers to idempotent requests. Each row is keyed by the log index of its last
 /// answer.
 pub const ANSWERS: u8 = b'a';
-/// The prefixes of audit rows: first for routine records, then for all others.
-pub const AUDIT: [u8; 2] = *b"EA";
+/// The prefixes of audit rows: one for each `AuditSeries`, in the order of its variants.
+pub const AUDIT: [u8; 3] = *b"E+A";
 
 /// The key prefixes of one table.
 #[derive(Debug, Clone, Copy)]
