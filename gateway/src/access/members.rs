@@ -42,6 +42,17 @@ pub(super) async fn reports(gateway: &Gateway, rev: u64) -> Vec<Report> {
     join_all(members.into_iter().map(|node| report_of(gateway, node, rev))).await
 }
 
+/// Returns a member that answers and does not have this node's key.
+pub(crate) async fn lacking_the_key(gateway: &Gateway) -> Option<String> {
+    // While access is on, only nodes with the key are connected. During a rotation, keys differ on purpose.
+    let key = gateway.cluster.replica().trust()?.key();
+    if gateway.enforces() || !key.state().is_stable() {
+        return None;
+    }
+    let mut nodes = reports(gateway, 0).await.into_iter().map(|report| report.node);
+    nodes.find(|node| node.reachable && node.key != Some(key.fingerprint())).map(|node| node.id)
+}
+
 async fn report_of(gateway: &Gateway, node: NodeId, rev: u64) -> Report {
     if node == gateway.cluster.node() {
         return own_report(gateway, rev).await;

@@ -48,7 +48,7 @@ pub async fn rotate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (key, mut answer) = (trust.key(), rotation.answer);
     answer.key = key.id().to_string();
     answer.fingerprint = key.fingerprint();
-    answer.rotated = state.oldest() != old;
+    answer.rotated = state.oldest() != rotation.old;
     answer.next = if answer.rotated {
         "Save the new cluster.pem, and give clients the new certificate from /api/v1/access/ca.pem.".into()
     } else {
@@ -71,6 +71,12 @@ struct Rotation<'a> {
 impl Rotation<'_> {
     /// Returns the state of all members, once the old key is retired or the operator must take a step.
     async fn run(&mut self) -> Result<KeyState, Refusal> {
+        // This node may have finished a rotation that was interrupted on the others.
+        if let Ok(members) = self.survey().await
+            && let Some(member) = members.values().find(|member| !member.state.is_stable())
+        {
+            self.old = member.state.oldest();
+        }
         let mut retries = 0;
         loop {
             match self.round().await {

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     Gateway,
+    access::members,
     http::{
         access::unexpected,
         call::Call,
@@ -36,6 +37,11 @@ pub async fn put(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.require_rules(Rules::V4, "storing a secret").await?;
     gateway.cluster.read_barrier().await?;
     let cipher = gateway.cipher()?;
+    if let Some(node) = members::lacking_the_key(&gateway).await {
+        let detail = format!("{node} does not have this node's cluster key, so it could not read the secret");
+        return Err(Refusal::new(codes::INVALID_TRANSITION, detail)
+            .hint("give all nodes the same cluster.pem, and restart them one after another"));
+    }
     let old = gateway.cluster.secret(&name);
     let workflows: Vec<Text> = match body.workflows {
         Some(patterns) => patterns.into_iter().map(Text::from).collect(),

@@ -222,6 +222,10 @@ impl NodeService {
         if self.core.is_founding.load(Ordering::Relaxed) {
             return Err(MembershipError::Busy);
         }
+        // The leader may have finished a rotation while this node still accepts the old key.
+        if self.core.peers.security().is_rotating() && self.core.members.get(joiner.node).is_none() {
+            return Err(MembershipError::Rotating);
+        }
         match self.core.leader_route() {
             LeaderRoute::To(leader) if from == joiner.node && leader != joiner.node => {
                 let request = Request::Join(joiner);

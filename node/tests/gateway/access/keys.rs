@@ -181,6 +181,22 @@ async fn an_interrupted_rotation_continues_on_another_node() {
 }
 
 #[tokio::test]
+async fn a_node_that_has_finished_an_interrupted_rotation_does_not_begin_another() {
+    let cluster = Secured::start_with(2, slow_elections).await;
+    let order =
+        async |request| ask(&cluster, 0, Some(trust(&cluster, 0)), Request::Key(request)).await.unwrap();
+    for step in 1..=3 {
+        order(KeyRequest::Advance(states(&cluster)[0])).await;
+        if step < 3 {
+            order(KeyRequest::SendTo(NodeId(2))).await;
+        }
+    }
+    let finished = states(&cluster)[0];
+    assert_eq!(rotate(&cluster, 0).await.ok(200)["rotated"], true);
+    assert_eq!(states(&cluster), [finished; 2]);
+}
+
+#[tokio::test]
 async fn an_operator_rotates_an_external_file_step_by_step() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(KEY_FILE);

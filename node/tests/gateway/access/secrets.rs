@@ -6,6 +6,7 @@ use std::{
     process::Command,
 };
 
+use orc_runtime::tls::ClusterKey;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -239,4 +240,16 @@ async fn secrets_survive_a_rotation_and_a_restore_with_the_key_but_not_without()
         }
         assert_eq!(delivered(&node).await, SECRET);
     }
+}
+
+#[tokio::test]
+async fn no_secret_is_stored_while_the_nodes_of_an_open_cluster_have_different_keys() {
+    let mut cluster = Secured::start(2).await;
+    cluster.admin(0).put("/access", r#"{"mode":"open"}"#).await.ok(200);
+    until(|| async { (!cluster.data(1).join("tls-required").exists()).then_some(()) }).await;
+    cluster.nodes.pop();
+    ClusterKey::generate().write(&cluster.data(1).join("cluster.pem")).expect("a file");
+    cluster.nodes.push(node::start(cluster.server(1)).await);
+    let refused = cluster.local(1).put("/secrets/KEY", r#"{"value":"a value"}"#).await;
+    assert!(refused.status == 409 && refused.text.contains("node-1 does not have"), "{}", refused.text);
 }
