@@ -88,7 +88,8 @@ impl Gateway {
         }
     }
 
-    fn check_transport(&self, caller: &Caller) -> Result<(), Refusal> {
+    /// Refuses plain HTTP from another machine while access is on.
+    pub(crate) fn check_transport(&self, caller: &Caller) -> Result<(), Refusal> {
         let is_refused = !caller.remote.is_protected && self.refuses(caller, &Reason::PlainText);
         if is_refused { Err(Reason::PlainText.refusal(caller)) } else { Ok(()) }
     }
@@ -136,7 +137,10 @@ impl Gateway {
             Principal::Task(grant) => orc_domain::Caller::Attempt(grant.task, grant.token),
             Principal::Local => orc_domain::Caller::Local(self.cluster.node()),
         };
-        command.by(author, Some(caller.request_id().clone()))
+        // Only the audit needs the request id, and by default it skips these frequent commands.
+        let is_audited = !matches!(command, Command::SetState { .. } | Command::Transact(_))
+            || self.cluster.access().settings.audit_all;
+        command.by(author, is_audited.then(|| caller.request_id().clone()))
     }
 }
 

@@ -72,7 +72,20 @@ impl<'a> Reach<'a> {
 impl Gateway {
     /// Checks a call of a caller for which [`Caller::is_limited`] holds.
     pub(crate) async fn check_limits(&self, call: &Call) -> Result<(), Refusal> {
-        let Err(refusal) = self.check_scope(call).await else { return Ok(()) };
+        self.judge(call, self.check_scope(call).await)
+    }
+
+    /// Checks a run that a handler reads in place of the run that the call names.
+    pub(crate) async fn check_readable(&self, call: &Call, run: RunId) -> Result<(), Refusal> {
+        if !call.caller.is_limited() {
+            return Ok(());
+        }
+        self.judge(call, self.check_run(call, Some(run), Reach::of(&call.caller).started).await)
+    }
+
+    /// Applies the access mode to the result of a check.
+    fn judge(&self, call: &Call, checked: Result<(), Refusal>) -> Result<(), Refusal> {
+        let Err(refusal) = checked else { return Ok(()) };
         // A check that could not be completed is no refusal for the audit, but the call must not go on either.
         let is_undecided = refusal.code() != codes::FORBIDDEN && self.enforces();
         if is_undecided || self.refuses(&call.caller, &Reason::Limit) { Err(refusal) } else { Ok(()) }
@@ -151,13 +164,13 @@ impl Gateway {
         let endpoint = call.caller.endpoint;
         let reads = endpoint.method == Method::GET;
         let mut next = self.limited_run(call, id).await?;
-        if let (Some(grant), Some(run)) = (call.caller.task(), &next) {
-            let signals_own = endpoint.scope == Scope::Signal && grant.runs.contains(&run.id);
-            if signals_own || (reads && self.task_may_read(grant, run.id).await?) {
-                return Ok(());
-            }
-        }
         while let Some(run) = next {
+            if let Some(grant) = call.caller.task() {
+                let signals_own = endpoint.scope == Scope::Signal && grant.runs.contains(&run.id);
+                if signals_own || (reads && self.task_may_read(grant, run.id).await?) {
+                    return Ok(());
+                }
+            }
             // A file can claim any name, so only the id of a stored workflow counts.
             if run.origin.workflow.as_ref().is_some_and(|stored| any_covers(workflows, stored.name.as_str()))
             {

@@ -27,6 +27,7 @@ pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
     {
         run = parent.run;
     }
+    gateway.check_readable(&call, run).await?;
     let mut files = inspect(&gateway, move |state| state.artifacts_of(&run)).await?;
     // If a retry has repeated a step, the earlier run's artifact of that step is outdated.
     let name = |file: &Artifact| (file.upload.step.clone(), file.upload.name.clone());

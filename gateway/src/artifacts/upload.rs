@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     Gateway,
+    access::Caller,
     http::{
         body::{Body, BodyStream, header_number},
         call::Call,
@@ -80,6 +81,7 @@ async fn store(
     }
     query.bytes = header_number(&call.headers).map(|length| length as u64).or(query.bytes);
     gateway.cluster.read_barrier().await?;
+    gateway.confirm(&call.caller)?;
     if gateway.cluster.rules() < Rules::V3 {
         return Err(ArtifactRejection::OldRules.into());
     }
@@ -90,7 +92,7 @@ async fn store(
     let upload =
         ArtifactUpload { id, kind, name: query.name.as_str().into(), task, token: Token(query.token), step };
     propose(gateway, ArtifactCommand::Begin(Box::new(upload))).await?;
-    let stored = transfer(gateway, id, &query, body).await;
+    let stored = transfer(gateway, &call.caller, id, &query, body).await;
     if stored.is_err() {
         // If this fails too, the leader collects the upload when the attempt ends.
         let _ = propose(gateway, ArtifactCommand::Abort(id)).await;
@@ -100,6 +102,7 @@ async fn store(
 
 async fn transfer(
     gateway: &Gateway,
+    caller: &Caller,
     id: ArtifactId,
     query: &UploadQuery,
     body: &mut BodyStream,
@@ -121,6 +124,11 @@ async fn transfer(
     {
         let detail = format!("the body has the SHA-256 hash {}, not {expected}", view::hex(&sha256));
         return Err(Refusal::new(codes::VALIDATION_FAILED, detail).hint("send the file again"));
+    }
+    if gateway.enforces() {
+        // An upload can take long, and its attempt outlasts a revocation of the worker's token.
+        gateway.cluster.read_barrier().await?;
+        gateway.confirm(caller)?;
     }
     let content = Box::new(ArtifactContent { sha256, bytes: incoming.bytes, place });
     finish(gateway, ArtifactCommand::Finish { id, content: content.clone(), limits }).await?;

@@ -45,7 +45,8 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     let mut found = match query.workflow {
         None => gateway.cluster.approvals(from, limit + 1).await?,
-        Some(workflow) => {
+        Some(workflows) => {
+            let names = paging::words(Some(&workflows));
             let matching = move |state: &State| {
                 let mut all = state.approvals(from, usize::MAX);
                 all.retain(|(run, _)| {
@@ -53,7 +54,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
                         .runs
                         .get(run)
                         .and_then(|run| run.origin.workflow.as_ref())
-                        .is_some_and(|stored| stored.name.as_str() == workflow)
+                        .is_some_and(|stored| names.iter().any(|name| name == stored.name.as_str()))
                 });
                 all
             };

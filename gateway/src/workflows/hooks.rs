@@ -44,6 +44,10 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
     let unknown = || Refusal::not_found(format!("there is no hook {workflow}/{hook}"));
     let name: WorkflowName = workflow.parse().map_err(|_| unknown())?;
     gateway.await_consistency(&call).await?;
+    // A node that was behind may have learned only now that access is on.
+    if gateway.enforces() {
+        gateway.check_transport(&call.caller)?;
+    }
     if gateway.cluster.workflow(&name).is_none() {
         return Err(unknown());
     }

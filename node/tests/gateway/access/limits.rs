@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::support::Secured;
+use super::{support::Secured, workers::id_of};
 use crate::node::{NodeClient, until};
 
 /// Each line has the expected status, a method, a path and an optional body. `names` replaces placeholders.
@@ -80,6 +80,23 @@ async fn a_token_for_workflows_runs_no_other_code_and_sees_no_other_runs() {
 }
 
 #[tokio::test]
+async fn a_token_for_a_called_workflow_lists_its_approvals_but_no_artifacts_of_the_caller() {
+    let cluster = Secured::start(1).await;
+    let admin = cluster.admin(0);
+    let gate = json!({ "name": "gate", "steps": [{ "id": "ask", "approval": { "prompt": "Go?" } }] });
+    admin.post("/workflows", &gate.to_string()).await.ok(201);
+    store_and_start(&admin, json!({ "id": "deploy", "name": "D", "steps": [{ "workflow": "gate" }] })).await;
+    let limited = json!({ "name": "ci", "roles": ["viewer"], "workflows": ["gate", "other"] });
+    let ci = cluster.http(0, &cluster.token_with(limited).await);
+    let child = until(|| async {
+        let listed = ci.read("/approvals?workflow=other,gate").await.ok(200);
+        listed["items"][0]["runId"].as_str().map(str::to_owned)
+    })
+    .await;
+    check(&ci, &[("CHILD", &child)], "200 GET /runs/CHILD\n403 GET /runs/CHILD/artifacts").await;
+}
+
+#[tokio::test]
 async fn a_token_for_keys_reaches_no_other_key() {
     let cluster = Secured::start(1).await;
     let token = cluster
@@ -111,11 +128,9 @@ async fn a_task_reaches_its_run_and_its_permissions_until_its_attempt_ends() {
     let startable = store_and_start(&admin, workflow("deploy")).await;
     let other = store_and_start(&admin, workflow("payroll")).await;
     let permissions = json!({ "state": ["release.**"], "events": ["build.*"], "start": ["deploy"] });
-    let own = store_and_start(
-        &admin,
-        json!({ "id": "build", "name": "Build", "permissions": permissions, "steps": [{ "id": "a", "run": "true" }] }),
-    )
-    .await;
+    let steps = json!([{ "id": "block", "steps": [{ "delay": "1ms" }] }, { "id": "a", "run": "true" }]);
+    let build = json!({ "id": "build", "name": "Build", "permissions": permissions, "steps": steps });
+    let own = store_and_start(&admin, build).await;
     assert!(admin.put("/components/w", r#"{"capabilities":["run"],"slots":1}"#).await.status < 300);
     let credential = until(|| async {
         let polled = admin.post("/components/w/poll", "").await.text;
@@ -140,6 +155,8 @@ async fn a_task_reaches_its_run_and_its_permissions_until_its_attempt_ends() {
         403 POST /access/session"#;
     let task = cluster.http(0, &credential);
     check(&task, &[("OWN", &own), ("OTHER", &other), ("STARTABLE", &startable)], table).await;
+    let child = id_of(&task.read(&format!("/runs/{own}/children")).await.ok(200)["items"][0]);
+    check(&task, &[("CHILD", &child)], "200 GET /runs/CHILD\n403 POST /runs/CHILD/signals/go").await;
     let stream =
         task.get("/api/v1/state/watch?pattern=release.*").await.error_for_status().expect("a stream");
     admin.post(&format!("/runs/{own}/terminate"), "").await.ok(200);

@@ -158,6 +158,31 @@ async fn a_session_cannot_report_for_another_worker() {
 }
 
 #[tokio::test]
+async fn an_upload_that_outlasts_its_token_stores_nothing() {
+    let cluster = Secured::start(1).await;
+    let token = cluster.token("gpu", &["worker"]).await;
+    let (admin, worker) = (cluster.admin(0), cluster.http(0, &token));
+    register(&worker).await;
+    let run = start_run(&admin, json!({ "name": "W", "steps": [{ "action": "a" }] })).await;
+    let order = poll(&worker, "tasks").await;
+    let task = order["taskId"].as_str().expect("an id");
+    let path = format!("/api/v1/tasks/{task}/artifacts?name=a&token={}", order["token"]);
+    let (sender, body) = futures::channel::mpsc::unbounded::<std::io::Result<&str>>();
+    let upload = worker.request(Method::POST, &path).body(reqwest::Body::wrap_stream(body)).send();
+    let revocation = async {
+        sender.unbounded_send(Ok("first half")).expect("the upload runs");
+        let has_begun =
+            || async { admin.read("/events?types=artifact.*").await.json()["items"].get(0).cloned() };
+        until(has_begun).await;
+        cluster.revoke(&token).await;
+        drop(sender);
+    };
+    let (answer, ()) = tokio::join!(upload, revocation);
+    assert_eq!(answer.expect("an answer").status(), 401);
+    assert_eq!(admin.read(&format!("/runs/{run}/artifacts")).await.ok(200)["items"], json!([]));
+}
+
+#[tokio::test]
 async fn a_refused_worker_exits_and_says_why() {
     let cluster = Secured::start(1).await;
     let token = cluster.token_with(json!({ "name": "gpu", "roles": ["worker"], "actions": ["ec*"] })).await;
