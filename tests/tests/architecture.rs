@@ -164,7 +164,9 @@ fn openraft_is_given_its_types_in_one_place() {
 
 #[test]
 fn only_raft_names_the_disk() {
-    let elsewhere = rust_files().into_iter().filter(|file| crate_of(&file.path) != "raft");
+    // The search for leaks must read every row, including rows that `raft` has no reader for.
+    let is_allowed = |path: &str| crate_of(path) == "raft" || path == "node/tests/gateway/access/leaks.rs";
+    let elsewhere = rust_files().into_iter().filter(|file| !is_allowed(&file.path));
     assert_none(&over(elsewhere, |file| {
         rules::mentions(&source::code(&file.text), &["rocksdb", "openraft"])
     }));
