@@ -332,12 +332,13 @@ async fn seaweed(folder: &Path) -> Option<(tokio::process::Child, NodeClient)> {
     ]);
     command.args(["-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-volume.minFreeSpace=0"]);
     command.args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"]);
-    let sockets = [(); 8].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    let ports = sockets.map(|socket| socket.local_addr().expect("an address").port());
+    // The server binds some ports only after seconds. Other tests could take a port of the ephemeral range by then.
+    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
+    let ports: Vec<u16> = (fastrand::u16(20_000..30_000)..32_000).filter(is_free).take(8).collect();
     for (part, ports) in ["s3", "master", "volume", "filer"].iter().zip(ports.chunks(2)) {
         command.args([format!("-{part}.port={}", ports[0]), format!("-{part}.port.grpc={}", ports[1])]);
     }
-    let child = match command.stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true).spawn() {
+    let child = match command.stdout(Stdio::null()).kill_on_drop(true).spawn() {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
         started => started.expect("weed starts"),
     };
