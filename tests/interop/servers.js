@@ -12,6 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const HOST = "127.0.0.1";
 const READY_WITHIN_MS = 60_000;
+const PROBE_TIMEOUT_MS = 2_000;
 
 /** Starts a cluster of one node with default timeouts. `env` holds additional environment variables. */
 export async function startNode(t, env = {}) {
@@ -112,7 +113,8 @@ async function start(t, { program, args, env, folder, port }) {
 
 async function isReady(url) {
   try {
-    return (await fetch(`${url}/readyz`)).ok;
+    // In Node.js 20, the first fetch of a process hangs if a starting server closes the connection at once.
+    return (await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) })).ok;
   } catch {
     return false;
   }
