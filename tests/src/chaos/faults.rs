@@ -184,7 +184,8 @@ pub const FAULTS: &[Fault] = &[
     of("rotate-key", Kind::RotateKey, Target::Any, "the cluster's key is replaced").secured(),
     of("revoke-token", Kind::RevokeToken, Target::All, "200 tokens are revoked while in use").secured(),
     of("secure-power", Kind::Power, Target::All, "access is on, and all nodes lose power").secured(),
-    of("secure-clocks", Kind::WallClock, Target::All, "access is on, and the wall clocks jump").secured(),
+    // Securing a cluster restarts all nodes, and after that, cluster time follows a majority of wall clocks.
+    of("secure-clocks", Kind::WallClock, Target::Any, "access is on, and one wall clock jumps").secured(),
     links("secure-isolate", Links::Cut, Target::Any, "access is on, and a node is cut off").secured(),
     of("damage-log", Kind::Damage(Part::Log), Target::Any, "the log's file of a stopped node is damaged"),
     of(
