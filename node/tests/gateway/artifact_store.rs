@@ -342,7 +342,7 @@ async fn seaweed(folder: &Path) -> Option<(tokio::process::Child, NodeClient)> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
         started => started.expect("weed starts"),
     };
-    let s3 = NodeClient::at(&format!("127.0.0.1:{}", ports[0]));
+    let s3 = NodeClient::at(&format!("127.0.0.1:{}", ports[0])).anonymous();
     until(|| async { s3.request(Method::PUT, "/files").send().await.ok()?.error_for_status().ok() }).await;
     Some((child, s3))
 }
