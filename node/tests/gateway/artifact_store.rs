@@ -217,7 +217,12 @@ async fn uploads_beyond_a_limit_are_refused_and_leave_nothing() {
     let (content, upload) = (random(1 << 20), fixture.upload(Upload::artifact, "more"));
     let (store, announced) = (fixture.client.artifacts(), upload.clone().at_least(2 << 20));
     let early = store.upload(&announced, stream::pending).await;
-    let endless = store.upload(&upload, || stream::repeat(content.clone()).map(Ok)).await;
+    // Like a file, this source sometimes waits. Otherwise the client might only write, and never read the refusal.
+    let slowly = |part| async {
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        Ok(part)
+    };
+    let endless = store.upload(&upload, || stream::repeat(content.clone()).then(slowly)).await;
     fixture.put("dist", &content).await;
     let run = fixture.send(&upload, &content).await;
     let node = fixture.send(&fixture.upload(Upload::cache, "deps"), &content).await;
