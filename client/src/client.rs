@@ -11,6 +11,8 @@ use crate::contexts::{Context, Contexts};
 use crate::credential::{Credential, Token, TokenSource, withhold_reason};
 use crate::http::Call;
 use crate::socket::Endpoint;
+#[cfg(feature = "tls")]
+use crate::tls::is_untrusted;
 use crate::wire::{SystemStatus, paths};
 use crate::{
     Approvals, Batches, Cluster, Components, Error, Events, Runs, Schedules, State, Tasks, Workflows,
@@ -184,7 +186,7 @@ impl ClientBuilder {
 
     /// Makes a call fail immediately if all nodes refuse the connection. This setting applies only until the
     /// client receives its first answer. Use it in programs whose user may have mistyped an address. By
-    /// default, refused calls are retried until their deadline.
+    /// default, refused calls are retried until their deadline, unless the client rejects a certificate.
     #[must_use]
     pub fn give_up_when_refused(mut self) -> Self {
         self.fails_when_refused = true;
@@ -272,6 +274,11 @@ impl ClientBuilder {
         self.ca = self.ca.take().or(context.ca.map(Into::into));
         Ok(())
     }
+}
+
+#[cfg(not(feature = "tls"))]
+fn is_untrusted(_: &dyn std::error::Error) -> bool {
+    false
 }
 
 /// Splits a comma-separated list of addresses and skips empty entries.
@@ -521,11 +528,12 @@ impl Client {
         self.inner.retries
     }
 
-    /// Whether a call fails as soon as every node has refused the connection. This is always false once any
-    /// node has answered. From then on, the client retries refused calls in case the cluster becomes
-    /// reachable again.
-    pub(crate) fn fails_when_refused(&self) -> bool {
-        self.inner.fails_when_refused && !self.inner.answered.load(Ordering::Relaxed)
+    /// Whether a call fails as soon as every node has refused the connection, the last one with `error`. A
+    /// rejected certificate means that the client's settings are wrong, so waiting does not help. This is
+    /// always false once any node has answered. From then on, the client retries refused calls in case the
+    /// cluster becomes reachable again, or a node's certificate is repaired.
+    pub(crate) fn fails_when_refused(&self, error: &(dyn std::error::Error + 'static)) -> bool {
+        (self.inner.fails_when_refused || is_untrusted(error)) && !self.inner.answered.load(Ordering::Relaxed)
     }
 
     pub(crate) fn record_answer(&self) {

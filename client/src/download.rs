@@ -46,8 +46,8 @@ impl Download {
                 Failure::Transport(error) if error.is_refused() => refused_in_a_row + 1,
                 Failure::Transport(_) | Failure::Problem(_) => 0,
             };
-            let all_refused = refused_in_a_row >= nodes && client.fails_when_refused();
             let last = failure.into_error(attempts);
+            let all_refused = refused_in_a_row >= nodes && client.fails_when_refused(&last);
             let pause = match attempts % nodes {
                 0 => backoff::pause(attempts / nodes - 1),
                 _ => Duration::ZERO,

@@ -104,9 +104,9 @@ impl Feed {
         Ok(())
     }
 
-    /// Whether every node has refused the connection, and the client is configured to give up in that case.
+    /// Whether every node has refused the connection, and the client gives up in that case.
     fn is_refused_by_all(&self, error: &reqwest::Error) -> bool {
         let all_tried = self.failures as usize >= self.client.nodes().len();
-        all_tried && is_refused(error) && self.client.fails_when_refused()
+        all_tried && is_refused(error) && self.client.fails_when_refused(error)
     }
 }

@@ -220,7 +220,8 @@ impl Client {
                 Failure::Transport { is_refused: true, .. } => refused_in_a_row + 1,
                 Failure::Transport { .. } | Failure::Problem { .. } => 0,
             };
-            let all_refused = refused_in_a_row >= nodes && self.fails_when_refused();
+            let all_refused = refused_in_a_row >= nodes
+                && matches!(&failure, Failure::Transport { error, .. } if self.fails_when_refused(error));
             if !self.retries() || all_refused || !failure.allows_retry(call) {
                 return Err(final_error(failure, attempts, executed));
             }

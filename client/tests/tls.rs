@@ -6,7 +6,10 @@ mod support;
 
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::StreamExt;
+use orc_client::wire::ExportQuery;
 use orc_client::{Client, ClientBuilder, Worker, tls};
 use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
@@ -48,7 +51,7 @@ async fn behind_proxy(url: &str, pem: &str) -> ClientBuilder {
             });
         }
     });
-    Client::builder().nodes([address]).give_up_when_refused()
+    Client::builder().nodes([address])
 }
 
 async fn node() -> FakeHttp {
@@ -89,4 +92,20 @@ async fn an_untrusted_server_receives_no_call() {
         }
     }
     assert!(node.requests().is_empty());
+}
+
+#[tokio::test]
+async fn an_unknown_authority_fails_calls_and_streams_without_retries() {
+    let builder = behind_proxy(&node().await.url, &certificate("IP:127.0.0.1")).await;
+    let client = builder.ca("").timeout(Duration::from_secs(3600)).build().expect("an address");
+    let errors = async {
+        [
+            client.metrics().await.err(),
+            client.state().export(&ExportQuery::default()).await.err(),
+            client.state().watch_since("**", 0).next().await.and_then(Result::err),
+        ]
+    };
+    for error in tokio::time::timeout(Duration::from_secs(30), errors).await.expect("no retries") {
+        assert!(error.as_ref().is_some_and(|error| tls::is_untrusted(error)), "{error:?}");
+    }
 }

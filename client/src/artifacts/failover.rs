@@ -41,7 +41,7 @@ impl Failover {
         let patience = match error.code() {
             codes::OVERLOADED => BUSY_MAX,
             codes::INSUFFICIENT_STORAGE => Duration::ZERO,
-            _ if self.client.fails_when_refused() => Duration::ZERO,
+            _ if self.client.fails_when_refused(&error) => Duration::ZERO,
             _ => self.client.timeout(),
         };
         self.failures += 1;
