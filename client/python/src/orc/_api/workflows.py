@@ -1,0 +1,64 @@
+"""Stores workflows under a name."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from .._core.connection import Call
+from .._core.modes import Api, Items, Mode, operation, stream
+from .._core.nodes import path
+from ..views import WorkflowApplied, WorkflowValidated, WorkflowVersion, WorkflowView
+from .reading import pages
+from .state import version_condition
+
+
+class Workflows(Api[Mode]):
+    """Stored workflows. A definition is a mapping, or the text of a YAML file."""
+
+    @operation
+    async def apply(self, definition: Mapping[str, Any] | str, *, if_version: int | None = None) -> WorkflowApplied:
+        """Stores a new version, unless the content is unchanged. `if_version=0` stores only a new workflow."""
+        call = _upload("/workflows", definition, version_condition(if_version))
+        return WorkflowApplied.parse(await self._connection.call(call))
+
+    @operation
+    async def validate(self, definition: Mapping[str, Any] | str) -> WorkflowValidated:
+        """Checks a definition without storing it."""
+        return WorkflowValidated.parse(await self._connection.call(_upload("/workflows/validate", definition, {})))
+
+    @operation
+    async def get(self, name: str) -> WorkflowView:
+        """Returns a workflow with its latest definition."""
+        return WorkflowView.parse(await self._connection.get(path("/workflows/{}", name)))
+
+    @stream
+    async def list(self) -> Items[WorkflowView]:
+        """Lists all workflows."""
+        return pages(self._connection, WorkflowView, "/workflows")
+
+    @stream
+    async def versions(self, name: str) -> Items[WorkflowVersion]:
+        """Lists the versions of a workflow."""
+        return pages(self._connection, WorkflowVersion, path("/workflows/{}/versions", name))
+
+    @operation
+    async def pause(self, name: str) -> None:
+        """Keeps a workflow from being started."""
+        await self._connection.post(path("/workflows/{}/pause", name))
+
+    @operation
+    async def resume(self, name: str) -> None:
+        """Lets a paused workflow be started again."""
+        await self._connection.post(path("/workflows/{}/resume", name))
+
+    @operation
+    async def delete(self, name: str) -> None:
+        """Deletes a workflow with all its versions."""
+        await self._connection.send(Call("DELETE", path("/workflows/{}", name)))
+
+
+def _upload(target: str, definition: Mapping[str, Any] | str, headers: Mapping[str, str]) -> Call:
+    if isinstance(definition, str):
+        return Call("POST", target, definition.encode(), headers={**headers, "content-type": "application/yaml"})
+    return Call("POST", target, definition, headers=headers)

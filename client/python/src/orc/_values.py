@@ -1,0 +1,102 @@
+"""Converts Python values to the values of the API: priorities, durations and JSON."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import math
+import os
+import re
+from collections.abc import Callable, Mapping
+from datetime import date, timedelta
+from decimal import Decimal
+from enum import Enum, IntEnum
+from typing import Any, Union, overload
+from uuid import UUID
+
+from ._errors import UsageError
+
+Duration = Union[float, str, timedelta]
+"""Seconds, a `timedelta`, or text such as `"250ms"`, `"30s"`, `"5m"`, `"1h"` and `"2d"`."""
+
+Encoder = Callable[[Any], Union[str, bytes]]
+"""A function that writes a value as JSON, such as `encode_json` or `orjson.dumps`."""
+
+UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+
+
+class Priority(IntEnum):
+    """The urgency of a run or task. Work with a higher priority starts first."""
+
+    LOW = 1
+    NORMAL = 2
+    HIGH = 3
+    CRITICAL = 4
+    URGENT = 5
+
+
+@overload
+def milliseconds(duration: Duration) -> int: ...
+@overload
+def milliseconds(duration: None) -> None: ...
+def milliseconds(duration: Duration | None) -> int | None:
+    """Converts a duration to the unit of the API."""
+    if duration is None:
+        return None
+    if isinstance(duration, str) and (match := re.fullmatch(r"([0-9]+) ?(ms|s|m|h|d)", duration)):
+        return int(match[1]) * UNIT_MS[match[2]]
+    number = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if isinstance(number, (int, float)) and 0 <= number < math.inf:
+        return round(number * 1000)
+    raise UsageError(f'{duration!r} is not a duration: use seconds, a timedelta, or text such as "30s" or "1h"')
+
+
+def seconds(duration: Duration) -> float:
+    """Converts a duration to the unit of Python's clocks."""
+    return milliseconds(duration) / 1000
+
+
+def present(**fields: Any) -> dict[str, Any]:
+    """Returns the fields that are not `None`, so that the cluster applies its defaults to the others."""
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def encode_json(value: Any) -> str:
+    """Writes a value as JSON. This is the default `encoder` of clients and workers.
+
+    In addition to the types of `json.dumps`, it accepts dataclasses, pydantic models, enums, sets, mappings, dates,
+    `UUID`, `Decimal` and paths. It rejects `NaN` and infinity, which JSON does not have.
+    """
+    return _ENCODER.encode(value)
+
+
+def _simplify(value: Any) -> Any:
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if hasattr(value, "model_dump"):
+        return value.model_dump(mode="json", by_alias=True)
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, Mapping):
+        return dict(value)
+    if isinstance(value, (set, frozenset)):
+        return list(value)
+    if isinstance(value, date):
+        return value.isoformat()
+    if isinstance(value, (UUID, Decimal, os.PathLike)):
+        return str(value)
+    raise TypeError(f"the type {type(value).__name__} has no JSON form: convert the value, or pass an `encoder`")
+
+
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_simplify)
+
+
+def json_bytes(value: Any, encoder: Encoder = encode_json) -> bytes:
+    """Encodes a value as one line of UTF-8. Raises `UsageError` if the encoder rejects the value."""
+    try:
+        encoded = encoder(value)
+    except Exception as error:
+        raise UsageError(f"a value cannot be written as JSON: {error}") from error
+    # An unpaired surrogate has no UTF-8 form. `backslashreplace` writes it as a valid escape of JSON.
+    data = encoded.encode(errors="backslashreplace") if isinstance(encoded, str) else encoded
+    return data.replace(b"\n", b" ")

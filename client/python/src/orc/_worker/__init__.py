@@ -1,0 +1,1 @@
+"""The worker, as `docs/reference/worker-protocol.md` specifies it."""

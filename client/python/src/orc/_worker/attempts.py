@@ -1,0 +1,208 @@
+"""The attempts that a worker holds, from their assignment until a node accepts or refuses their result."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from .._core.nodes import logger
+from .context import Context
+from .failures import TaskError, error_body
+from .handlers import Task
+from .outbox import AttemptId, Outbox, encode, reference
+from .runner import Outcome, Runner, interrupt, outcome
+from .settings import Settings
+
+OUTPUT_BYTES_MAX = 256 << 10
+# A result is sent again if the node has not answered within this time.
+ANSWER_TIMEOUT = 10.0
+# The time that may pass between an assignment and its arrival.
+DELIVERY_SLACK = 5.0
+
+
+@dataclass(eq=False)
+class Attempt:
+    """An attempt first waits for a slot, then is `running`, and then has a `result`."""
+
+    context: Context
+    handler: Task[..., Any] | None = None
+    payload: Any = None
+    running: asyncio.Future[Outcome] | None = None
+    stop_reason: TaskError | None = None
+    result: bytes | None = None
+    timer: asyncio.TimerHandle | None = None
+    """Depending on the stage: the deadline, the end of the grace time, or the next sending of the result."""
+
+    @property
+    def id(self) -> AttemptId:
+        return self.context.task_id, self.context.token
+
+    def set_timer(self, timer: asyncio.TimerHandle | None) -> None:
+        if self.timer:
+            self.timer.cancel()
+        self.timer = timer
+
+
+class Attempts:
+    """A slot is occupied until its handler has really ended, which can be long after the attempt's result."""
+
+    def __init__(self, settings: Settings, runner: Runner, outbox: Outbox) -> None:
+        self._settings = settings
+        self._runner = runner
+        self._outbox = outbox
+        self._loop = asyncio.get_running_loop()
+        self._held: dict[str, Attempt] = {}
+        self._waiting: deque[Attempt] = deque()
+        self._free_slots = settings.slots
+        self._warned_actions: set[str] = set()
+
+    def __len__(self) -> int:
+        return len(self._held)
+
+    def references(self) -> list[dict[str, Any]]:
+        """Returns the `held` field of `hello`."""
+        return [reference(attempt.id) for attempt in self._held.values()]
+
+    def begin_session(self) -> None:
+        """Sends all results that no node has answered."""
+        for attempt in self._held.values():
+            self._send_result(attempt)
+
+    def start(self, order: Mapping[str, Any], time_left: float | None) -> None:
+        """Handles `task`. `time_left` is the number of seconds until the cluster's deadline."""
+        if older := self._held.get(order["taskId"]):
+            if older.context.token >= order["token"]:
+                return
+            self._abandon(older)
+        context = Context(order, self._outbox, self._settings.nodes)
+        attempt = self._held[context.task_id] = Attempt(context, self._settings.tasks.get(context.action))
+        if attempt.handler is None:
+            detail = f"this worker has no handler for {context.action}"
+            self._end(attempt, TaskError("ACTION_UNKNOWN", detail, retryable=False))
+            return
+        attempt.payload = order.get("payload")
+        self._limit(attempt, attempt.handler, time_left)
+        self._waiting.append(attempt)
+        self._fill_slots()
+        if attempt.running is None:
+            context.log("waiting for a slot: a handler that was asked to stop is still running", stream="stderr")
+
+    def cancel(self, order: Mapping[str, Any]) -> None:
+        """Handles `cancel`. The node expects a result even for an attempt that this worker does not know."""
+        reason = TaskError("CANCELLED", order.get("reason", ""), retryable=False)
+        if order["taskId"] not in self._held:
+            self._held[order["taskId"]] = Attempt(Context(order))
+        if attempt := self._find(order):
+            self._stop(attempt, reason)
+
+    def forget(self, answer: Mapping[str, Any]) -> None:
+        """Handles `accepted` and `refused`."""
+        if attempt := self._find(answer):
+            self._abandon(attempt)
+
+    def postpone(self, answer: Mapping[str, Any]) -> None:
+        """Handles `retry`."""
+        if (attempt := self._find(answer)) and attempt.result:
+            attempt.set_timer(self._loop.call_later(answer["retryAfter"] / 1000, self._send_result, attempt))
+
+    def abandon_all(self) -> None:
+        """Asks all handlers to stop, and reports no more results. `Runner.close` interrupts the coroutines."""
+        for attempt in self._held.values():
+            attempt.set_timer(None)
+            attempt.context._stopped.set()
+        self._held.clear()
+        self._waiting.clear()
+
+    def _find(self, message: Mapping[str, Any]) -> Attempt | None:
+        attempt = self._held.get(message["taskId"])
+        return attempt if attempt and attempt.context.token == message["token"] else None
+
+    def _limit(self, attempt: Attempt, handler: Task[..., Any], time_left: float | None) -> None:
+        """Applies the lower one of the creator's and the decorator's time limit."""
+        own_limit = None if handler.timeout_ms is None else handler.timeout_ms / 1000
+        has_less_time = own_limit is not None and time_left is not None and time_left + DELIVERY_SLACK < own_limit
+        has_fewer_attempts = handler.retries is not None and attempt.context.attempts_max <= handler.retries
+        if (has_less_time or has_fewer_attempts) and handler.name not in self._warned_actions:
+            self._warned_actions.add(handler.name)
+            logger.warning(
+                "@task(%r) asks for %s, but the creator of %s allows less: set these fields on the step or task",
+                *(handler.name, handler.limits, attempt.context.task_id),
+            )
+        limit = min((each for each in (own_limit, time_left) if each is not None), default=None)
+        if limit is not None:
+            attempt.context._deadline = time.monotonic() + limit
+            attempt.set_timer(self._loop.call_later(limit, self._time_out, attempt))
+
+    def _fill_slots(self) -> None:
+        while self._free_slots and self._waiting:
+            self._run(self._waiting.popleft())
+
+    def _run(self, attempt: Attempt) -> None:
+        def ended(running: asyncio.Future[Outcome]) -> None:
+            self._free_slots += 1
+            self._end(attempt, attempt.stop_reason or outcome(running))
+            self._fill_slots()
+
+        assert attempt.handler, "an attempt without a handler ends before it waits for a slot"
+        self._free_slots -= 1
+        attempt.running = self._runner.start(attempt.handler, attempt.payload, attempt.context)
+        attempt.running.add_done_callback(ended)
+
+    def _time_out(self, attempt: Attempt) -> None:
+        self._stop(attempt, TaskError("TASK_TIMEOUT", "the attempt did not end before its deadline"))
+
+    def _stop(self, attempt: Attempt, reason: TaskError) -> None:
+        """The attempt fails with `reason` when its handler has ended, or else after the grace time."""
+        if attempt.stop_reason or attempt.result:
+            return
+        attempt.stop_reason = reason
+        attempt.context._stopped.set()
+        if attempt.running:
+            interrupt(attempt.running)
+            attempt.set_timer(self._loop.call_later(self._settings.cancel_grace, self._give_up, attempt, reason))
+        else:
+            if attempt in self._waiting:
+                self._waiting.remove(attempt)
+            self._end(attempt, reason)
+
+    def _give_up(self, attempt: Attempt, reason: TaskError) -> None:
+        logger.warning("the handler of %s ignores `ctx.cancelled`, and keeps its slot", attempt.context.action)
+        self._end(attempt, reason)
+
+    def _abandon(self, attempt: Attempt) -> None:
+        del self._held[attempt.context.task_id]
+        if not attempt.result:
+            self._stop(attempt, TaskError("CANCELLED", "the attempt is no longer assigned to this worker"))
+        attempt.set_timer(None)
+
+    def _end(self, attempt: Attempt, ended: Outcome) -> None:
+        if attempt.result is None and self._held.get(attempt.context.task_id) is attempt:
+            attempt.result = self._complete(attempt, ended) if isinstance(ended, bytes) else self._fail(attempt, ended)
+            self._send_result(attempt)
+
+    def _complete(self, attempt: Attempt, output: bytes) -> bytes:
+        variables = self._runner.encode(attempt.context.vars) if attempt.context.vars else b""
+        if isinstance(variables, TaskError):
+            return self._fail(attempt, variables)
+        if (size := max(len(output), len(variables))) > OUTPUT_BYTES_MAX:
+            detail = f"the result has {size} bytes, the limit is {OUTPUT_BYTES_MAX}: return a reference to the data"
+            return self._fail(attempt, TaskError("RESULT_TOO_LARGE", detail, retryable=False))
+        return encode("complete", **reference(attempt.id), output=output, vars=variables or None)
+
+    def _fail(self, attempt: Attempt, error: TaskError) -> bytes:
+        body, retries = error_body(error), attempt.handler.retries if attempt.handler else None
+        # At the creator's last attempt, the cluster ends the task by itself, and reports that all attempts failed.
+        if retries is not None and retries < attempt.context.attempt < attempt.context.attempts_max:
+            body["retryable"] = False
+        encoded = None if error.output is None else self._runner.encode(error.output)
+        output = encoded if isinstance(encoded, bytes) and len(encoded) <= OUTPUT_BYTES_MAX else None
+        return encode("fail", **reference(attempt.id), error=body, retryAfter=error.retry_after_ms, output=output)
+
+    def _send_result(self, attempt: Attempt) -> None:
+        if attempt.result:
+            self._outbox.put(attempt.result)
+            attempt.set_timer(self._loop.call_later(ANSWER_TIMEOUT, self._send_result, attempt))

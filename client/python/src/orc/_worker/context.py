@@ -1,0 +1,105 @@
+"""The object through which a handler learns about its attempt and reports on it."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Literal
+
+from .._errors import UsageError
+from .._values import Duration, seconds
+from .failures import TaskError
+
+if TYPE_CHECKING:
+    from .._api.orchestrator import Orchestrator, OrchestratorSync
+    from .._core.nodes import Nodes
+    from .outbox import Outbox
+
+
+class Context:
+    """The second argument of a task's handler. Any thread may use it.
+
+    `Context()` belongs to no worker, and lets a test call a handler directly.
+
+    Attributes:
+        task_id: The id of the task.
+        action: The name of the action.
+        name: The name of the task.
+        attempt: The number of this attempt, from 1.
+        attempts_max: The number of the last attempt that the task's creator allows.
+        token: The fencing token. It grows with each attempt, so another system can reject the writes of older ones.
+        run_id: The run that the task belongs to, if any.
+        step_id: The step that the task belongs to, if any.
+        credential: The attempt's own secret token for the API. `None` if access to the cluster is open.
+        vars: New values for variables of the run. They are set when the attempt completes.
+    """
+
+    def __init__(
+        self, order: Mapping[str, Any] | None = None, outbox: Outbox | None = None, nodes: Nodes | None = None
+    ) -> None:
+        order = order or {}
+        self.task_id: str = order.get("taskId", "")
+        self.action: str = order.get("action", "")
+        self.name: str = order.get("name", "")
+        self.attempt: int = order.get("attempt", 1)
+        self.attempts_max: int = order.get("attemptsMax", 1)
+        self.token: int = order.get("token", 0)
+        self.run_id: str | None = order.get("runId")
+        self.step_id: str | None = order.get("stepId")
+        self.credential: str | None = order.get("credential")
+        self.vars: dict[str, Any] = {}
+        self._outbox = outbox
+        self._nodes = nodes
+        self._deadline: float | None = None
+        self._stopped = threading.Event()
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether the handler should stop: the task was cancelled, timed out, or went to another worker."""
+        return self._stopped.is_set()
+
+    @property
+    def time_left(self) -> float | None:
+        """The seconds until the attempt times out."""
+        return None if self._deadline is None else max(self._deadline - time.monotonic(), 0)
+
+    def raise_if_cancelled(self) -> None:
+        """Ends the handler with a `TaskError` if it should stop."""
+        if self.cancelled:
+            raise TaskError("CANCELLED", "the attempt was cancelled", retryable=False)
+
+    def sleep(self, duration: Duration) -> None:
+        """Blocks like `time.sleep`, but raises as soon as the handler should stop. Not for an `async def`."""
+        self._stopped.wait(seconds(duration))
+        self.raise_if_cancelled()
+
+    def log(self, text: object, *, stream: Literal["stdout", "stderr"] = "stdout") -> None:
+        """Adds lines to the log of the task, which `orc runs logs` and `orc task logs` show."""
+        if stream not in ("stdout", "stderr"):
+            raise UsageError(f"`stream` must be stdout or stderr, not {stream!r}")
+        if self._outbox:
+            for line in str(text).removesuffix("\n").split("\n"):
+                self._outbox.log((self.task_id, self.token), stream, line)
+
+    def heartbeat(self) -> None:
+        """Shows that the handler makes progress. A task with a `heartbeatTimeout` fails without such calls."""
+        if self._outbox:
+            self._outbox.heartbeat((self.task_id, self.token))
+
+    def orchestrator(self) -> Orchestrator:
+        """Returns a new client that acts as this attempt, with the `permissions` of its workflow."""
+        from .._api.orchestrator import Orchestrator
+
+        return Orchestrator(**self._client_settings())
+
+    def orchestrator_sync(self) -> OrchestratorSync:
+        """Like `orchestrator`, for a blocking handler."""
+        from .._api.orchestrator import OrchestratorSync
+
+        return OrchestratorSync(**self._client_settings())
+
+    def _client_settings(self) -> dict[str, Any]:
+        if self._nodes is None:
+            return {"token": self.credential}
+        return {"nodes": self._nodes.addresses, "ca": self._nodes.ca, "token": self.credential or self._nodes.token}

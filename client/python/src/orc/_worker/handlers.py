@@ -1,0 +1,169 @@
+"""The decorators that make handlers of plain functions."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import sys
+import typing
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from .._errors import UsageError
+from .._values import Duration, milliseconds, present
+from .context import Context
+from .failures import TaskError
+from .payloads import converter
+
+if TYPE_CHECKING:
+    from typing_extensions import ParamSpec
+
+    P = ParamSpec("P")
+else:
+    # Python 3.9 has no `ParamSpec`, and only type checkers need one.
+    P = getattr(typing, "ParamSpec", TypeVar)("P")
+R = TypeVar("R")
+
+RETRIES_MAX = 999
+
+
+def task(
+    action: str, *, timeout: Duration | None = None, retries: int | None = None
+) -> Callable[[Callable[P, R]], Task[P, R]]:
+    """Makes a function the handler of an action.
+
+    The function takes the payload, and optionally a `Context`. The payload is converted to the annotated type. An
+    `async def` runs in the worker's event loop, and any other function runs in a thread.
+
+    The cluster takes the limits of a task from its creator. `tasks.schedule(function)` and `function.step()` pass
+    these options on. For other tasks, the worker enforces them as upper bounds, and warns if the creator's limits
+    are lower.
+
+    Args:
+        action: The name by which steps and tasks ask for this handler.
+        timeout: The time limit of one attempt.
+        retries: How many attempts may follow the first.
+    """
+    _check_name(action, "task")
+    if retries is not None and not (type(retries) is int and 0 <= retries <= RETRIES_MAX):
+        raise UsageError(f"`retries` of {action} must be an integer from 0 to {RETRIES_MAX}, not {retries!r}")
+    timeout_ms = milliseconds(timeout)
+    if timeout_ms == 0:
+        raise UsageError(f"`timeout` of {action} must be at least 1 ms")
+    return lambda function: Task(action, function, timeout_ms, retries)
+
+
+def message(type: str) -> Callable[[Callable[P, R]], MessageHandler[P, R]]:
+    """Makes a function the handler of plain and durable messages of one type.
+
+    The function takes the payload, and returns the reply. If it raises, a durable message is delivered again.
+    """
+    _check_name(type, "message")
+    return lambda function: MessageHandler(type, function)
+
+
+def _check_name(name: object, decorator: str) -> None:
+    if not (isinstance(name, str) and name):
+        raise TypeError(f'@{decorator} needs a name, as in @{decorator}("train_model"), not {name!r}')
+
+
+class Handler(Generic[P, R]):
+    """A function with a checked signature. Calling it calls the function, which is handy in tests."""
+
+    _parameters: tuple[str, ...]
+
+    def __init__(self, name: str, function: Callable[P, R]) -> None:
+        functools.update_wrapper(self, function, updated=())
+        self.name = name
+        self._function = function
+        bodies = (function, type(function).__call__)
+        self.is_async = any(map(inspect.iscoroutinefunction, bodies))
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"the handler of {name} is a generator: return the output instead")
+
+        parameters = _given_parameters(function, len(self._parameters))
+        if parameters is None:
+            forms = " or ".join(f"({', '.join(self._parameters[: end + 1])})" for end in range(len(self._parameters)))
+            raise TypeError(f"the handler of {name} must take {forms}")
+        self._takes_context = len(parameters) > 1
+        try:
+            self._convert = converter(_annotation(function, parameters[0]))
+        except (NameError, TypeError) as error:
+            raise TypeError(f"the type of `{parameters[0].name}` in the handler of {name}: {error}") from error
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
+        """Calls the function without any conversion."""
+        return self._function(*args, **kwargs)
+
+    def apply(self, payload: Any, context: Context | None) -> Any:
+        """Converts a JSON payload and calls the function, as a worker does."""
+        try:
+            converted = self._convert(payload)
+        except (ValueError, TypeError, RecursionError) as error:
+            raise TaskError("INVALID_PAYLOAD", str(error), retryable=False) from error
+        function: Callable[..., Any] = self._function
+        return function(converted, context) if self._takes_context else function(converted)
+
+
+class Task(Handler[P, R]):
+    """A function that `@task` has marked.
+
+    Attributes:
+        name: The action.
+        timeout_ms: The time limit of one attempt, if the decorator has one.
+        retries: How many attempts may follow the first, if the decorator says so.
+    """
+
+    _parameters = ("payload", "ctx")
+
+    def __init__(self, action: str, function: Callable[P, R], timeout_ms: int | None, retries: int | None) -> None:
+        super().__init__(action, function)
+        self.timeout_ms = timeout_ms
+        self.retries = retries
+
+    @property
+    def limits(self) -> dict[str, Any]:
+        """The options of the decorator, as fields of a task or a step."""
+        return present(timeout=self.timeout_ms, retry=None if self.retries is None else {"limit": self.retries + 1})
+
+    def step(self, id: str, config: Any = None, **fields: Any) -> dict[str, Any]:
+        """Returns a step for a workflow definition, with this action and its limits. `config` is the payload."""
+        return {"id": id, "action": self.name, **present(config=config), **self.limits, **fields}
+
+
+class MessageHandler(Handler[P, R]):
+    """A function that `@message` has marked.
+
+    Attributes:
+        name: The type of message.
+    """
+
+    _parameters = ("payload",)
+
+
+def _given_parameters(function: Callable[..., Any], count_max: int) -> list[inspect.Parameter] | None:
+    """Returns the parameters that the worker fills, or `None` if the function cannot be called that way."""
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        # The annotation of `ctx` may be a name that only type checkers import.
+        signature = inspect.signature(function, annotation_format=Format.FORWARDREF)
+    else:
+        signature = inspect.signature(function)
+    positional = [each for each in signature.parameters.values() if each.kind <= each.POSITIONAL_OR_KEYWORD]
+    given = positional[:count_max]
+    try:
+        signature.bind(*given)
+    except TypeError:
+        return None
+    return given or None
+
+
+def _annotation(function: Callable[..., Any], parameter: inspect.Parameter) -> Any:
+    """Evaluates the annotation of one parameter, which may be text."""
+    if parameter.annotation is parameter.empty:
+        return Any
+    inner = inspect.unwrap(function.func if isinstance(function, functools.partial) else function)
+    names = getattr(inner, "__globals__", None) or vars(sys.modules[inner.__module__])
+    return typing.get_type_hints(SimpleNamespace(__annotations__={"payload": parameter.annotation}), names)["payload"]

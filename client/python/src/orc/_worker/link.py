@@ -1,0 +1,141 @@
+"""The WebSocket of one session."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+from collections import deque
+from typing import Any
+
+from websockets.asyncio.client import ClientConnection, connect
+from websockets.exceptions import ConnectionClosed, InvalidStatus, WebSocketException
+
+from .. import __version__
+from .._core.nodes import Node, Nodes, logger, path
+from .._errors import OrcError, from_response
+from .outbox import Outbox, encode
+
+OPEN_TIMEOUT = 4.0
+CLOSE_TIMEOUT = 1.0
+PONG_TIMEOUT_MIN = 2.0
+FRAME_BYTES_MAX = 64 << 20
+
+
+class Link:
+    """An open socket. A broken connection is an `OrcError` that is retryable."""
+
+    def __init__(self, socket: ClientConnection) -> None:
+        self._socket = socket
+        self._received: deque[dict[str, Any]] = deque()
+        self._writers: list[asyncio.Task[None]] = []
+
+    @classmethod
+    async def open(cls, nodes: Nodes, node: Node, component: str) -> Link:
+        """Connects to a node. The error is retryable unless no node will accept this worker."""
+        token = nodes.token
+        try:
+            return cls(
+                await _DirectConnect(
+                    "ws" + node.url.removeprefix("http") + path("/api/v1/components/{}/connect", component),
+                    additional_headers=nodes.authorization(node),
+                    user_agent_header=f"orc-python/{__version__}",
+                    ssl=nodes.tls if node.uses_tls else None,
+                    proxy=None,
+                    compression=None,
+                    open_timeout=OPEN_TIMEOUT,
+                    close_timeout=CLOSE_TIMEOUT,
+                    ping_interval=None,
+                    max_size=FRAME_BYTES_MAX,
+                )
+            )
+        except InvalidStatus as refusal:
+            error = nodes.explain(node, _refusal(refusal.response.status_code, bytes(refusal.response.body)))
+            if error.status == 401 and nodes.renew_token(token):
+                error.retryable = True
+            raise error from None
+        except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as cause:
+            raise broken(f"{node.url} cannot be reached: {str(cause) or 'timed out'}") from cause
+
+    async def send(self, frame: bytes) -> None:
+        """Sends a frame. Only `receive` reports a broken connection, because a `bye` may still be unread."""
+        with contextlib.suppress(ConnectionClosed):
+            await self._socket.send(frame, text=True)
+
+    async def receive(self) -> dict[str, Any]:
+        """Returns the next message."""
+        while not self._received:
+            try:
+                frame = await self._socket.recv(decode=False)
+            except ConnectionClosed as cause:
+                raise broken("the connection broke") from cause
+            for line in filter(bytes.strip, frame.split(b"\n")):
+                try:
+                    self._received.append({**json.loads(line)})
+                except (ValueError, TypeError, RecursionError) as error:
+                    logger.warning("ignored a message that cannot be read: %s", error)
+        return self._received.popleft()
+
+    def start_writing(self, outbox: Outbox, heartbeat_interval: float) -> None:
+        """Sends the outbox and the heartbeats of the session, until the link is closed."""
+        self._writers = [
+            asyncio.create_task(self._write(outbox)),
+            asyncio.create_task(self._beat(outbox, heartbeat_interval / 3)),
+            asyncio.create_task(self._probe(heartbeat_interval / 3)),
+        ]
+
+    async def close(self, *, cleanly: bool) -> None:
+        """After a clean close, the cluster does not wait for this worker to come back."""
+        for writer in self._writers:
+            writer.cancel()
+        try:
+            if cleanly:
+                with contextlib.suppress(asyncio.TimeoutError):
+                    await asyncio.wait_for(self._socket.close(), CLOSE_TIMEOUT)
+        finally:
+            self._socket.transport.abort()
+
+    async def _write(self, outbox: Outbox) -> None:
+        while True:
+            for frame in await outbox.frames():
+                await self.send(frame)
+
+    async def _beat(self, outbox: Outbox, interval: float) -> None:
+        while True:
+            await asyncio.sleep(interval)
+            outbox.put(encode("heartbeat"))
+
+    async def _probe(self, interval: float) -> None:
+        """A node does not answer heartbeats, so a ping finds out whether it is still there."""
+
+        async def ping() -> None:
+            await (await self._socket.ping())
+
+        with contextlib.suppress(ConnectionClosed, asyncio.TimeoutError):
+            while True:
+                await asyncio.sleep(interval)
+                await asyncio.wait_for(ping(), max(interval / 2, PONG_TIMEOUT_MIN))
+        self._socket.transport.abort()
+
+
+class _DirectConnect(connect):
+    def process_redirect(self, exc: Exception) -> Exception | str:
+        """Follows no redirect, which could take the token to another host."""
+        return exc
+
+
+def broken(detail: str) -> OrcError:
+    """Returns the error after which a worker tries the next node."""
+    hint = "check the address (ORC_ADDR), the certificate authority (ORC_CA), and that the node is running"
+    return OrcError("UNREACHABLE", detail, hint=hint, retryable=True)
+
+
+def _refusal(status: int, body: bytes) -> OrcError:
+    error = from_response(status, body)
+    if status == 426:
+        error.detail = "a proxy between this worker and the node does not forward WebSockets"
+        error.hint = "let the proxy forward the headers Upgrade and Connection, or connect to the node directly"
+    elif status not in (401, 403) and (status == 408 or status >= 500 or error.code == f"HTTP_{status}"):
+        # Any other answer of a proxy may be temporary, such as a 404 while it has no backend.
+        error.retryable = True
+    return error

@@ -1,0 +1,198 @@
+"""Converts a JSON payload to the type that a handler declares.
+
+A converter is built when the handler is registered, so an unsupported type fails before the worker starts.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import reprlib
+import types
+import typing
+from collections import abc
+from collections.abc import Callable
+from datetime import date, datetime
+from decimal import Decimal
+from enum import Enum
+from pathlib import Path
+from typing import Any, Literal, Union
+from uuid import UUID
+
+Converter = Callable[[Any, str], Any]
+"""Takes a value and its place, such as `payload.rows[2]`. Raises `ValueError` if the value does not fit."""
+
+UNIONS = (Union, getattr(types, "UnionType", Union))
+LISTS = {list: list, abc.Sequence: list, abc.Iterable: list, set: set, frozenset: frozenset}
+SCALARS = {type(None): "null", bool: "true or false", int: "an integer", str: "text"}
+FROM_TEXT: dict[type, Callable[[str], Any]] = {
+    datetime: lambda text: datetime.fromisoformat(text.replace("Z", "+00:00")),
+    date: date.fromisoformat,
+    Decimal: Decimal,
+    UUID: UUID,
+    Path: Path,
+}
+
+
+def converter(annotation: Any) -> Callable[[Any], Any]:
+    """Returns the function that converts a whole payload. Raises `TypeError` if the type is not supported."""
+    convert = _Builder().build(annotation)
+
+    def convert_payload(payload: Any) -> Any:
+        try:
+            return convert(payload, "payload")
+        except ValueError:
+            if payload is not None:
+                raise
+        # A task without a payload fits a `dict`, and a class whose fields all have defaults.
+        try:
+            return convert({}, "payload")
+        except ValueError as error:
+            raise ValueError(f"the task or message has no payload: {error}") from None
+
+    return convert_payload
+
+
+class _Builder:
+    def __init__(self) -> None:
+        # A class is entered here before its fields are built, so that it can contain itself.
+        self._records: dict[type, Converter] = {}
+
+    def build(self, annotation: Any) -> Converter:
+        annotation = type(None) if annotation is None else getattr(annotation, "__supertype__", annotation)
+        kind, arguments = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
+        if kind in (Any, object):
+            return lambda value, _: value
+        if kind in UNIONS:
+            return _first_fitting([self.build(argument) for argument in arguments])
+        if kind is Literal:
+            return _choice([(argument, argument) for argument in arguments])
+        if _is_marker(annotation, "Required", "NotRequired", "ReadOnly"):
+            return self.build(arguments[0])
+        if kind in SCALARS:
+            return lambda value, place: _expect(value, place, SCALARS[kind], kind)
+        if kind is float:
+            return _parsed(float, "a number", int, float)
+        if kind in FROM_TEXT:
+            return _parsed(FROM_TEXT[kind], f"a {kind.__name__} as text", str)
+        if kind is tuple and arguments and arguments[-1] is not ...:
+            return _fixed_tuple([self.build(argument) for argument in arguments])
+        if kind is tuple or kind in LISTS:
+            return _collection(LISTS.get(kind, tuple), self.build(arguments[0] if arguments else Any))
+        if kind in (dict, abc.Mapping) and (not arguments or arguments[0] in (str, Any)):
+            return _mapping(self.build(arguments[1] if arguments else Any))
+        if isinstance(kind, type):
+            if issubclass(kind, Enum):
+                return _choice([(member.value, member) for member in kind])
+            if hasattr(kind, "model_validate_json"):
+                return _model(kind)
+            if dataclasses.is_dataclass(kind) or hasattr(kind, "__required_keys__"):
+                return self._records.get(kind) or self._record(kind)
+        raise TypeError(
+            f"JSON cannot be converted to {annotation!r}: use a dataclass, a TypedDict, a pydantic model or a JSON type"
+        )
+
+    def _record(self, kind: type) -> Converter:
+        """Converts to a dataclass or a `TypedDict`. Fields that the class does not have are ignored."""
+        hints = typing.get_type_hints(kind)
+        is_required = _fields(kind)
+        required = {name for name in is_required if is_required[name]}
+        fields: dict[str, Converter] = {}
+
+        def convert(value: Any, place: str) -> Any:
+            given = _expect(value, place, "an object", dict)
+            if missing := required - given.keys():
+                raise ValueError(f"{place}.{min(missing)} is missing")
+            return kind(**{name: fields[name](given[name], f"{place}.{name}") for name in given if name in fields})
+
+        self._records[kind] = convert
+        fields.update((name, self.build(hints[name])) for name in is_required)
+        return convert
+
+
+def _fields(kind: Any) -> dict[str, bool]:
+    """Returns the names that the constructor takes, and whether each is required."""
+    if dataclasses.is_dataclass(kind):
+        fields = (field for field in dataclasses.fields(kind) if field.init)
+        return {field.name: field.default is field.default_factory is dataclasses.MISSING for field in fields}
+    # `__required_keys__` misses the markers in annotations that are text.
+    return {
+        name: _is_marker(hint, "Required") or (name in kind.__required_keys__ and not _is_marker(hint, "NotRequired"))
+        for name, hint in typing.get_type_hints(kind, include_extras=True).items()
+    }
+
+
+def _is_marker(annotation: Any, *names: str) -> bool:
+    """Compares by name, because these markers come from `typing_extensions` in older versions of Python."""
+    return getattr(typing.get_origin(annotation), "_name", None) in names
+
+
+def _expect(value: Any, place: str, expected: str, *kinds: type) -> Any:
+    # `isinstance` would take `true` for an integer.
+    if type(value) not in kinds:
+        raise _mismatch(value, place, expected)
+    return value
+
+
+def _mismatch(value: Any, place: str, expected: str) -> ValueError:
+    return ValueError(f"{place} must be {expected}, not {reprlib.repr(value)}")
+
+
+def _parsed(parse: Callable[[Any], Any], expected: str, *kinds: type) -> Converter:
+    def convert(value: Any, place: str) -> Any:
+        try:
+            return parse(_expect(value, place, expected, *kinds))
+        except (ValueError, ArithmeticError):
+            raise _mismatch(value, place, expected) from None
+
+    return convert
+
+
+def _first_fitting(options: list[Converter]) -> Converter:
+    def convert(value: Any, place: str) -> Any:
+        reasons = []
+        for option in options:
+            try:
+                return option(value, place)
+            except ValueError as error:
+                reasons.append(str(error))
+        raise ValueError("; or ".join(reasons))
+
+    return convert
+
+
+def _choice(choices: list[tuple[Any, Any]]) -> Converter:
+    def convert(value: Any, place: str) -> Any:
+        for written, result in choices:
+            if type(value) is type(written) and value == written:
+                return result
+        raise _mismatch(value, place, f"one of {[written for written, _ in choices]}")
+
+    return convert
+
+
+def _fixed_tuple(items: list[Converter]) -> Converter:
+    def convert(value: Any, place: str) -> Any:
+        if not isinstance(value, list) or len(value) != len(items):
+            raise _mismatch(value, place, f"a list of {len(items)} items")
+        return tuple(item(value[index], f"{place}[{index}]") for index, item in enumerate(items))
+
+    return convert
+
+
+def _collection(kind: type, item: Converter) -> Converter:
+    return lambda value, place: kind(
+        item(each, f"{place}[{index}]") for index, each in enumerate(_expect(value, place, "a list", list))
+    )
+
+
+def _mapping(item: Converter) -> Converter:
+    return lambda value, place: {
+        name: item(each, f"{place}.{name}") for name, each in _expect(value, place, "an object", dict).items()
+    }
+
+
+def _model(kind: Any) -> Converter:
+    kind.model_rebuild()
+    # Strict models accept dates and enums only from JSON text.
+    return lambda value, _: kind.model_validate_json(json.dumps(value))

@@ -1,0 +1,124 @@
+"""Runs handlers: coroutines in the event loop, blocking functions in threads."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import queue
+import threading
+import traceback
+from collections.abc import Callable
+from typing import Any, Union
+
+from .._core.nodes import logger
+from .._errors import UsageError
+from .._values import Encoder, json_bytes
+from .context import Context
+from .failures import TaskError, crashed
+from .handlers import Handler
+
+Outcome = Union[bytes, TaskError]
+"""The encoded output of a handler, or its failure."""
+
+
+class Runner:
+    """Its callers limit how many handlers run, and with that the number of threads.
+
+    The threads are daemons, unlike those of a `ThreadPoolExecutor`, so a stuck handler cannot keep the process alive.
+    """
+
+    def __init__(self, encoder: Encoder) -> None:
+        self._encoder = encoder
+        self._loop = asyncio.get_running_loop()
+        self._running: set[asyncio.Future[Outcome]] = set()
+        self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._thread_count = 0
+        self._job_count = 0
+
+    def start(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> asyncio.Future[Outcome]:
+        """Returns a future that is done when the handler has really ended. Read it with `outcome`."""
+        running: asyncio.Future[Outcome]
+        if handler.is_async:
+            running = self._loop.create_task(self._await(handler, payload, context))
+        else:
+            running = self._in_thread(lambda: self._call(handler, payload, context))
+        self._running.add(running)
+        running.add_done_callback(self._running.discard)
+        return running
+
+    async def close(self, grace: float) -> None:
+        """Interrupts all handlers, gives them time to clean up, and ends the threads that are free."""
+        for _ in range(self._thread_count):
+            self._jobs.put(None)
+        for running in self._running:
+            interrupt(running)
+        if self._running:
+            await asyncio.wait(self._running, timeout=grace)
+
+    def encode(self, output: Any) -> Outcome:
+        """Writes an output as JSON."""
+        try:
+            return json_bytes(output, self._encoder)
+        except UsageError as error:
+            return TaskError("INVALID_OUTPUT", error.detail, retryable=False)
+
+    async def _await(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> Outcome:
+        try:
+            return self.encode(await handler.apply(payload, context))
+        except (Exception, SystemExit) as error:
+            return _failure(handler, context, error)
+
+    def _call(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> Outcome:
+        try:
+            return self.encode(handler.apply(payload, context))
+        except BaseException as error:
+            return _failure(handler, context, error)
+
+    def _in_thread(self, call: Callable[[], Outcome]) -> asyncio.Future[Outcome]:
+        future: asyncio.Future[Outcome] = self._loop.create_future()
+        variables = contextvars.copy_context()
+
+        def job() -> None:
+            result = variables.run(call)
+            # The thread can outlive the loop.
+            with contextlib.suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(end, result)
+
+        def end(result: Outcome) -> None:
+            self._job_count -= 1
+            future.set_result(result)
+
+        self._job_count += 1
+        if self._job_count > self._thread_count:
+            self._thread_count += 1
+            threading.Thread(target=self._work, name=f"orc-handler-{self._thread_count}", daemon=True).start()
+        self._jobs.put(job)
+        return future
+
+    def _work(self) -> None:
+        while job := self._jobs.get():
+            job()
+
+
+def interrupt(running: asyncio.Future[Outcome]) -> None:
+    """Raises `CancelledError` in a coroutine. A thread cannot be interrupted."""
+    if isinstance(running, asyncio.Task):
+        running.cancel()
+
+
+def outcome(running: asyncio.Future[Outcome]) -> Outcome:
+    """Returns the outcome of a handler that has ended."""
+    if running.cancelled():
+        return crashed(asyncio.CancelledError())
+    error = running.exception()
+    return crashed(error) if error else running.result()
+
+
+def _failure(handler: Handler[..., Any], context: Context | None, error: BaseException) -> TaskError:
+    if isinstance(error, TaskError):
+        return error
+    logger.error("the handler of %s raised an exception", handler.name, exc_info=error)
+    if context:
+        context.log("".join(traceback.format_exception(type(error), error, error.__traceback__)), stream="stderr")
+    return crashed(error)

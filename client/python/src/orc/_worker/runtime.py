@@ -1,0 +1,166 @@
+"""The main loop of a worker. It opens one session after another, until it is drained, superseded or refused."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from .._core.nodes import Node, logger
+from .._errors import OrcError, from_problem
+from .attempts import Attempts
+from .link import Link, broken
+from .messages import DurableMessages, Messages
+from .outbox import Outbox, encode
+from .runner import Runner
+from .settings import Settings
+
+WELCOME_TIMEOUT = 5.0
+BYE_TIMEOUT = 2.0
+DRAIN_CHECK_INTERVAL = 0.05
+# A shorter session counts as a failure, so the worker backs off if nodes keep closing its sessions.
+SESSION_MIN = 1.0
+# An election is shorter than this, and deserves no warning.
+OUTAGE_WARNING_FIRST = 3.0
+OUTAGE_WARNING_INTERVAL = 60.0
+
+
+class Runtime:
+    """One execution of a worker, bound to the running event loop."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.stop_requested = asyncio.Event()
+        self.connected: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.last_failure = broken("no node has answered")
+        self._settings = settings
+        self._outbox = Outbox()
+        self._runner = Runner(settings.encoder)
+        self._attempts = Attempts(settings, self._runner, self._outbox)
+        self._messages = Messages(settings.messages, self._runner, self._outbox)
+        self._durable = DurableMessages(self._messages, self._outbox)
+        self._session_began: float | None = None
+        # The time of the cluster minus the monotonic clock. Deadlines then hold even if the wall clock is wrong.
+        self._clock_offset = 0.0
+
+    async def run(self) -> None:
+        """Returns when the worker is drained."""
+        parts = [asyncio.create_task(self._hold_sessions()), asyncio.create_task(self._drain())]
+        try:
+            done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
+            done.pop().result()
+        finally:
+            for part in parts:
+                part.cancel()
+            await asyncio.gather(*parts, return_exceptions=True)
+            self._attempts.abandon_all()
+            self._durable.begin_session()
+            await self._runner.close(self._settings.cancel_grace)
+
+    async def _hold_sessions(self) -> None:
+        nodes, failure_count, warn_at = self._settings.nodes, 0, time.monotonic() + OUTAGE_WARNING_FIRST
+        for position in itertools.count():
+            try:
+                await self._session(nodes[position])
+                return
+            except OrcError as error:
+                if not error.retryable:
+                    raise
+                self.last_failure = error
+            began, self._session_began, now = self._session_began, None, time.monotonic()
+            if began is not None and now - began > SESSION_MIN:
+                failure_count, warn_at = 0, now + OUTAGE_WARNING_FIRST
+            else:
+                failure_count += 1
+            if now >= warn_at:
+                warn_at = now + OUTAGE_WARNING_INTERVAL
+                logger.warning("the worker has no session and keeps trying: %s", self.last_failure)
+            await asyncio.sleep(nodes.pause(failure_count))
+
+    async def _session(self, node: Node) -> None:
+        """Returns if the node has drained the worker. Any other end is an error."""
+        link, comes_back = await Link.open(self._settings.nodes, node, self._settings.id), False
+        try:
+            await link.send(encode("hello", **self._settings.hello, held=self._attempts.references()))
+            try:
+                message = await asyncio.wait_for(_first_answer(link), WELCOME_TIMEOUT)
+            except asyncio.TimeoutError:
+                raise broken(f"{node.url} did not answer in time") from None
+            if message["type"] == "welcome":
+                self._begin_session(link, message)
+                while (message := await link.receive()).get("type") != "bye":
+                    self._handle(message)
+            _raise_unless_drained(message)
+        except OrcError as error:
+            comes_back = error.retryable
+            raise
+        finally:
+            await link.close(cleanly=not comes_back)
+
+    def _begin_session(self, link: Link, welcome: Mapping[str, Any]) -> None:
+        logger.info("worker %s is connected to %s", self._settings.id, welcome.get("node"))
+        self._session_began = time.monotonic()
+        self._clock_offset = welcome.get("time", time.time() * 1000) / 1000 - self._session_began
+        self._outbox.begin_session()
+        self._attempts.begin_session()
+        self._durable.begin_session()
+        if self.stop_requested.is_set():
+            self._outbox.put(encode("drain"))
+        link.start_writing(self._outbox, welcome["heartbeatInterval"] / 1000)
+        if not self.connected.done():
+            self.connected.set_result(None)
+
+    def _handle(self, message: Mapping[str, Any]) -> None:
+        kind = message.get("type")
+        if kind == "task":
+            deadline = message.get("deadline")
+            self._attempts.start(message, None if deadline is None else self._time_until(deadline))
+        elif kind in ("accepted", "refused"):
+            self._attempts.forget(message)
+        elif kind == "retry":
+            self._attempts.postpone(message)
+        elif kind == "cancel":
+            self._attempts.cancel(message)
+        elif kind == "message":
+            self._messages.receive(message, self._time_until(message["replyBefore"]))
+        elif kind == "durable":
+            self._durable.receive(message)
+        elif kind == "settled":
+            self._durable.settle(message)
+
+    def _time_until(self, cluster_ms: int) -> float:
+        return cluster_ms / 1000 - self._clock_offset - time.monotonic()
+
+    async def _drain(self) -> None:
+        """Usually, the node's `bye` ends the worker first. This covers a node that is silent or unreachable."""
+        await self.stop_requested.wait()
+        self._outbox.put(encode("drain"))
+        began = busy_at = time.monotonic()
+        while True:
+            now = time.monotonic()
+            if self._attempts or self._messages.handling_count or self._durable.is_busy:
+                busy_at = now
+                if now - began >= self._settings.drain_timeout:
+                    detail = f"{len(self._attempts)} attempts were not done when the drain time was over"
+                    raise OrcError("DRAIN_TIMEOUT", detail, hint="raise `drain_timeout`; the cluster retries them")
+            elif self._session_began is None or now - busy_at >= BYE_TIMEOUT:
+                return
+            await asyncio.sleep(DRAIN_CHECK_INTERVAL)
+
+
+async def _first_answer(link: Link) -> dict[str, Any]:
+    while True:
+        if (message := await link.receive()).get("type") in ("welcome", "bye"):
+            return message
+
+
+def _raise_unless_drained(bye: Mapping[str, Any]) -> None:
+    reason = bye.get("reason")
+    if problem := bye.get("problem"):
+        raise from_problem(problem)
+    if reason == "superseded":
+        raise OrcError("SUPERSEDED", "another worker with the same id took over", hint="give each worker its own `id`")
+    if reason != "drained":
+        # After `unauthorized`, the next upgrade reads the token file again, or is refused.
+        raise broken(f"the node ended the session: {reason}")

@@ -1,0 +1,273 @@
+"""The objects that the cluster returns.
+
+Their attributes are the most used fields of the HTTP API. `raw` has the whole JSON object, including fields that
+this version of the library does not know. Statuses are plain text, so a new status does not break a program.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, fields
+from datetime import datetime
+from functools import cache
+from typing import Any, TypeVar
+
+_V = TypeVar("_V", bound="View")
+_ENDED = ("completed", "failed", "cancelled", "timed_out")
+
+
+@dataclass(frozen=True)
+class View:
+    """The base of all views."""
+
+    raw: Mapping[str, Any] = field(repr=False)
+
+    @classmethod
+    def parse(cls: type[_V], raw: Mapping[str, Any]) -> _V:
+        """Creates the view of a JSON object."""
+        view: type = cls
+        return cls(raw, *(read(raw.get(key)) for key, read in _readers(view)))
+
+
+@dataclass(frozen=True)
+class Failure(View):
+    """The reason why a run, step, task or message failed."""
+
+    code: str
+    message: str
+
+
+@dataclass(frozen=True)
+class StepView(View):
+    """A step of a run."""
+
+    id: str
+    name: str
+    type: str
+    status: str
+    output: Any
+    error: Failure | None
+    attempts: int
+    approval_id: str | None
+
+
+@dataclass(frozen=True)
+class RunView(View):
+    """A run. In a list, it has no `inputs`, `outputs`, `error` and `steps`."""
+
+    id: str
+    workflow: str
+    status: str
+    conclusion: str | None
+    inputs: Any
+    outputs: Any
+    error: Failure | None
+    priority: int
+    labels: dict[str, str]
+    steps: list[StepView]
+    created_at: datetime
+    started_at: datetime | None
+    ended_at: datetime | None
+
+    @property
+    def ended(self) -> bool:
+        """Whether the status is final."""
+        return self.status in _ENDED
+
+
+@dataclass(frozen=True)
+class TaskView(View):
+    """A task. In a list, it has no `payload` and `output`."""
+
+    id: str
+    name: str
+    action: str
+    status: str
+    payload: Any
+    output: Any
+    error: Failure | None
+    attempts: int
+    component: str | None
+    run_id: str | None
+    step_id: str | None
+    priority: int
+    created_at: datetime
+    ended_at: datetime | None
+
+    @property
+    def ended(self) -> bool:
+        """Whether the status is final."""
+        return self.status in _ENDED
+
+
+@dataclass(frozen=True)
+class LogLine(View):
+    """A line that a task has logged. `stream` is `stdout`, `stderr` or `system`."""
+
+    at: datetime
+    stream: str
+    text: str
+    task_id: str | None
+    step_id: str | None
+    attempt: int
+
+
+@dataclass(frozen=True)
+class Event(View):
+    """A fact that the cluster has recorded. `seq` is its position in every stream."""
+
+    seq: int
+    rev: int
+    type: str
+    at: datetime
+    subject: str
+    data: Any
+
+
+@dataclass(frozen=True)
+class WorkflowApplied(View):
+    """The result of storing a workflow. `created` is false if the latest version had the same content."""
+
+    name: str
+    version: int
+    created: bool
+    warnings: list[str]
+
+
+@dataclass(frozen=True)
+class WorkflowValidated(View):
+    """The result of checking a workflow. Each error has `pointer` and `detail`."""
+
+    valid: bool
+    errors: list[dict[str, Any]]
+    warnings: list[str]
+
+
+@dataclass(frozen=True)
+class WorkflowView(View):
+    """A stored workflow. In a list, it has no `definition`."""
+
+    name: str
+    title: str
+    version: int
+    paused: bool
+    definition: Any
+
+
+@dataclass(frozen=True)
+class WorkflowVersion(View):
+    """A version of a stored workflow."""
+
+    version: int
+    digest: str
+    created_at: datetime
+
+
+@dataclass(frozen=True)
+class StateEntry(View):
+    """A state key with its value."""
+
+    key: str
+    value: Any
+    version: int
+    rev: int
+    expires_at: datetime | None
+
+
+@dataclass(frozen=True)
+class StateVersion(View):
+    """A version of a state key."""
+
+    version: int
+    value: Any
+    at: datetime
+
+    @property
+    def deleted(self) -> bool:
+        """Whether this version is a deletion, as opposed to the value `None`."""
+        return "value" not in self.raw
+
+
+@dataclass(frozen=True)
+class StateChange(View):
+    """A change of a state key. Pass `seq` as `since` to continue a watch after this change."""
+
+    seq: int
+    key: str
+    version: int
+    old_value: Any
+    new_value: Any
+    expired: bool
+
+    @property
+    def deleted(self) -> bool:
+        """Whether the key was deleted or has expired, as opposed to set to `None`."""
+        return "newValue" not in self.raw
+
+
+@dataclass(frozen=True)
+class Snapshot(View):
+    """A snapshot of all state keys. `keys` is their number."""
+
+    id: str
+    name: str | None
+    metadata: Any
+    keys: int
+    created_at: datetime
+
+
+@dataclass(frozen=True)
+class KeyDifference(View):
+    """A key that was `added`, `removed` or `changed`. `before` and `after` have `version` and `value`."""
+
+    key: str
+    change: str
+    before: Mapping[str, Any] | None
+    after: Mapping[str, Any] | None
+
+
+@dataclass(frozen=True)
+class Reply(View):
+    """The answer of one component to a broadcast: a `payload` or an `error`."""
+
+    component_id: str
+    payload: Any
+    error: Failure | None
+
+
+@dataclass(frozen=True)
+class Approval(View):
+    """A step that waits for a person's decision. `request` has the `prompt` and the `form`."""
+
+    id: str
+    run_id: str
+    workflow: str
+    step: str
+    request: Any
+    approvers: list[str]
+    until: datetime | None
+
+
+@cache
+def _readers(view: type[View]) -> list[tuple[str, Callable[[Any], Any]]]:
+    """Returns the JSON name of each attribute after `raw`, and the function that converts its value."""
+    return [
+        (re.sub(r"_(.)", lambda match: match[1].upper(), attribute.name), _reader(str(attribute.type)))
+        for attribute in fields(view)[1:]
+    ]
+
+
+def _reader(annotation: str) -> Callable[[Any], Any]:
+    """The API leaves out empty lists, empty objects and false flags, so the reader fills them in."""
+    if annotation.startswith("datetime"):
+        return lambda text: text and datetime.fromisoformat(text.replace("Z", "+00:00"))
+    if annotation.startswith("Failure"):
+        return lambda raw: raw and Failure.parse(raw)
+    if annotation == "list[StepView]":
+        return lambda steps: [StepView.parse(step) for step in steps or ()]
+    if annotation.startswith("list"):
+        return lambda items: items or []
+    if annotation.startswith("dict"):
+        return lambda items: items or {}
+    return bool if annotation == "bool" else lambda value: value
