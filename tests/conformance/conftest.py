@@ -1,18 +1,18 @@
 """Makes each test a scenario for all drivers, and provides the clusters that the scenarios share."""
 
 import inspect
-from collections.abc import Callable, Iterator
+import traceback
+from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
 from driver_process import DRIVER_NAMES
 from nodes import Cluster
-from scenario import Library, Scenario, play
+from scenario import Library, play
 
 # Long enough that only a worker's own messages keep an attempt or end it, however slow the machine is.
 SETTINGS = {"cluster.components.disconnectGrace": "10m", "cluster.tasks.cancelGrace": "10m"}
-
-Player = Callable[[Callable[[Scenario], object]], None]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -20,26 +20,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool:
-    """Calls a test once for each driver, each time with a `Scenario` in place of the fixture `scenario`."""
+    """Calls a test once for each library, each time with a `Scenario` in place of the fixture `scenario`."""
     test = pyfuncitem.function
-    fixtures = {name: pyfuncitem.funcargs[name] for name in inspect.signature(test).parameters}
-    player = fixtures.pop("scenario")
-    assert callable(player)
-    player(lambda scenario: test(scenario=scenario, **fixtures))
+    fixtures: dict[str, Any] = {name: pyfuncitem.funcargs[name] for name in inspect.signature(test).parameters}
+    libraries = fixtures.pop("scenario")
+    failures = play(lambda scenario: test(scenario=scenario, **fixtures), libraries)
+    if failures:
+        reports = [f"[{driver}] {''.join(traceback.format_exception(error))}" for driver, error in failures.items()]
+        pytest.fail("\n".join([", ".join(failures), *reports]), pytrace=False)
     return True
 
 
-@pytest.fixture
-def scenario(libraries: list[Library], subtests: pytest.Subtests) -> Player:
-    def play_and_report(steps: Callable[[Scenario], object]) -> None:
-        for driver, outcome in play(steps, libraries).items():
-            with subtests.test(driver):
-                outcome.result()
-
-    return play_and_report
-
-
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="session", name="scenario")
 def libraries(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Library]]:
     folder = tmp_path_factory.mktemp("drivers")
     libraries = [Library(driver, folder) for driver in pytestconfig.getoption("driver") or DRIVER_NAMES]

@@ -99,8 +99,8 @@ class Rendezvous:
             self._changed.notify_all()
 
 
-def play(steps: Callable[[Scenario], object], libraries: Sequence[Library]) -> dict[str, Future[None]]:
-    """Returns the outcome for each driver, once all have ended."""
+def play(steps: Callable[[Scenario], object], libraries: Sequence[Library]) -> dict[str, BaseException]:
+    """Waits for all libraries, and returns the error of each driver that failed."""
     rendezvous = Rendezvous(len(libraries))
 
     def play_for(library: Library) -> None:
@@ -114,4 +114,5 @@ def play(steps: Callable[[Scenario], object], libraries: Sequence[Library]) -> d
                 raise
 
     with ThreadPoolExecutor(len(libraries)) as threads:
-        return {library.driver: threads.submit(play_for, library) for library in libraries}
+        outcomes = {library.driver: threads.submit(play_for, library) for library in libraries}
+    return {driver: error for driver, outcome in outcomes.items() if (error := outcome.exception())}

@@ -82,6 +82,7 @@ def test_cancelling_a_task_stops_its_handler(scenario, single):
 
 def test_cancelling_a_run_stops_its_handler(scenario, single):
     worker, client = scenario.worker(single), scenario.connect(single.urls)
+    worker.await_status("connected")
     run_id = client.call("start", workflow=run_of(worker, "hold", {"until": str(scenario.folder / "never")}), inputs={})
     task_id = worker.read()["started"]
     client.call("cancelRun", id=run_id)
@@ -91,7 +92,6 @@ def test_cancelling_a_run_stops_its_handler(scenario, single):
 
 def test_a_handler_is_stopped_at_the_time_limit_of_its_attempt(scenario, single):
     worker = scenario.worker(single)
-    worker.await_status("connected")
     held = worker.hold(timeout=2000)
     worker.expect("cancelled", held.id)
     assert held.outcome()[1] == "TASK_TIMEOUT"

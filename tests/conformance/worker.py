@@ -27,12 +27,12 @@ class Worker(DriverProcess):
 
     def run(self, action: str, payload: object, **fields: object) -> Any:
         """Returns the task once it has ended."""
-        task = self.schedule(action, payload, **fields)
-        until(f"{self.id} to end its task", lambda: self._is_running_and(task.has_ended()))
-        return task.get()
+        self.await_status("connected")
+        return self.schedule(action, payload, **fields).wait()
 
     def hold(self, **fields: object) -> "HeldTask":
         """Returns a task whose handler has started, and keeps running until it is released."""
+        self.await_status("connected")
         gate = self._folder / str(uuid.uuid4())
         task = self.schedule("hold", {"until": str(gate)}, **fields)
         self.expect("started", task.id)
@@ -44,19 +44,17 @@ class Worker(DriverProcess):
             raise AssertionError(f"expected that {task_id} is {kind}, but the driver wrote {line}")
 
     def await_status(self, status: str) -> None:
-        def has_status() -> bool:
-            components = self._cluster.call("GET", "/components")["items"]
-            return any(each["id"] == self.id and each["status"] == status for each in components)
+        def find() -> Any:
+            self.check_running()
+            components = self._cluster.call("GET", f"/components?status={status}")["items"]
+            return next((each for each in components if each["id"] == self.id), None)
 
-        until(f"{self.id} to be {status}", lambda: self._is_running_and(has_status()))
+        labels = until(f"{self.id} to be {status}", find)["labels"]
+        assert labels.get("worker") == self.id, f"the driver must give its worker the label worker={self.id}"
 
     def events(self, kind: str) -> list[Any]:
         events: list[Any] = self._cluster.call("GET", f"/events?component={self.id}&types={kind}")["items"]
         return events
-
-    def _is_running_and(self, condition: bool) -> bool:
-        self.check_running()
-        return condition
 
 
 @dataclass(frozen=True)
@@ -67,15 +65,15 @@ class Task:
     def get(self) -> Any:
         return self.cluster.call("GET", f"/tasks/{self.id}")
 
-    def has_ended(self) -> bool:
-        return self.cluster.call("GET", f"/tasks/{self.id}/wait?timeout=1000")["endedAt"] is not None
+    def wait(self) -> Any:
+        until(f"{self.id} to end", lambda: self.cluster.call("GET", f"/tasks/{self.id}/wait?timeout=1000")["endedAt"])
+        return self.get()
 
     def outcome(self) -> tuple[str, object, int]:
-        """Waits for the end. Returns the status, the output or the error code, and the number of assignments."""
-        until(f"{self.id} to end", self.has_ended)
-        task = self.get()
+        """Waits for the end. Returns the status, the output or the error code, and the number of attempts."""
+        task = self.wait()
         result = task["error"]["code"] if task["error"] else task.get("output")
-        return task["status"], result, task["attempts"] + task["lost"]
+        return task["status"], result, task["attempts"]
 
 
 @dataclass(frozen=True)
