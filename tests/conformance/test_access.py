@@ -42,9 +42,10 @@ class TokenFile:
 
 
 @pytest.fixture(scope="module")
-def foreign_ca(tmp_path_factory):
+def foreign(tmp_path_factory):
+    """A node with another authority."""
     with Cluster(tmp_path_factory.mktemp("foreign"), access=True) as cluster:
-        return cluster.ca
+        yield cluster
 
 
 def test_a_token_works_over_tls_until_it_is_revoked(scenario, secured):
@@ -96,10 +97,10 @@ def test_a_stream_ends_when_its_token_is_revoked(scenario, secured):
     assert refusal(client.error()) == ("UNAUTHENTICATED", 401, False)
 
 
-def test_a_node_of_an_unknown_authority_is_refused_at_once(scenario, secured, foreign_ca):
-    """The earlier scenarios have trusted this node in the same process. That trust must not carry over."""
+def test_a_node_of_an_unknown_authority_is_refused_at_once(scenario, secured, foreign):
+    """A client that has never had an answer and trusts no node has wrong settings, so it must not retry."""
     token = secured.create_token(scenario.name, "developer").secret
-    for ca in [{}, {"ca": str(foreign_ca)}]:
+    for ca in [{}, {"ca": str(foreign.ca)}]:
         client = scenario.connect(secured.urls, token=token, timeout=NEVER_MS, **ca)
         error = client.error_of("set", key=scenario.name, value=1)
         assert error["status"] is None
@@ -108,9 +109,16 @@ def test_a_node_of_an_unknown_authority_is_refused_at_once(scenario, secured, fo
 
 
 def test_a_stream_from_an_unknown_authority_ends_with_an_error(scenario, secured):
-    client = scenario.connect(secured.urls, token=secured.create_token(scenario.name, "viewer").secret)
+    token = secured.create_token(scenario.name, "viewer").secret
+    client = scenario.connect(secured.urls, token=token, timeout=NEVER_MS)
     WatchStream(secured, scenario.name).open(client, count=1)
     assert "certificate" in client.error()["detail"].lower()
+
+
+def test_a_call_skips_a_single_node_of_an_unknown_authority(scenario, secured, foreign):
+    token = secured.create_token(scenario.name, "developer").secret
+    client = scenario.connect([*foreign.urls, *secured.urls], token=token, ca=str(secured.ca))
+    assert client.call("set", key=scenario.name, value=1) == {"version": 1}
 
 
 def test_a_worker_works_over_tls_until_its_token_is_revoked(scenario, secured):
