@@ -1,0 +1,112 @@
+import { path } from './address.js';
+import { listItems, waitForEnd } from './polling.js';
+
+/** @import { ReadOptions, WaitOptions } from './polling.js' */
+/** @import { CallOptions, Transport } from './transport.js' */
+/** @import { Priority, Run, WorkflowDefinition } from './wire.js' */
+
+/**
+ * @typedef {object} StartOptions
+ * @property {Record<string, unknown>} [inputs]
+ * @property {Record<string, string>} [labels]
+ * @property {Priority} [priority]
+ * @property {number} [version] The version of a stored workflow. Default: the latest.
+ * @property {string} [dedupe] While a run with this key is active, that run is returned.
+ * @property {string} [concurrencyKey]
+ */
+
+/** @typedef {{ status?: string[], workflow?: string, label?: string, since?: string, q?: string }} RunFilter */
+
+/** Executions of workflows. */
+export class Runs {
+  #transport;
+
+  /** @param {Transport} transport */
+  constructor(transport) {
+    this.#transport = transport;
+  }
+
+  /**
+   * @param {string | WorkflowDefinition} workflow The name of a stored workflow, or a definition.
+   * @param {StartOptions & CallOptions} [options]
+   * @returns {Promise<string>} The id of the run.
+   */
+  async start(workflow, { signal, idempotencyKey, ...fields } = {}) {
+    const body = { [typeof workflow === 'string' ? 'workflow' : 'definition']: workflow, ...fields };
+    return (await this.#transport.call('POST', '/runs', { body, signal, idempotencyKey })).runId;
+  }
+
+  /**
+   * @param {string} id
+   * @param {ReadOptions} [options]
+   * @returns {Promise<Run>}
+   */
+  async get(id, options) {
+    return this.#transport.call('GET', path`/runs/${id}`, options);
+  }
+
+  /**
+   * Returns the run once it has ended, whether it completed or not.
+   * @param {string} id
+   * @param {WaitOptions} [options]
+   * @returns {Promise<Run>}
+   */
+  async wait(id, options = {}) {
+    return waitForEnd(this.#transport, path`/runs/${id}`, options);
+  }
+
+  /**
+   * Yields the matching runs, newest first.
+   * @param {RunFilter & ReadOptions} [filter]
+   * @returns {AsyncGenerator<Pick<Run, 'id' | 'workflow' | 'status' | 'labels' | 'createdAt'>, void, void>}
+   */
+  list(filter = {}) {
+    return listItems(this.#transport, '/runs', filter);
+  }
+
+  /**
+   * @param {string} id
+   * @param {{ reason?: string } & CallOptions} [options]
+   */
+  async cancel(id, { reason, ...options } = {}) {
+    await this.#transport.call('POST', path`/runs/${id}/cancel`, { ...options, body: { reason } });
+  }
+
+  /**
+   * Starts no further steps. Running attempts finish.
+   * @param {string} id
+   * @param {CallOptions} [options]
+   */
+  async pause(id, options) {
+    await this.#transport.call('POST', path`/runs/${id}/pause`, options);
+  }
+
+  /**
+   * @param {string} id
+   * @param {CallOptions} [options]
+   */
+  async resume(id, options) {
+    await this.#transport.call('POST', path`/runs/${id}/resume`, options);
+  }
+
+  /**
+   * Continues a failed run from its failed steps.
+   * @param {string} id
+   * @param {CallOptions} [options]
+   * @returns {Promise<string>} The id of the new run.
+   */
+  async retry(id, options) {
+    return (await this.#transport.call('POST', path`/runs/${id}/retry`, options)).runId;
+  }
+
+  /**
+   * Sends a signal. The run keeps it until a step waits for it.
+   * @param {string} id
+   * @param {string} name
+   * @param {unknown} [data]
+   * @param {CallOptions} [options]
+   */
+  async signal(id, name, data = null, options = {}) {
+    await this.#transport.call('POST', path`/runs/${id}/signals/${name}`, { ...options, body: data });
+  }
+}

@@ -1,0 +1,230 @@
+// Sends a call to one node after another, until it succeeds or its deadline passes. All attempts carry the same
+// idempotency key, so the call takes effect once.
+
+import { messageOf, OrcError, usage } from '../errors.js';
+import { environment, loadPlatform, randomId } from '../platform/index.js';
+import { backoff, sleep, TimeLimit } from '../time.js';
+import { mayReceiveToken, parseNodes, writeQuery } from './address.js';
+import { Credential } from './credential.js';
+import { decodeBody, readBytes, refusal, unreachable } from './response.js';
+
+/** @import { Http, HttpRequest } from '../platform/index.js' */
+/** @import { Query } from './address.js' */
+
+/**
+ * @typedef {object} ClientOptions
+ * @property {string | readonly string[]} [url] The addresses of the nodes. Default: `ORC_ADDR`, or else
+ *   `127.0.0.1:7420`.
+ * @property {string | null} [token] Default: `ORC_TOKEN`. With `null`, the client sends no token.
+ * @property {string} [tokenFile] A file that is read again after a 401. Default: `ORC_TOKEN_FILE`.
+ * @property {string} [ca] A further certificate authority, as PEM text or a path. Default: `ORC_CA`.
+ * @property {number} [timeout] The time limit of a call with all its retries. Default: 30,000 ms.
+ * @property {number} [attemptTimeout] How long one node may be silent. Default: 5,000 ms.
+ */
+
+/**
+ * @typedef {object} CallOptions
+ * @property {AbortSignal} [signal] Abandons the call. A write may still take effect.
+ * @property {string} [idempotencyKey] Writes with the same key take effect once. Default: a random key.
+ */
+
+/**
+ * @typedef {object} RequestDetails
+ * @property {Query} [query]
+ * @property {unknown} [body] Sent as JSON. If `headers` has a `content-type`, text or bytes are sent as they are.
+ * @property {Record<string, string>} [headers]
+ * @property {number} [wait] How long the node may hold the request, in ms. Extends the time limits.
+ * @property {boolean} [once] For routes that ignore idempotency keys: the request is repeated only if it
+ *   certainly had no effect.
+ */
+
+/** @typedef {CallOptions & RequestDetails} RequestOptions */
+/** @typedef {Omit<HttpRequest, 'url' | 'signal'> & { target: string }} Request */
+
+const RETRY_AFTER_MAX = 1000;
+const WITHHELD = 'the token was not sent, because http:// to another machine is not encrypted: use https://';
+
+export class Transport {
+  #options;
+  #credential;
+  #tokenReceivers;
+  /** @type {Promise<Http> | undefined} */
+  #http;
+
+  /** @param {ClientOptions} options */
+  constructor(options) {
+    this.nodes = parseNodes(options.url ?? environment('ORC_ADDR') ?? '127.0.0.1:7420');
+    this.timeout = positive('timeout', options.timeout ?? 30_000);
+    this.attemptTimeout = positive('attemptTimeout', options.attemptTimeout ?? 5000);
+    /** The position of the node that is tried first. */
+    this.preferred = 0;
+    /** The highest log index that a write has returned. Reads wait for it, on any node. */
+    this.writtenIndex = 0;
+    this.#options = { ...options, url: this.nodes, ca: options.ca ?? environment('ORC_CA') };
+    this.#credential = new Credential(options);
+    this.#tokenReceivers = new Set(this.nodes.filter(mayReceiveToken));
+  }
+
+  /**
+   * A transport with the same nodes and connections, but another token.
+   * @param {string} token
+   */
+  withToken(token) {
+    const other = new Transport({ ...this.#options, token });
+    other.#http = this.#connections();
+    other.preferred = this.preferred;
+    other.writtenIndex = this.writtenIndex;
+    return other;
+  }
+
+  /** @param {number} position Wraps around after the last node. */
+  node(position) {
+    return this.nodes[position % this.nodes.length];
+  }
+
+  /**
+   * @param {string} method
+   * @param {string} path Relative to `/api/v1`.
+   * @param {RequestOptions} [options]
+   * @returns {Promise<any>}
+   */
+  async call(method, path, options = {}) {
+    const { signal, once, wait = 0 } = options;
+    const request = this.#prepare(method, path, options);
+    const deadline = performance.now() + this.timeout + wait;
+    let mayHaveExecuted = false;
+    for (let position = this.preferred, failures = 1; ; position++, failures++) {
+      signal?.throwIfAborted();
+      const outcome = await this.#attempt(position, request, { deadline, wait, signal });
+      if (!outcome.error) {
+        this.preferred = position % this.nodes.length;
+        return outcome.value;
+      }
+      signal?.throwIfAborted();
+      const { error, retryAfter } = outcome;
+      mayHaveExecuted ||= error.executed !== false;
+      if (mayHaveExecuted) error.executed = undefined;
+      if (!error.retryable) throw error;
+      // Even a call that cannot be repeated spares the next call this node.
+      if (this.preferred === position % this.nodes.length)
+        this.preferred = (position + 1) % this.nodes.length;
+      const pause = retryAfter ?? backoff(failures, this.nodes.length);
+      if ((once && mayHaveExecuted) || performance.now() + pause >= deadline) throw error;
+      if (pause > 0) await sleep(pause, signal);
+    }
+  }
+
+  /**
+   * Sends one request to one node, and returns a successful response before its body has arrived.
+   * @param {number} position
+   * @param {Request} request
+   * @param {AbortSignal} signal
+   * @throws {OrcError}
+   */
+  async open(position, request, signal) {
+    const { response, error } = await this.#exchange(this.node(position), request, signal);
+    if (error) throw error;
+    return response;
+  }
+
+  /**
+   * @param {string} method
+   * @param {string} path
+   * @param {RequestOptions} options
+   * @returns {Request}
+   */
+  #prepare(method, path, { query, body, headers: given = {}, idempotencyKey, wait }) {
+    const headers = Object.fromEntries(
+      Object.entries(given).map(([name, text]) => [name.toLowerCase(), text]),
+    );
+    if (method !== 'GET') headers['idempotency-key'] ??= idempotencyKey ?? randomId();
+    else if (this.writtenIndex > 0) headers['orc-min-index'] ??= String(this.writtenIndex);
+    for (const [name, value] of Object.entries(headers)) {
+      if (!/^[\w-]+$/.test(name) || !/^[ -~]*$/.test(value)) {
+        throw usage(`the header ${name} cannot be sent: use only printable ASCII characters`);
+      }
+    }
+    const isEncoded = 'content-type' in headers && (typeof body === 'string' || body instanceof Uint8Array);
+    if (body !== undefined) headers['content-type'] ??= 'application/json';
+    const target = `/api/v1${path}${writeQuery(query)}`;
+    return { method, target, headers, body: isEncoded ? body : toJson(body), kind: wait ? 'wait' : 'call' };
+  }
+
+  /**
+   * @param {number} position
+   * @param {Request} request
+   * @param {{ deadline: number, wait: number, signal?: AbortSignal }} limits
+   * @returns {Promise<{ value?: any, error?: OrcError, retryAfter?: number }>}
+   */
+  async #attempt(position, request, { deadline, wait, signal }) {
+    const allowed = (/** @type {number} */ time) => Math.min(time, deadline - performance.now());
+    const limit = new TimeLimit(allowed(this.attemptTimeout + wait), signal);
+    const node = this.node(position);
+    try {
+      const { response, error } = await this.#exchange(node, request, limit.signal);
+      if (error) {
+        const seconds = Number(response.header('retry-after'));
+        return { error, retryAfter: seconds > 0 ? Math.min(seconds * 1000, RETRY_AFTER_MAX) : undefined };
+      }
+      const bytes = await readBytes(response, () => limit.restart(allowed(this.attemptTimeout)));
+      const index = Number(response.header('orc-index'));
+      if (request.method !== 'GET' && index > this.writtenIndex) this.writtenIndex = index;
+      return { value: decodeBody(response, bytes) };
+    } catch (error) {
+      return { error: error instanceof OrcError ? error : unreachable(node, error) };
+    } finally {
+      limit.release();
+    }
+  }
+
+  /**
+   * Sends a request with the token. After a 401, it is repeated once if the token file has changed.
+   * @param {string} node
+   * @param {Request} request
+   * @param {AbortSignal} signal
+   */
+  async #exchange(node, request, signal) {
+    const http = await this.#connections();
+    const isTrusted = this.#tokenReceivers.has(node);
+    for (let isRepeated = false; ; isRepeated = true) {
+      const token = await this.#credential.token();
+      const headers =
+        token && isTrusted ? { ...request.headers, authorization: `Bearer ${token}` } : request.headers;
+      try {
+        const response = await http({ ...request, url: node + request.target, headers, signal });
+        const { status } = response;
+        if (response.socket || (status >= 200 && status < 300)) return { response };
+        const bytes = await readBytes(response);
+        if (status !== 401 || !token) return { response, error: refusal(status, bytes) };
+        if (!isTrusted) return { response, error: refusal(status, bytes, WITHHELD) };
+        if (isRepeated || !(await this.#credential.renew(token)))
+          return { response, error: refusal(status, bytes) };
+      } catch (error) {
+        throw error instanceof OrcError ? error : unreachable(node, error);
+      }
+    }
+  }
+
+  #connections() {
+    this.#http ??= loadPlatform().then((platform) => platform.createHttp(this.#options.ca));
+    return this.#http;
+  }
+}
+
+/** @param {unknown} body */
+function toJson(body) {
+  try {
+    return JSON.stringify(body);
+  } catch (error) {
+    throw usage(`the request has no JSON form: ${messageOf(error)}`, error);
+  }
+}
+
+/**
+ * @param {string} name
+ * @param {number} value
+ */
+function positive(name, value) {
+  if (typeof value === 'number' && value > 0) return value;
+  throw usage(`\`${name}\` is ${value}, but must be a positive number of milliseconds`);
+}

@@ -1,0 +1,105 @@
+// The errors that the library throws, and the one that handlers throw.
+
+/**
+ * @typedef {object} ErrorFields
+ * @property {number} [status]
+ * @property {string} [hint]
+ * @property {string} [requestId]
+ * @property {boolean} [retryable]
+ * @property {boolean} [executed]
+ * @property {{ pointer: string, detail: string, line?: number, column?: number }[]} [errors]
+ * @property {string} [workflowId]
+ * @property {string} [taskId]
+ * @property {string} [componentId]
+ * @property {number} [firstSeq]
+ * @property {unknown} [cause]
+ */
+
+/** A call failed, or the cluster reported a failure. */
+export class OrcError extends Error {
+  /**
+   * @param {string} code
+   * @param {string} detail
+   * @param {ErrorFields} [fields]
+   */
+  constructor(code, detail, fields = {}) {
+    const mistakes = (fields.errors ?? []).map((error) => `\n  ${error.pointer}: ${error.detail}`).join('');
+    const hint = fields.hint ? `\n  hint: ${fields.hint}` : '';
+    super(detail + mistakes + hint, fields.cause === undefined ? undefined : { cause: fields.cause });
+    this.name = 'OrcError';
+    /** A stable identifier, such as `STATE_VERSION_CONFLICT`. */
+    this.code = code;
+    /** What happened. */
+    this.detail = detail;
+    /** What to do next. */
+    this.hint = fields.hint;
+    /** The HTTP status, if a node answered. */
+    this.status = fields.status;
+    /** The id of the request in the node's log. */
+    this.requestId = fields.requestId;
+    /** Whether the same call can succeed later. */
+    this.retryable = fields.retryable ?? false;
+    /** Whether the call took effect. `undefined` if the outcome is unknown. */
+    this.executed = fields.executed;
+    /** The invalid parts of the request. */
+    this.errors = fields.errors ?? [];
+    this.workflowId = fields.workflowId;
+    this.taskId = fields.taskId;
+    this.componentId = fields.componentId;
+    /** For `EVENTS_COMPACTED` in a stream: the oldest event that is left. */
+    this.firstSeq = fields.firstSeq;
+  }
+}
+
+/** Fails an attempt or a message with a code of your own. */
+export class TaskError extends Error {
+  /**
+   * @param {string} code Such as `NO_ROWS`. Retry policies can refer to it.
+   * @param {string} message
+   * @param {{ retryable?: boolean, retryAfter?: number, cause?: unknown }} [options] `retryAfter` replaces
+   *   the pause of the retry policy, in milliseconds.
+   */
+  constructor(code, message, options = {}) {
+    super(message, options);
+    this.name = 'TaskError';
+    this.code = code;
+    this.retryable = options.retryable ?? true;
+    this.retryAfter = options.retryAfter;
+  }
+}
+
+/**
+ * An error for arguments that are not valid. Nothing was sent.
+ * @param {string} detail
+ * @param {unknown} [cause]
+ */
+export function usage(detail, cause) {
+  return new OrcError('USAGE', detail, { executed: false, cause });
+}
+
+/**
+ * @param {unknown} error
+ * @param {string} code
+ * @returns {error is OrcError}
+ */
+export function hasCode(error, code) {
+  return error instanceof OrcError && error.code === code;
+}
+
+/**
+ * The message of any thrown value.
+ * @param {any} error
+ * @returns {string}
+ */
+export function messageOf(error) {
+  try {
+    return String(error?.message || error?.code || error);
+  } catch {
+    return 'an error without text';
+  }
+}
+
+/** @param {string} message */
+export function printWarning(message) {
+  console.warn(`orc: ${message}`);
+}

@@ -1,0 +1,162 @@
+// What the parts of an orchestrator share: the client, the feed of events, the settings and the lifetime.
+
+import { Client } from '../client/client.js';
+import { messageOf, OrcError, printWarning } from '../errors.js';
+import { environment, loadPlatform } from '../platform/index.js';
+import { settleAll } from '../time.js';
+import { clusterSettings, mergeConfig, overruledSettings } from './config.js';
+import { Feed } from './feed.js';
+
+/** @import { ClusterEvent } from '../client/wire.js' */
+/** @import { DevCluster } from '../platform/index.js' */
+/** @import { OrchestratorConfig } from './config.js' */
+
+/**
+ * How a part of the orchestrator takes part in the connection.
+ * @typedef {object} Part
+ * @property {() => Promise<void>} [load] Fills the part's cache: at the start, and after events were lost.
+ * @property {(event: ClusterEvent) => unknown} [apply]
+ * @property {() => Promise<void>} [start]
+ * @property {() => Promise<void>} [stop]
+ */
+
+export class Connection {
+  /** @type {Part[]} */
+  #parts = [];
+  #life = new AbortController();
+  /** @type {Client | undefined} */
+  #client;
+  /** @type {Feed | undefined} */
+  #feed;
+  /** @type {DevCluster | undefined} */
+  #devCluster;
+  #report;
+  /** The settings of the cluster, kept current. @type {Record<string, any>} */
+  clusterConfig = {};
+  /** What has happened since the start, for `getStatus`. @type {Map<string, number>} */
+  #counts = new Map();
+
+  /**
+   * @param {OrchestratorConfig} config
+   * @param {(error: OrcError) => void} report
+   */
+  constructor(config, report) {
+    /** Only the settings that the user gave. For the others, the values of the cluster apply. */
+    this.given = mergeConfig(config);
+    this.warn = config.onWarning ?? printWarning;
+    this.#report = report;
+  }
+
+  get client() {
+    return this.assertOpen();
+  }
+
+  assertOpen() {
+    if (this.#client) return this.#client;
+    const hint = 'call `await orchestrator.initialize()` first, and `shutdown()` last';
+    throw new OrcError('NOT_INITIALIZED', 'the orchestrator is not running', { executed: false, hint });
+  }
+
+  /** Aborts when the connection is closed. */
+  get signal() {
+    return this.#life.signal;
+  }
+
+  /** @param {Part} part */
+  join(part) {
+    this.#parts.push(part);
+  }
+
+  /** Joins the given cluster, or starts one. */
+  async open() {
+    this.#life = new AbortController();
+    if ((this.given.url ?? environment('ORC_ADDR')) === undefined) await this.#startCluster();
+    else this.#client = new Client(this.given);
+
+    const reader = {
+      load: () => this.#load(),
+      apply: this.#apply.bind(this),
+      report: this.report.bind(this),
+    };
+    this.#feed = new Feed(this.client, reader, this.signal);
+    await this.#feed.start();
+    await Promise.all(this.#parts.map((part) => part.start?.()));
+
+    const overruled = overruledSettings(this.given, this.clusterConfig);
+    if (overruled.length === 0) return;
+    this.warn(
+      `the cluster keeps its settings: ${overruled.join('; ')}. configureCluster() changes them for all its users`,
+    );
+  }
+
+  /** Handlers can use the client until their workers have drained. */
+  async close() {
+    try {
+      await settleAll(this.#parts.map((part) => part.stop?.()));
+    } finally {
+      this.#life.abort(new OrcError('NOT_INITIALIZED', 'the orchestrator was shut down'));
+      this.#client = undefined;
+      await this.#devCluster?.stop();
+    }
+  }
+
+  /** Resolves when all earlier events are applied. */
+  async catchUp() {
+    await this.#feed?.catchUp();
+  }
+
+  /** Resolves when the caches hold a write that has just succeeded. */
+  async seeWrite() {
+    try {
+      await this.catchUp();
+    } catch (cause) {
+      const detail = `the write took effect, but the cache does not have it yet: ${messageOf(cause)}`;
+      throw new OrcError('CACHE_BEHIND', detail, { executed: true, cause });
+    }
+  }
+
+  /**
+   * Emits an error that has no caller.
+   * @param {unknown} error
+   */
+  report(error) {
+    this.#report(
+      error instanceof OrcError ? error : new OrcError('INTERNAL', messageOf(error), { cause: error }),
+    );
+  }
+
+  /**
+   * @param {string} name
+   * @param {number} [amount]
+   */
+  count(name, amount = 1) {
+    this.#counts.set(name, this.counted(name) + amount);
+  }
+
+  /** @param {string} name */
+  counted(name) {
+    return this.#counts.get(name) ?? 0;
+  }
+
+  async #startCluster() {
+    const { state, enablePersistence, timeout, attemptTimeout } = this.given;
+    this.#devCluster = await (await loadPlatform()).startDevCluster(state?.storagePath);
+    // A token in the environment is meant for another cluster.
+    this.#client = new Client({ url: this.#devCluster.url, token: null, timeout, attemptTimeout });
+    await this.#client.request('PUT', '/cluster/config', { body: clusterSettings(this.given) });
+    if ((state?.enablePersistence ?? enablePersistence) && !state?.storagePath) {
+      this.warn('this cluster is temporary: to keep its data, pass `url` or state.storagePath');
+    }
+  }
+
+  async #load() {
+    this.clusterConfig = await this.client.request('GET', '/cluster/config', { signal: this.signal });
+    await Promise.all(this.#parts.map((part) => part.load?.()));
+  }
+
+  /** @param {ClusterEvent} event */
+  async #apply(event) {
+    if (event.type === 'cluster.configured') this.clusterConfig = event.data.config;
+    for (const part of this.#parts) await part.apply?.(event);
+  }
+}

@@ -1,0 +1,51 @@
+import { mergeConfig, validateConfig } from './config.js';
+import { SystemOrchestrator } from './orchestrator.js';
+
+/** @import { OrchestratorConfig } from './config.js' */
+
+/** Orchestrators with preset settings. The caller's settings win. */
+export const OrchestratorFactory = Object.freeze({
+  development: preset({
+    healthCheckInterval: 60_000,
+    enableErrorRecovery: false,
+    state: { enablePersistence: false, enableBackup: false },
+  }),
+  production: preset({
+    maxConcurrentWorkflows: 50,
+    maxConcurrentTasks: 200,
+    healthCheckInterval: 15_000,
+    state: { enablePersistence: true, enableBackup: true, storageType: 'database' },
+  }),
+  testing: preset({
+    maxConcurrentWorkflows: 5,
+    maxConcurrentTasks: 10,
+    healthCheckInterval: 5000,
+    enableMonitoring: false,
+    enableErrorRecovery: false,
+    state: { enablePersistence: false, enableVersioning: false, enableBackup: false },
+  }),
+});
+
+export const OrchestratorUtils = Object.freeze({
+  validateConfig,
+  mergeConfig,
+
+  /**
+   * Returns a function for the health endpoint of a server. The function asks the cluster and never rejects.
+   * @param {SystemOrchestrator} orchestrator
+   */
+  createHealthCheck(orchestrator) {
+    return async () => {
+      const status = await orchestrator.fetchStatus().catch(() => orchestrator.getStatus());
+      return { healthy: status.healthy, timestamp: new Date(), status };
+    };
+  },
+});
+
+/**
+ * @param {OrchestratorConfig} settings
+ * @returns {(config?: OrchestratorConfig) => SystemOrchestrator}
+ */
+function preset(settings) {
+  return (config = {}) => new SystemOrchestrator(mergeConfig(settings, config));
+}

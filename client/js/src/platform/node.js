@@ -1,0 +1,111 @@
+// The platform of Node. It uses node:http, because `fetch` takes no private certificate authority, offers no
+// upgrade to WebSocket, and can hang in Node 20 if a server closes a new connection.
+
+import fs from 'node:fs/promises';
+import http from 'node:http';
+import { messageOf, usage } from '../errors.js';
+import { after, onAbort } from '../time.js';
+import { acceptUpgrade, upgradeHeaders } from './websocket.js';
+
+/** @import { HttpRequest, HttpResponse, Platform } from './index.js' */
+
+/** Includes the TLS handshake. */
+const CONNECT_TIMEOUT = 4000;
+/** A node closes idle connections after 120 s. Closing them first avoids a race with the next request. */
+const IDLE_TIMEOUT = 60_000;
+/** A node accepts 512 connections from one address. Further short calls wait for a free connection. */
+const CALL_CONNECTIONS_MAX = 64;
+
+/** @type {Platform['readFile']} */
+export const readFile = (path) => fs.readFile(path, 'utf8');
+
+/** @type {Platform['startDevCluster']} */
+export const startDevCluster = async (dataDir) => (await import('./dev-cluster.js')).start(dataDir);
+
+/** @type {Platform['createHttp']} */
+export const createHttp = async (ca) => {
+  const plain = createAgents(http.Agent, {});
+  /** @type {ReturnType<typeof createSecureAgents> | undefined} */
+  let secure;
+  return async (request) => {
+    if (!request.url.startsWith('https:')) return send(request, plain[request.kind]);
+    secure ??= createSecureAgents(ca);
+    return send(request, (await secure)[request.kind]);
+  };
+};
+
+/**
+ * @param {typeof http.Agent} Agent
+ * @param {object} options
+ */
+function createAgents(Agent, options) {
+  // Without `autoSelectFamily`, Node 18 tries only one address of `localhost`.
+  const shared = { ...options, keepAlive: true, timeout: IDLE_TIMEOUT, autoSelectFamily: true };
+  const wait = new Agent(shared);
+  return { call: new Agent({ ...shared, maxSockets: CALL_CONNECTIONS_MAX }), wait, socket: wait };
+}
+
+/** @param {string | undefined} ca PEM text, or the path of a PEM file. */
+async function createSecureAgents(ca) {
+  const [https, tls] = await Promise.all([import('node:https'), import('node:tls')]);
+  if (!ca) return createAgents(https.Agent, {});
+  const isPem = (/** @type {string} */ text) => text.includes('-----BEGIN CERTIFICATE-----');
+  const pem = ca.includes('-----BEGIN')
+    ? ca
+    : await readFile(ca).catch((error) => {
+        throw usage(`the certificate authority cannot be read: ${messageOf(error)}`, error);
+      });
+  if (!isPem(pem)) throw usage('the certificate authority (`ca` or ORC_CA) holds no PEM certificate');
+  const secureContext = tls.createSecureContext({ ca: [...tls.rootCertificates, pem] });
+  return createAgents(https.Agent, { secureContext });
+}
+
+/**
+ * @param {HttpRequest} request
+ * @param {http.Agent} agent
+ * @returns {Promise<HttpResponse>}
+ */
+function send({ url, method, headers, body, signal, kind }, agent) {
+  return new Promise((resolve, reject) => {
+    const upgrade = kind === 'socket' ? upgradeHeaders() : undefined;
+    const length = body === undefined ? undefined : { 'content-length': Buffer.byteLength(body) };
+    const outgoing = http.request(url, { method, agent, headers: { ...headers, ...length, ...upgrade } });
+    let unsent = true;
+    const fail = (/** @type {unknown} */ cause) =>
+      reject(Object.assign(new Error(messageOf(cause), { cause }), { unsent }));
+
+    outgoing.on('error', fail);
+    outgoing.on('socket', (socket) => {
+      unsent = socket.connecting;
+      if (!unsent) return;
+      const cancel = after(CONNECT_TIMEOUT, () => outgoing.destroy(new Error('connecting timed out')));
+      outgoing.once('close', cancel);
+      socket.once(url.startsWith('https:') ? 'secureConnect' : 'connect', () => {
+        unsent = false;
+        cancel();
+      });
+    });
+    outgoing.on('response', (incoming) => resolve({ ...describe(incoming), body: incoming }));
+    outgoing.on('upgrade', (incoming, connection, head) => {
+      const socket = upgrade && acceptUpgrade(upgrade, incoming, connection, head);
+      if (socket) return resolve({ ...describe(incoming), body: [], socket });
+      connection.destroy();
+      fail('the answer is not a WebSocket handshake');
+    });
+    const forget = onAbort(signal, () => {
+      // A request that waits for a connection reports its end only once it has one.
+      fail(signal.reason);
+      outgoing.destroy();
+    });
+    outgoing.once('close', forget);
+    outgoing.end(body);
+  });
+}
+
+/** @param {http.IncomingMessage} incoming */
+function describe(incoming) {
+  return {
+    status: incoming.statusCode ?? 0,
+    header: (/** @type {string} */ name) => incoming.headers[name]?.toString(),
+  };
+}

@@ -1,0 +1,192 @@
+// One attempt of a task, from its start until the cluster has accepted or refused its result.
+
+import { TaskError } from '../errors.js';
+import { after } from '../time.js';
+import { AttemptLog } from './log.js';
+import { describeFailure, encodeResult, withJson } from './protocol.js';
+
+/** @import { Client } from '../client/client.js' */
+/** @import { Outlet } from './outlet.js' */
+/** @import { NodeMessage } from './protocol.js' */
+
+/**
+ * @template [Payload=any]
+ * @typedef {object} AssignedTask
+ * @property {string} id
+ * @property {string} name
+ * @property {string} action
+ * @property {Payload} payload For a step, its `with` or `config`.
+ * @property {string} [runId]
+ * @property {string} [stepId]
+ */
+
+/**
+ * @typedef {object} TaskContext
+ * @property {AbortSignal} signal Aborts when the attempt is cancelled, times out or is given to another worker.
+ * @property {(text: string) => void} log Adds lines to the log of the task.
+ * @property {number} attempt The number of this attempt, from 1.
+ * @property {number} attemptsMax
+ * @property {Date} deadline When the attempt times out, by the clock of this machine.
+ * @property {string | undefined} credential The token of this attempt. There is none while access is open.
+ * @property {Client} client Calls the cluster with that token.
+ */
+
+/**
+ * Returns the output of the task as a JSON value, or throws.
+ * @template [Payload=any]
+ * @typedef {(task: AssignedTask<Payload>, context: TaskContext) => unknown} TaskHandler
+ */
+
+const OUTPUT_BYTES_MAX = 256 * 1024;
+/** A result is sent again if the node does not answer within this time. */
+const ANSWER_TIMEOUT = 10_000;
+
+export class Attempt {
+  #outlet;
+  #cancelGrace;
+  #log;
+  #controller = new AbortController();
+  /** Why the handler was asked to stop. @type {TaskError | undefined} */
+  #stopReason;
+  /** @type {string | undefined} */
+  #result;
+  #isOver = false;
+  #cancelTimer = () => {};
+  /** @type {ReturnType<typeof setInterval> | undefined} */
+  #heartbeats;
+
+  /**
+   * @param {Outlet} outlet
+   * @param {NodeMessage} order
+   * @param {number} cancelGrace
+   */
+  constructor(outlet, { taskId, token }, cancelGrace) {
+    /** @type {{ taskId: string, token: number }} */
+    this.ref = { taskId, token };
+    this.#outlet = outlet;
+    this.#cancelGrace = cancelGrace;
+    this.#log = new AttemptLog(outlet, this.ref);
+  }
+
+  /**
+   * @param {TaskHandler} handler
+   * @param {NodeMessage} order
+   * @param {Client} client
+   */
+  async run(handler, order, client) {
+    const { taskId: id, name, action, payload, runId, stepId, heartbeatTimeout } = order;
+    const remaining = this.#outlet.timeUntil(order.deadline);
+    this.#cancelTimer = after(remaining, () =>
+      this.#stop(new TaskError('TASK_TIMEOUT', 'the attempt did not end before its deadline')),
+    );
+    if (heartbeatTimeout) {
+      const heartbeat = () => this.#outlet.send({ type: 'heartbeat', attempts: [this.ref] });
+      this.#heartbeats = setInterval(heartbeat, Math.min(heartbeatTimeout / 3, 60_000));
+    }
+    try {
+      const context = this.#context(order, remaining, client);
+      const output = await handler({ id, name, action, payload, runId, stepId }, context);
+      if (this.#stopReason?.code === 'CANCELLED') throw this.#stopReason;
+      this.#finish(
+        withJson({ type: 'complete', ...this.ref }, 'output', encodeResult(output, OUTPUT_BYTES_MAX)),
+      );
+    } catch (error) {
+      if (!this.#stopReason && !(error instanceof TaskError) && error instanceof Error && error.stack) {
+        this.#log.write(error.stack);
+      }
+      this.fail(this.#stopReason ?? error);
+    }
+  }
+
+  /** @param {string} reason */
+  cancel(reason) {
+    this.#stop(cancellation(reason));
+  }
+
+  /** @param {unknown} error */
+  fail(error) {
+    this.#finish(JSON.stringify({ type: 'fail', ...this.ref, ...describeFailure(error) }));
+  }
+
+  /** Sends the log and the result, if there is one, and repeats that until `forget` is called. */
+  report() {
+    this.#log.flush();
+    if (this.#result === undefined) return;
+    this.#outlet.send(this.#result);
+    this.reportAfter(ANSWER_TIMEOUT);
+  }
+
+  /** @param {number} delay */
+  reportAfter(delay) {
+    if (this.#result === undefined) return;
+    this.#cancelTimer();
+    this.#cancelTimer = after(delay, () => this.report());
+  }
+
+  /** Ends the attempt without a further result. */
+  forget() {
+    if (!this.#isOver) this.#controller.abort(cancellation('the attempt no longer belongs to this worker'));
+    this.#end();
+    this.#result = undefined;
+  }
+
+  /**
+   * @param {NodeMessage} order
+   * @param {number} remaining
+   * @param {Client} client
+   * @returns {TaskContext}
+   */
+  #context({ attempt, attemptsMax, credential }, remaining, client) {
+    const controller = this.#controller;
+    /** @type {Client | undefined} */
+    let own;
+    // Most handlers use neither the signal nor the client, and both take time to create.
+    return {
+      get signal() {
+        return controller.signal;
+      },
+      get client() {
+        own ??= credential ? client.withToken(credential) : client;
+        return own;
+      },
+      log: (text) => {
+        if (!this.#isOver) this.#log.write(String(text));
+      },
+      attempt,
+      attemptsMax,
+      deadline: new Date(Date.now() + remaining),
+      credential,
+    };
+  }
+
+  /**
+   * Asks the handler to stop. A handler that ignores this is abandoned after the grace time.
+   * @param {TaskError} reason
+   */
+  #stop(reason) {
+    if (this.#isOver || this.#stopReason) return;
+    this.#stopReason = reason;
+    this.#cancelTimer();
+    this.#cancelTimer = after(this.#cancelGrace, () => this.fail(reason));
+    this.#controller.abort(reason);
+  }
+
+  /** @param {string} result */
+  #finish(result) {
+    if (this.#isOver) return;
+    this.#end();
+    this.#result = result;
+    this.report();
+  }
+
+  #end() {
+    this.#isOver = true;
+    this.#cancelTimer();
+    clearInterval(this.#heartbeats);
+  }
+}
+
+/** @param {string} reason */
+export function cancellation(reason) {
+  return new TaskError('CANCELLED', reason, { retryable: false });
+}

@@ -1,0 +1,134 @@
+// A session over a WebSocket. The cluster notices within seconds that such a worker has died.
+
+import { path } from '../client/address.js';
+import { notFromNode, unreachable } from '../client/response.js';
+import { OrcError } from '../errors.js';
+import { after, onAbort, TimeLimit } from '../time.js';
+
+/** @import { Transport } from '../client/transport.js' */
+/** @import { Socket } from '../platform/index.js' */
+/** @import { LinkOptions, NodeMessage } from './protocol.js' */
+
+/** In UTF-16 units, so that a frame stays below the node's limit of 1 MiB. */
+const FRAME_LENGTH_MAX = 256 * 1024;
+const SILENCE_MIN = 2000;
+
+export class SocketLink {
+  #transport;
+  #options;
+  /** @type {Socket | undefined} */
+  #socket;
+  /** The messages of this turn of the event loop, which travel in one frame. */
+  #frame = '';
+  #cancelTimer = () => {};
+
+  /**
+   * @param {Transport} transport
+   * @param {LinkOptions} options
+   */
+  constructor(transport, options) {
+    this.#transport = transport;
+    this.#options = options;
+  }
+
+  get backlog() {
+    return this.#socket?.backlog ?? 0;
+  }
+
+  async run() {
+    const { registration, held, signal, position } = this.#options;
+    const socket = await this.#connect();
+    this.#socket = socket;
+    const { type: kind, ...fields } = registration;
+    socket.send(JSON.stringify({ type: 'hello', kind, ...fields, held: held() }));
+    this.#cancelTimer = after(this.#transport.attemptTimeout, () => socket.destroy());
+    const forget = onAbort(signal, () => {
+      this.#flush();
+      socket.close();
+    });
+    await socket.listen((text) => this.#receive(socket, text));
+    forget();
+    this.#cancelTimer();
+    throw unreachable(this.#transport.node(position), 'the session ended');
+  }
+
+  /** @param {string} line */
+  send(line) {
+    if (this.#frame.length + line.length > FRAME_LENGTH_MAX) this.#flush();
+    if (this.#frame === '') setImmediate(() => this.#flush());
+    this.#frame += this.#frame === '' ? line : `\n${line}`;
+  }
+
+  async #connect() {
+    const { id, position, signal } = this.#options;
+    const limit = new TimeLimit(this.#transport.attemptTimeout, signal);
+    const request = { method: 'GET', target: path`/api/v1/components/${id}/connect`, headers: {} };
+    try {
+      const { socket, body } = await this.#transport.open(
+        position,
+        { ...request, kind: 'socket' },
+        limit.signal,
+      );
+      if (socket) return socket;
+      for await (const _ of body) break;
+      throw notFromNode('not a WebSocket');
+    } catch (error) {
+      if (!(error instanceof OrcError && error.status === 426)) throw error;
+      throw new OrcError(error.code, 'a proxy between this worker and the node does not forward WebSockets', {
+        status: error.status,
+        hint: 'let the proxy forward the headers Upgrade and Connection, or connect to the node directly',
+      });
+    } finally {
+      limit.release();
+    }
+  }
+
+  /**
+   * @param {Socket} socket
+   * @param {string} text
+   */
+  #receive(socket, text) {
+    for (const line of text.split('\n')) {
+      const message = parse(line);
+      if (message?.type === 'welcome') this.#sendHeartbeats(socket, message.heartbeatInterval);
+      if (message) this.#options.receive(message);
+      if (message?.type === 'bye') socket.close();
+    }
+  }
+
+  /**
+   * @param {Socket} socket
+   * @param {number} interval The longest pause that the node allows.
+   */
+  #sendHeartbeats(socket, interval) {
+    const pause = Math.max(interval / 3, 10);
+    let pingedAt = performance.now();
+    const timer = setInterval(() => {
+      // Time in which a handler blocked the event loop does not count against the node.
+      const unanswered = socket.silence - (performance.now() - pingedAt);
+      if (unanswered > Math.max(pause / 2, SILENCE_MIN)) return socket.destroy();
+      pingedAt = performance.now();
+      socket.ping();
+      this.send('{"type":"heartbeat"}');
+    }, pause);
+    this.#cancelTimer();
+    this.#cancelTimer = () => clearInterval(timer);
+  }
+
+  #flush() {
+    if (this.#frame !== '') this.#socket?.send(this.#frame);
+    this.#frame = '';
+  }
+}
+
+/**
+ * @param {string} line
+ * @returns {NodeMessage | undefined}
+ */
+function parse(line) {
+  try {
+    return JSON.parse(line);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,379 @@
+// A component that executes tasks and answers messages. It changes nodes when it must, and keeps its attempts.
+
+import { path } from '../client/address.js';
+import { transportOf } from '../client/client.js';
+import { problemError } from '../client/response.js';
+import { messageOf, OrcError, printWarning, TaskError, usage } from '../errors.js';
+import { isNode, onTermination, randomId } from '../platform/index.js';
+import { after, backoff, Latch, onAbort, sleep, within } from '../time.js';
+import { Attempt, cancellation } from './attempt.js';
+import { Inbox } from './inbox.js';
+import { Outlet } from './outlet.js';
+import { PollLink } from './poll-link.js';
+import { SocketLink } from './socket-link.js';
+
+/** @import { Client } from '../client/client.js' */
+/** @import { TaskHandler } from './attempt.js' */
+/** @import { MessageHandler } from './inbox.js' */
+/** @import { Link, NodeMessage, Registration } from './protocol.js' */
+
+/**
+ * @typedef {object} WorkerOptions
+ * @property {string} [id] A newer worker with the same id replaces this one. Default: a random id.
+ * @property {number} [slots] How many tasks run at once. Default: 16.
+ * @property {Record<string, string>} [labels]
+ * @property {string} [name]
+ * @property {string} [type] Default: `worker`.
+ * @property {string} [version]
+ * @property {string[]} [capabilities] For a component without slots: what it can do.
+ * @property {number} [cancelGrace] How long a handler may go on after its signal aborts. Default: 5,000 ms.
+ * @property {number} [drainTimeout] How long `stop` waits for handlers. Default: 30,000 ms.
+ * @property {(message: string) => void} [onWarning] Default: `console.warn`.
+ */
+
+/** A random id is never used again, so the cluster may forget it after a crash. */
+const RANDOM_ID_TTL = 3_600_000;
+/** How long a drained worker waits for the cluster to confirm its end. */
+const FAREWELL_TIMEOUT = 2000;
+/** A shorter session counts as a failure, so that a node that keeps closing sessions causes no busy loop. */
+const SESSION_MIN = 1000;
+/** A shorter outage, such as a failover, causes no warning. */
+const QUIET_OUTAGE = 3000;
+
+export class Worker {
+  #client;
+  #options;
+  /** @type {Map<string, TaskHandler>} */
+  #handlers = new Map();
+  /** By task id. @type {Map<string, Attempt>} */
+  #attempts = new Map();
+  #life = new AbortController();
+  #outlet = new Outlet(() => this.#continueDrain());
+  #inbox = new Inbox(this.#outlet, this.#life.signal);
+  #connected = new Latch();
+  /** @type {Promise<void> | undefined} */
+  #running;
+  /** Why the worker gave up. @type {unknown} */
+  #failure;
+  /** The last reason why there is no session. @type {unknown} */
+  #obstacle;
+  /** How many actions the cluster knows of. */
+  #offeredCount = 0;
+  #isOffering = false;
+  #isDraining = false;
+  #isDrainSent = false;
+  #cancelDrainTimeout = () => {};
+  #cancelFarewell = () => {};
+
+  /**
+   * @param {Client} client
+   * @param {WorkerOptions} [options]
+   */
+  constructor(client, options = {}) {
+    transportOf(client);
+    const { slots = 16, cancelGrace = 5000, drainTimeout = 30_000, onWarning = printWarning } = options;
+    if (!Number.isInteger(slots) || slots < 0)
+      throw usage(`\`slots\` is ${slots}, but must be a whole number`);
+    this.#client = client;
+    this.#options = { ...options, slots, cancelGrace, drainTimeout, onWarning };
+    /** The id of the component. */
+    this.id = options.id ?? `worker-${randomId()}`;
+  }
+
+  /**
+   * Offers an action, also while the worker is running.
+   * @template [Payload=any]
+   * @param {string} action
+   * @param {TaskHandler<Payload>} handler
+   */
+  task(action, handler) {
+    checkHandler(action, handler);
+    this.#handlers.set(action, handler);
+    this.#offerActions();
+    return this;
+  }
+
+  /**
+   * Handles the messages of a type, or with `*` those of all other types.
+   * @template [Payload=any]
+   * @param {string} type
+   * @param {MessageHandler<Payload>} handler
+   */
+  onMessage(type, handler) {
+    checkHandler(type, handler);
+    this.#inbox.handlers.set(type, handler);
+    return this;
+  }
+
+  /**
+   * Works until SIGTERM or SIGINT, or until the given signal aborts, and then drains. Rejects if the cluster
+   * refuses the worker, if another worker takes its id, or if the drain times out.
+   * @param {{ signal?: AbortSignal }} [options]
+   */
+  async run({ signal } = {}) {
+    const running = this.#begin();
+    const drain = () => this.#drain();
+    const forget = signal ? onAbort(signal, drain) : onTermination(drain);
+    await running;
+    forget();
+    if (this.#failure) throw this.#failure;
+  }
+
+  /** Works in the background until `stop`. Resolves once the worker is connected. */
+  async start() {
+    const running = this.#begin();
+    await this.connected().catch(async (error) => {
+      this.#end(error);
+      await running;
+      throw error;
+    });
+    running.then(() => {
+      if (this.#failure && !this.#isDraining) this.#warn(`has stopped: ${messageOf(this.#failure)}`);
+    });
+  }
+
+  /** Resolves when the worker has a session. Rejects if it has none within the client's `timeout`. */
+  async connected() {
+    const { timeout } = transportOf(this.#client);
+    if (!this.#outlet.link && !this.#life.signal.aborted) await within(timeout, this.#connected.opened);
+    if (this.#outlet.link) return;
+    throw this.#failure ?? this.#obstacle ?? usage(`the worker ${this.id} is not running`);
+  }
+
+  /** Takes no new tasks, and resolves when the cluster has the results of the running ones. */
+  async stop() {
+    if (!this.#running) return;
+    this.#drain();
+    await this.#running;
+    if (this.#failure) throw this.#failure;
+  }
+
+  #begin() {
+    if (this.#running) throw usage(`the worker ${this.id} was already started: create a new one`);
+    this.#running = this.#keepConnected().then(() => this.#deregister());
+    return this.#running;
+  }
+
+  async #keepConnected() {
+    const { signal } = this.#life;
+    const transport = transportOf(this.#client);
+    let warnAt = performance.now() + QUIET_OUTAGE;
+    for (let position = transport.preferred, failures = 1; !signal.aborted; position++, failures++) {
+      const begun = performance.now();
+      const wasOpen = await this.#session(position);
+      const now = performance.now();
+      if (wasOpen) warnAt = now + QUIET_OUTAGE;
+      if (wasOpen && now - begun > SESSION_MIN) failures = 1;
+      if (now > warnAt && !signal.aborted) {
+        this.#warn(`cannot connect and keeps trying: ${messageOf(this.#obstacle)}`);
+        warnAt = Number.POSITIVE_INFINITY;
+      }
+      await sleep(backoff(failures, transport.nodes.length), signal);
+    }
+  }
+
+  /**
+   * @param {number} position
+   * @returns {Promise<boolean>} Whether the session was opened.
+   */
+  async #session(position) {
+    const offeredCount = this.#handlers.size;
+    /** @type {Link} */
+    const link = new (isNode ? SocketLink : PollLink)(transportOf(this.#client), {
+      id: this.id,
+      position,
+      registration: this.#registration(),
+      held: () => Array.from(this.#attempts.values(), (attempt) => attempt.ref),
+      receive: (message) => {
+        if (this.#life.signal.aborted) return;
+        if (message.type === 'welcome') this.#open(link, message.time, offeredCount);
+        else this.#receive(message);
+      },
+      signal: this.#life.signal,
+    });
+    await link.run().catch((error) => {
+      if (this.#life.signal.aborted) return;
+      this.#obstacle = error;
+      if (isFinal(error)) this.#end(error);
+    });
+    if (this.#outlet.link !== link) return false;
+    this.#outlet.link = undefined;
+    this.#connected = new Latch();
+    this.#inbox.endSession();
+    this.#continueDrain();
+    return true;
+  }
+
+  /** @returns {Registration} */
+  #registration() {
+    const { id, name = this.id, type = 'worker', version = '', labels = {}, slots } = this.#options;
+    const capabilities = [...new Set([...(this.#options.capabilities ?? []), ...this.#handlers.keys()])];
+    return { name, type, version, capabilities, labels, slots, ttl: id ? undefined : RANDOM_ID_TTL };
+  }
+
+  /**
+   * @param {Link} link
+   * @param {number | undefined} clusterTime
+   * @param {number} offeredCount
+   */
+  #open(link, clusterTime, offeredCount) {
+    this.#outlet.link = link;
+    this.#outlet.clockOffset = clusterTime ? clusterTime - Date.now() : 0;
+    this.#offeredCount = offeredCount;
+    this.#isDrainSent = false;
+    this.#continueDrain();
+    for (const attempt of this.#attempts.values()) attempt.report();
+    this.#offerActions();
+    this.#connected.open();
+  }
+
+  /** @param {NodeMessage} message */
+  #receive(message) {
+    const held = this.#attempts.get(message.taskId);
+    const attempt = held?.ref.token === message.token ? held : undefined;
+    switch (message.type) {
+      case 'task':
+        if (held && held.ref.token >= message.token) return;
+        held?.forget();
+        return this.#hold(message).run(
+          this.#handlers.get(message.action) ?? unknownAction,
+          message,
+          this.#client,
+        );
+      case 'cancel':
+        if (held) return attempt?.cancel(message.reason);
+        return this.#hold(message).fail(cancellation(message.reason));
+      case 'accepted':
+      case 'refused':
+        if (!attempt) return;
+        attempt.forget();
+        this.#attempts.delete(message.taskId);
+        return this.#continueDrain();
+      case 'retry':
+        return attempt?.reportAfter(message.retryAfter);
+      case 'message':
+        return this.#inbox.answer(message);
+      case 'durable':
+        return this.#inbox.enqueue(message);
+      case 'settled':
+        return this.#inbox.settle(message);
+      case 'bye':
+        return this.#onBye(message);
+    }
+  }
+
+  /** @param {NodeMessage} order */
+  #hold(order) {
+    const attempt = new Attempt(this.#outlet, order, this.#options.cancelGrace);
+    this.#attempts.set(order.taskId, attempt);
+    return attempt;
+  }
+
+  /**
+   * After any other reason, the worker connects again.
+   * @param {NodeMessage} bye
+   */
+  #onBye({ reason, problem }) {
+    if (problem) this.#end(problemError(problem));
+    if (reason === 'drained') this.#end();
+    if (reason === 'superseded') {
+      const hint = 'give each worker an id of its own';
+      this.#end(new OrcError('SUPERSEDED', `another worker took over the id ${this.id}`, { hint }));
+    }
+  }
+
+  /** Registers the actions that were added after the session began. */
+  async #offerActions() {
+    if (this.#isOffering) return;
+    this.#isOffering = true;
+    const { signal } = this.#life;
+    while (this.#outlet.link && this.#offeredCount < this.#handlers.size && !signal.aborted) {
+      const count = this.#handlers.size;
+      try {
+        await this.#client.request('PUT', path`/components/${this.id}`, {
+          body: this.#registration(),
+          signal,
+        });
+        this.#offeredCount = count;
+      } catch (error) {
+        if (isFinal(error)) this.#end(error);
+      }
+    }
+    this.#isOffering = false;
+  }
+
+  #drain() {
+    if (this.#isDraining || this.#life.signal.aborted) return;
+    this.#isDraining = true;
+    const { drainTimeout } = this.#options;
+    this.#cancelDrainTimeout = after(drainTimeout, () => {
+      const detail = `${this.#attempts.size} attempts were not done after ${drainTimeout} ms`;
+      this.#end(new OrcError('DRAIN_TIMEOUT', detail, { hint: 'raise `drainTimeout`' }));
+    });
+    this.#continueDrain();
+  }
+
+  #continueDrain() {
+    if (!this.#isDraining || this.#life.signal.aborted) return;
+    const isIdle = () => this.#attempts.size === 0 && this.#inbox.isIdle;
+    if (!this.#outlet.link) {
+      if (isIdle()) this.#end();
+      return;
+    }
+    // The node ends the session after the last attempt, even if a message is being handled.
+    if (!this.#isDrainSent && (this.#attempts.size > 0 || this.#inbox.isIdle)) {
+      this.#isDrainSent = true;
+      this.#outlet.send({ type: 'drain' });
+    }
+    this.#cancelFarewell();
+    this.#cancelFarewell = after(FAREWELL_TIMEOUT, () => isIdle() && this.#end());
+  }
+
+  /** @param {unknown} [failure] */
+  #end(failure) {
+    if (this.#life.signal.aborted) return;
+    this.#failure = failure;
+    this.#cancelDrainTimeout();
+    this.#cancelFarewell();
+    for (const attempt of this.#attempts.values()) attempt.forget();
+    this.#life.abort();
+    this.#connected.open();
+  }
+
+  async #deregister() {
+    if (this.#options.id || this.#failure) return;
+    const signal = AbortSignal.timeout(FAREWELL_TIMEOUT);
+    // If this fails, the registration expires.
+    await this.#client.components.deregister(this.id, { signal }).catch(() => {});
+  }
+
+  /** @param {string} text */
+  #warn(text) {
+    this.#options.onWarning(`the worker ${this.id} ${text}`);
+  }
+}
+
+/**
+ * @param {unknown} name
+ * @param {unknown} handler
+ */
+export function checkHandler(name, handler) {
+  if (typeof name !== 'string' || name === '') throw usage('a handler needs a name, as in (name, handler)');
+  if (typeof handler !== 'function') throw usage(`the handler of ${name} is not a function`);
+}
+
+/** @type {TaskHandler} */
+const unknownAction = ({ action }) => {
+  throw new TaskError('ACTION_UNKNOWN', `this worker has no handler for ${action}`, { retryable: false });
+};
+
+/**
+ * Whether connecting again cannot help. Errors of a proxy may pass, such as a 404 while it has no backend.
+ * @param {unknown} error
+ */
+function isFinal(error) {
+  if (!(error instanceof OrcError)) return true;
+  const status = error.status ?? 0;
+  if (error.retryable || status >= 500) return false;
+  return [401, 403, 426].includes(status) || !error.code.startsWith('HTTP_');
+}

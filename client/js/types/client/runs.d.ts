@@ -1,0 +1,101 @@
+import type { ReadOptions, WaitOptions } from './polling.js';
+import type { CallOptions, Transport } from './transport.js';
+import type { Priority, Run, WorkflowDefinition } from './wire.js';
+export type StartOptions = {
+    inputs?: Record<string, unknown>;
+    labels?: Record<string, string>;
+    priority?: Priority;
+    /**
+     * The version of a stored workflow. Default: the latest.
+     */
+    version?: number;
+    /**
+     * While a run with this key is active, that run is returned.
+     */
+    dedupe?: string;
+    concurrencyKey?: string;
+};
+export type RunFilter = {
+    status?: string[];
+    workflow?: string;
+    label?: string;
+    since?: string;
+    q?: string;
+};
+/** @import { ReadOptions, WaitOptions } from './polling.js' */
+/** @import { CallOptions, Transport } from './transport.js' */
+/** @import { Priority, Run, WorkflowDefinition } from './wire.js' */
+/**
+ * @typedef {object} StartOptions
+ * @property {Record<string, unknown>} [inputs]
+ * @property {Record<string, string>} [labels]
+ * @property {Priority} [priority]
+ * @property {number} [version] The version of a stored workflow. Default: the latest.
+ * @property {string} [dedupe] While a run with this key is active, that run is returned.
+ * @property {string} [concurrencyKey]
+ */
+/** @typedef {{ status?: string[], workflow?: string, label?: string, since?: string, q?: string }} RunFilter */
+/** Executions of workflows. */
+export declare class Runs {
+    #private;
+    /** @param {Transport} transport */
+    constructor(transport: Transport);
+    /**
+     * @param {string | WorkflowDefinition} workflow The name of a stored workflow, or a definition.
+     * @param {StartOptions & CallOptions} [options]
+     * @returns {Promise<string>} The id of the run.
+     */
+    start(workflow: string | WorkflowDefinition, { signal, idempotencyKey, ...fields }?: StartOptions & CallOptions): Promise<string>;
+    /**
+     * @param {string} id
+     * @param {ReadOptions} [options]
+     * @returns {Promise<Run>}
+     */
+    get(id: string, options?: ReadOptions): Promise<Run>;
+    /**
+     * Returns the run once it has ended, whether it completed or not.
+     * @param {string} id
+     * @param {WaitOptions} [options]
+     * @returns {Promise<Run>}
+     */
+    wait(id: string, options?: WaitOptions): Promise<Run>;
+    /**
+     * Yields the matching runs, newest first.
+     * @param {RunFilter & ReadOptions} [filter]
+     * @returns {AsyncGenerator<Pick<Run, 'id' | 'workflow' | 'status' | 'labels' | 'createdAt'>, void, void>}
+     */
+    list(filter?: RunFilter & ReadOptions): AsyncGenerator<Pick<Run, 'id' | 'workflow' | 'status' | 'labels' | 'createdAt'>, void, void>;
+    /**
+     * @param {string} id
+     * @param {{ reason?: string } & CallOptions} [options]
+     */
+    cancel(id: string, { reason, ...options }?: {
+        reason?: string;
+    } & CallOptions): Promise<void>;
+    /**
+     * Starts no further steps. Running attempts finish.
+     * @param {string} id
+     * @param {CallOptions} [options]
+     */
+    pause(id: string, options?: CallOptions): Promise<void>;
+    /**
+     * @param {string} id
+     * @param {CallOptions} [options]
+     */
+    resume(id: string, options?: CallOptions): Promise<void>;
+    /**
+     * Continues a failed run from its failed steps.
+     * @param {string} id
+     * @param {CallOptions} [options]
+     * @returns {Promise<string>} The id of the new run.
+     */
+    retry(id: string, options?: CallOptions): Promise<string>;
+    /**
+     * Sends a signal. The run keeps it until a step waits for it.
+     * @param {string} id
+     * @param {string} name
+     * @param {unknown} [data]
+     * @param {CallOptions} [options]
+     */
+    signal(id: string, name: string, data?: unknown, options?: CallOptions): Promise<void>;
+}

@@ -1,0 +1,104 @@
+export type ErrorFields = {
+    status?: number;
+    hint?: string;
+    requestId?: string;
+    retryable?: boolean;
+    executed?: boolean;
+    errors?: {
+        pointer: string;
+        detail: string;
+        line?: number;
+        column?: number;
+    }[];
+    workflowId?: string;
+    taskId?: string;
+    componentId?: string;
+    firstSeq?: number;
+    cause?: unknown;
+};
+/**
+ * @typedef {object} ErrorFields
+ * @property {number} [status]
+ * @property {string} [hint]
+ * @property {string} [requestId]
+ * @property {boolean} [retryable]
+ * @property {boolean} [executed]
+ * @property {{ pointer: string, detail: string, line?: number, column?: number }[]} [errors]
+ * @property {string} [workflowId]
+ * @property {string} [taskId]
+ * @property {string} [componentId]
+ * @property {number} [firstSeq]
+ * @property {unknown} [cause]
+ */
+/** A call failed, or the cluster reported a failure. */
+export declare class OrcError extends Error {
+    /** A stable identifier, such as `STATE_VERSION_CONFLICT`. */
+    code: string;
+    /** What happened. */
+    detail: string;
+    /** What to do next. */
+    hint: string | undefined;
+    /** The HTTP status, if a node answered. */
+    status: number | undefined;
+    /** The id of the request in the node's log. */
+    requestId: string | undefined;
+    /** Whether the same call can succeed later. */
+    retryable: boolean;
+    /** Whether the call took effect. `undefined` if the outcome is unknown. */
+    executed: boolean | undefined;
+    /** The invalid parts of the request. */
+    errors: {
+        pointer: string;
+        detail: string;
+        line?: number;
+        column?: number;
+    }[];
+    workflowId: string | undefined;
+    taskId: string | undefined;
+    componentId: string | undefined;
+    /** For `EVENTS_COMPACTED` in a stream: the oldest event that is left. */
+    firstSeq: number | undefined;
+    /**
+     * @param {string} code
+     * @param {string} detail
+     * @param {ErrorFields} [fields]
+     */
+    constructor(code: string, detail: string, fields?: ErrorFields);
+}
+/** Fails an attempt or a message with a code of your own. */
+export declare class TaskError extends Error {
+    code: string;
+    retryable: boolean;
+    retryAfter: number | undefined;
+    /**
+     * @param {string} code Such as `NO_ROWS`. Retry policies can refer to it.
+     * @param {string} message
+     * @param {{ retryable?: boolean, retryAfter?: number, cause?: unknown }} [options] `retryAfter` replaces
+     *   the pause of the retry policy, in milliseconds.
+     */
+    constructor(code: string, message: string, options?: {
+        retryable?: boolean;
+        retryAfter?: number;
+        cause?: unknown;
+    });
+}
+/**
+ * An error for arguments that are not valid. Nothing was sent.
+ * @param {string} detail
+ * @param {unknown} [cause]
+ */
+export declare function usage(detail: string, cause?: unknown): OrcError;
+/**
+ * @param {unknown} error
+ * @param {string} code
+ * @returns {error is OrcError}
+ */
+export declare function hasCode(error: unknown, code: string): error is OrcError;
+/**
+ * The message of any thrown value.
+ * @param {any} error
+ * @returns {string}
+ */
+export declare function messageOf(error: any): string;
+/** @param {string} message */
+export declare function printWarning(message: string): void;

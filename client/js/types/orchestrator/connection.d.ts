@@ -1,0 +1,63 @@
+import { Client } from '../client/client.js';
+import { OrcError, printWarning } from '../errors.js';
+import type { ClusterEvent } from '../client/wire.js';
+import type { OrchestratorConfig } from './config.js';
+export type Part = {
+    /**
+     * Fills the part's cache: at the start, and after events were lost.
+     */
+    load?: () => Promise<void>;
+    apply?: (event: ClusterEvent) => unknown;
+    start?: () => Promise<void>;
+    stop?: () => Promise<void>;
+};
+/** @import { ClusterEvent } from '../client/wire.js' */
+/** @import { DevCluster } from '../platform/index.js' */
+/** @import { OrchestratorConfig } from './config.js' */
+/**
+ * How a part of the orchestrator takes part in the connection.
+ * @typedef {object} Part
+ * @property {() => Promise<void>} [load] Fills the part's cache: at the start, and after events were lost.
+ * @property {(event: ClusterEvent) => unknown} [apply]
+ * @property {() => Promise<void>} [start]
+ * @property {() => Promise<void>} [stop]
+ */
+export declare class Connection {
+    #private;
+    /** Only the settings that the user gave. For the others, the values of the cluster apply. */
+    given: OrchestratorConfig;
+    warn: typeof printWarning;
+    /** The settings of the cluster, kept current. @type {Record<string, any>} */
+    clusterConfig: Record<string, any>;
+    /**
+     * @param {OrchestratorConfig} config
+     * @param {(error: OrcError) => void} report
+     */
+    constructor(config: OrchestratorConfig, report: (error: OrcError) => void);
+    get client(): Client;
+    assertOpen(): Client;
+    /** Aborts when the connection is closed. */
+    get signal(): AbortSignal;
+    /** @param {Part} part */
+    join(part: Part): void;
+    /** Joins the given cluster, or starts one. */
+    open(): Promise<void>;
+    /** Handlers can use the client until their workers have drained. */
+    close(): Promise<void>;
+    /** Resolves when all earlier events are applied. */
+    catchUp(): Promise<void>;
+    /** Resolves when the caches hold a write that has just succeeded. */
+    seeWrite(): Promise<void>;
+    /**
+     * Emits an error that has no caller.
+     * @param {unknown} error
+     */
+    report(error: unknown): void;
+    /**
+     * @param {string} name
+     * @param {number} [amount]
+     */
+    count(name: string, amount?: number): void;
+    /** @param {string} name */
+    counted(name: string): number;
+}

@@ -1,0 +1,75 @@
+import { TaskError } from '../errors.js';
+import type { Client } from '../client/client.js';
+import type { Outlet } from './outlet.js';
+import type { NodeMessage } from './protocol.js';
+export type AssignedTask<Payload = any> = {
+    id: string;
+    name: string;
+    action: string;
+    /**
+     * For a step, its `with` or `config`.
+     */
+    payload: Payload;
+    runId?: string;
+    stepId?: string;
+};
+export type TaskContext = {
+    /**
+     * Aborts when the attempt is cancelled, times out or is given to another worker.
+     */
+    signal: AbortSignal;
+    /**
+     * Adds lines to the log of the task.
+     */
+    log: (text: string) => void;
+    /**
+     * The number of this attempt, from 1.
+     */
+    attempt: number;
+    attemptsMax: number;
+    /**
+     * When the attempt times out, by the clock of this machine.
+     */
+    deadline: Date;
+    /**
+     * The token of this attempt. There is none while access is open.
+     */
+    credential: string | undefined;
+    /**
+     * Calls the cluster with that token.
+     */
+    client: Client;
+};
+export type TaskHandler<Payload = any> = (task: AssignedTask<Payload>, context: TaskContext) => unknown;
+export declare class Attempt {
+    #private;
+    /** @type {{ taskId: string, token: number }} */
+    ref: {
+        taskId: string;
+        token: number;
+    };
+    /**
+     * @param {Outlet} outlet
+     * @param {NodeMessage} order
+     * @param {number} cancelGrace
+     */
+    constructor(outlet: Outlet, { taskId, token }: NodeMessage, cancelGrace: number);
+    /**
+     * @param {TaskHandler} handler
+     * @param {NodeMessage} order
+     * @param {Client} client
+     */
+    run(handler: TaskHandler, order: NodeMessage, client: Client): Promise<void>;
+    /** @param {string} reason */
+    cancel(reason: string): void;
+    /** @param {unknown} error */
+    fail(error: unknown): void;
+    /** Sends the log and the result, if there is one, and repeats that until `forget` is called. */
+    report(): void;
+    /** @param {number} delay */
+    reportAfter(delay: number): void;
+    /** Ends the attempt without a further result. */
+    forget(): void;
+}
+/** @param {string} reason */
+export declare function cancellation(reason: string): TaskError;

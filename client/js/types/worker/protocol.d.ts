@@ -1,0 +1,89 @@
+export type Registration = {
+    name: string;
+    type: string;
+    version: string;
+    capabilities: string[];
+    labels: Record<string, string>;
+    slots: number;
+    ttl?: number;
+};
+export type AttemptRef = {
+    taskId: string;
+    token: number;
+};
+export type NodeMessage = {
+    type: string;
+    [field: string]: any;
+};
+export type LinkOptions = {
+    /**
+     * The id of the component.
+     */
+    id: string;
+    /**
+     * The node to connect to.
+     */
+    position: number;
+    registration: Registration;
+    held: () => AttemptRef[];
+    /**
+     * Gets `welcome` first.
+     */
+    receive: (message: NodeMessage) => void;
+    /**
+     * Ends the connection.
+     */
+    signal: AbortSignal;
+};
+export type Link = {
+    /**
+     * Connects, and settles when the session has ended.
+     */
+    run: () => Promise<void>;
+    /**
+     * Takes one message as JSON.
+     */
+    send: (line: string) => void;
+    /**
+     * The size of the messages that wait to be sent.
+     */
+    backlog: number;
+};
+/**
+ * The JSON of a handler's result. A result that the cluster would refuse fails here, with the reason.
+ * @param {unknown} value
+ * @param {number} bytesMax
+ */
+export declare function encodeResult(value: unknown, bytesMax: number): string;
+/**
+ * A message whose last field is already JSON.
+ * @param {object} message
+ * @param {string} field
+ * @param {string} json
+ */
+export declare function withJson(message: object, field: string, json: string): string;
+/**
+ * The fields that report what a handler has thrown.
+ * @param {unknown} thrown
+ */
+export declare function describeFailure(thrown: unknown): {
+    error: {
+        code: string;
+        message: string;
+        retryable: boolean;
+    };
+    retryAfter?: undefined;
+} | {
+    error: {
+        code: string;
+        message: string;
+        retryable: boolean;
+    };
+    retryAfter: number | undefined;
+};
+/**
+ * Cuts text, and replaces the unpaired surrogates that UTF-8 cannot hold.
+ * @param {string} text
+ * @param {number} lengthMax
+ */
+export declare function wellFormed(text: string, lengthMax: number): string;

@@ -1,0 +1,14 @@
+import type { Transport } from '../client/transport.js';
+import type { LinkOptions } from './protocol.js';
+export declare class SocketLink {
+    #private;
+    /**
+     * @param {Transport} transport
+     * @param {LinkOptions} options
+     */
+    constructor(transport: Transport, options: LinkOptions);
+    get backlog(): number;
+    run(): Promise<void>;
+    /** @param {string} line */
+    send(line: string): void;
+}
