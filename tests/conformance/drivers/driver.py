@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from orc import Context, Orchestrator, OrchestratorSync, OrcError, TaskError, Worker, message, task
+from orc import Context, OrcError, Orchestrator, OrchestratorSync, TaskError, Worker, message, task
 
 POLL_INTERVAL = 0.02
 
@@ -120,7 +120,9 @@ def work(mode: str, id: str, slots: int) -> int:
     tasks = [task(function.__name__)(in_mode(function)) for function in (echo, fail, crash)]
     hold = hold_sync if mode == "sync" else hold_async
     try:
-        Worker([*tasks, hold], messages=[message("echo")(in_mode(echo))], id=id, slots=slots).run()
+        Worker(
+            [*tasks, hold], messages=[message("echo")(in_mode(echo))], id=id, slots=slots, labels={"worker": id}
+        ).run()
     except OrcError as error:
         write_error(error)
         return 1

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import json
-import math
 import os
 import re
 from collections.abc import Callable, Mapping
@@ -22,6 +21,7 @@ Duration = Union[float, str, timedelta]
 Encoder = Callable[[Any], Union[str, bytes]]
 """A function that writes a value as JSON, such as `encode_json` or `orjson.dumps`."""
 
+SECONDS_MAX = 1e12
 UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 
@@ -43,10 +43,10 @@ def milliseconds(duration: Duration | None) -> int | None:
     """Converts a duration to the unit of the API."""
     if duration is None:
         return None
-    if isinstance(duration, str) and (match := re.fullmatch(r"([0-9]+) ?(ms|s|m|h|d)", duration)):
+    if isinstance(duration, str) and (match := re.fullmatch(r"([0-9]{1,10}) ?(ms|s|m|h|d)", duration)):
         return int(match[1]) * UNIT_MS[match[2]]
     number = duration.total_seconds() if isinstance(duration, timedelta) else duration
-    if isinstance(number, (int, float)) and 0 <= number < math.inf:
+    if isinstance(number, (int, float)) and 0 <= number < SECONDS_MAX:
         return round(number * 1000)
     raise UsageError(f'{duration!r} is not a duration: use seconds, a timedelta, or text such as "30s" or "1h"')
 
@@ -95,8 +95,8 @@ def json_bytes(value: Any, encoder: Encoder = encode_json) -> bytes:
     """Encodes a value as one line of UTF-8. Raises `UsageError` if the encoder rejects the value."""
     try:
         encoded = encoder(value)
+        text = encoded if isinstance(encoded, str) else encoded.decode()
+        # An unpaired surrogate has no UTF-8 form. `backslashreplace` writes it as a valid escape of JSON.
+        return text.replace("\n", " ").encode(errors="backslashreplace")
     except Exception as error:
         raise UsageError(f"a value cannot be written as JSON: {error}") from error
-    # An unpaired surrogate has no UTF-8 form. `backslashreplace` writes it as a valid escape of JSON.
-    data = encoded.encode(errors="backslashreplace") if isinstance(encoded, str) else encoded
-    return data.replace(b"\n", b" ")

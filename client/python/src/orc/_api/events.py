@@ -18,7 +18,7 @@ class Events(Api[Mode]):
 
     @operation
     async def post(self, type: str, data: Any = None, *, idempotency_key: str | None = None) -> None:
-        """Records an event of your own, which can start runs and end waits."""
+        """Records an event, which can start runs and end waits. Readers find `data` in `event.data["data"]`."""
         await self._connection.post("/events", present(type=type, data=data), idempotency_key)
 
     @operation

@@ -23,7 +23,9 @@ from .workflows import Workflows
 
 # The routes on which a `POST` takes effect again although it has the same idempotency key.
 NOT_IDEMPOTENT = re.compile(
-    r"/(access/(tokens|invites|session)|components/(broadcast|[^/]+/(messages|poll))|tasks/[^/]+/(logs|artifacts|caches))"
+    r"/access/(tokens|invites|session|key/rotate)"
+    r"|/components/(broadcast|[^/]+/(messages|poll))"
+    r"|/tasks/[^/]+/(logs|artifacts|caches)"
 )
 
 

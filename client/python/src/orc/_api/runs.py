@@ -170,6 +170,5 @@ class RunHandle(Api[Mode]):
 
 
 async def _no_events() -> Items[Event]:
-    events: list[Event] = []
-    for event in events:
-        yield event
+    return
+    yield  # This statement makes the function a generator.

@@ -102,7 +102,8 @@ class State(Api[Mode]):
         return follow_events(feed, since, _change)
 
     async def _start_of_watch(self, feed: Feed) -> int:
-        if not self._connection.nodes.token:
+        nodes = self._connection.nodes
+        if not all(map(nodes.authorization, nodes)):
             return await last_seq(self._connection)
         # A token that is limited to keys may not read `/events`. A watch with a token begins with its position.
         try:

@@ -68,6 +68,7 @@ class Connection:
         # The highest log index of a write. A node applies it before it answers a read of this client.
         self._index_seen = 0
         self._index_lock = threading.Lock()
+        self._has_answer = False
         self._is_closed = False
 
     async def close(self) -> None:
@@ -92,14 +93,18 @@ class Connection:
         target, headers, body = self._prepare(call)
         deadline = time.monotonic() + self._timeout + call.wait
         position = self._preferred if position is None else position
-        failure_count, had_no_effect = 0, True
+        failure_count, untrusted_count, had_no_effect = 0, 0, True
         while True:
             node, token, retry_after = self.nodes[position], self.nodes.token, None
             try:
                 response, content = await self._try(node, call, target, headers, body, deadline)
             except httpx.RequestError as cause:
                 error = _unreachable(node, cause)
+                untrusted_count += _is_untrusted(cause)
+                # If no node was ever trusted, the settings of the client are wrong, and waiting does not help.
+                error.retryable = self._has_answer or untrusted_count < len(self.nodes)
             else:
+                self._has_answer = True
                 if 200 <= response.status < 300:
                     self._record_success(call, response, position)
                     return Answer(response, content, position)
@@ -194,10 +199,14 @@ def _unreachable(node: Node, cause: httpx.RequestError) -> OrcError:
     was_sent = not isinstance(cause, (httpx.ConnectError, httpx.ConnectTimeout))
     reason = "timed out" if isinstance(cause, httpx.TimeoutException) else str(cause) or "the connection broke"
     hint = "check the address (ORC_ADDR), and that the node is running"
-    if "CERTIFICATE_VERIFY_FAILED" in reason:
+    if _is_untrusted(cause):
         hint = "pass the certificate authority of the cluster as `ca` or in ORC_CA"
     detail = f"{node.url} {'did not answer' if was_sent else 'cannot be reached'}: {reason}"
     return OrcError("UNREACHABLE", detail, hint=hint, retryable=True, executed=None if was_sent else False)
+
+
+def _is_untrusted(cause: httpx.RequestError) -> bool:
+    return "CERTIFICATE_VERIFY_FAILED" in str(cause)
 
 
 def _number(response: Response, header: str) -> int | None:

@@ -9,7 +9,7 @@ import os
 import random
 import re
 import ssl
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import quote, unquote, urlsplit
@@ -58,6 +58,9 @@ class Nodes:
 
     def __len__(self) -> int:
         return len(self._nodes)
+
+    def __iter__(self) -> Iterator[Node]:
+        return iter(self._nodes)
 
     def __getitem__(self, position: int) -> Node:
         """Returns the node at a position, which wraps around after the last node."""

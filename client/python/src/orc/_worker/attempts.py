@@ -190,7 +190,7 @@ class Attempts:
             return self._fail(attempt, variables)
         if (size := max(len(output), len(variables))) > OUTPUT_BYTES_MAX:
             detail = f"the result has {size} bytes, the limit is {OUTPUT_BYTES_MAX}: return a reference to the data"
-            return self._fail(attempt, TaskError("RESULT_TOO_LARGE", detail, retryable=False))
+            return self._fail(attempt, TaskError("INVALID_OUTPUT", detail, retryable=False))
         return encode("complete", **reference(attempt.id), output=output, vars=variables or None)
 
     def _fail(self, attempt: Attempt, error: TaskError) -> bytes:

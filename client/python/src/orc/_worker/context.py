@@ -32,7 +32,7 @@ class Context:
         run_id: The run that the task belongs to, if any.
         step_id: The step that the task belongs to, if any.
         credential: The attempt's own secret token for the API. `None` if access to the cluster is open.
-        vars: New values for variables of the run. They are set when the attempt completes.
+        vars: New values for variables of the run. They are set when the attempt completes. Only for steps.
     """
 
     def __init__(

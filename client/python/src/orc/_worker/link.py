@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import json
 from collections import deque
+from collections.abc import Iterator
 from typing import Any
 
 from websockets.asyncio.client import ClientConnection, connect
@@ -44,7 +45,6 @@ class Link:
                     proxy=None,
                     compression=None,
                     open_timeout=OPEN_TIMEOUT,
-                    close_timeout=CLOSE_TIMEOUT,
                     ping_interval=None,
                     max_size=FRAME_BYTES_MAX,
                 )
@@ -76,6 +76,15 @@ class Link:
                     logger.warning("ignored a message that cannot be read: %s", error)
         return self._received.popleft()
 
+    @contextlib.contextmanager
+    def time_limit(self, seconds: float) -> Iterator[None]:
+        """Breaks the connection if the block takes longer. `asyncio.wait_for` can swallow a cancellation."""
+        timer = asyncio.get_running_loop().call_later(seconds, self._socket.transport.abort)
+        try:
+            yield
+        finally:
+            timer.cancel()
+
     def start_writing(self, outbox: Outbox, heartbeat_interval: float) -> None:
         """Sends the outbox and the heartbeats of the session, until the link is closed."""
         self._writers = [
@@ -90,8 +99,8 @@ class Link:
             writer.cancel()
         try:
             if cleanly:
-                with contextlib.suppress(asyncio.TimeoutError):
-                    await asyncio.wait_for(self._socket.close(), CLOSE_TIMEOUT)
+                with self.time_limit(CLOSE_TIMEOUT):
+                    await self._socket.close()
         finally:
             self._socket.transport.abort()
 
@@ -107,15 +116,11 @@ class Link:
 
     async def _probe(self, interval: float) -> None:
         """A node does not answer heartbeats, so a ping finds out whether it is still there."""
-
-        async def ping() -> None:
-            await (await self._socket.ping())
-
-        with contextlib.suppress(ConnectionClosed, asyncio.TimeoutError):
+        with contextlib.suppress(ConnectionClosed):
             while True:
                 await asyncio.sleep(interval)
-                await asyncio.wait_for(ping(), max(interval / 2, PONG_TIMEOUT_MIN))
-        self._socket.transport.abort()
+                with self.time_limit(max(interval / 2, PONG_TIMEOUT_MIN)):
+                    await (await self._socket.ping())
 
 
 class _DirectConnect(connect):

@@ -83,14 +83,16 @@ class Runtime:
         link, comes_back = await Link.open(self._settings.nodes, node, self._settings.id), False
         try:
             await link.send(encode("hello", **self._settings.hello, held=self._attempts.references()))
-            try:
-                message = await asyncio.wait_for(_first_answer(link), WELCOME_TIMEOUT)
-            except asyncio.TimeoutError:
-                raise broken(f"{node.url} did not answer in time") from None
+            with link.time_limit(WELCOME_TIMEOUT):
+                while (message := await link.receive()).get("type") not in ("welcome", "bye"):
+                    pass
             if message["type"] == "welcome":
                 self._begin_session(link, message)
                 while (message := await link.receive()).get("type") != "bye":
-                    self._handle(message)
+                    try:
+                        self._handle(message)
+                    except KeyError as field:
+                        logger.warning("ignored a message `%s` without the field %s", message["type"], field)
             _raise_unless_drained(message)
         except OrcError as error:
             comes_back = error.retryable
@@ -147,12 +149,6 @@ class Runtime:
             elif self._session_began is None or now - busy_at >= BYE_TIMEOUT:
                 return
             await asyncio.sleep(DRAIN_CHECK_INTERVAL)
-
-
-async def _first_answer(link: Link) -> dict[str, Any]:
-    while True:
-        if (message := await link.receive()).get("type") in ("welcome", "bye"):
-            return message
 
 
 def _raise_unless_drained(bye: Mapping[str, Any]) -> None:

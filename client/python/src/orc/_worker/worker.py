@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from uuid import uuid4
 
 from .. import __version__
-from .._core.nodes import Nodes
+from .._core.nodes import Nodes, logger
 from .._errors import UsageError
 from .._values import Duration, Encoder, encode_json, seconds
 from .handlers import Handler, MessageHandler, Task
@@ -74,7 +74,7 @@ class Worker:
             encoder: Writes outputs and replies as JSON.
         """
         actions, types = _by_name(tasks, Task, "task"), _by_name(messages, MessageHandler, "message")
-        slots = os.cpu_count() or 1 if slots is None else slots
+        slots = (os.cpu_count() or 1) if slots is None else slots
         labels = dict(labels or {})
         if not (type(slots) is int and 1 <= slots <= SLOTS_MAX):
             raise UsageError(f"`slots` must be an integer from 1 to {SLOTS_MAX}, not {slots!r}")
@@ -140,6 +140,7 @@ class Worker:
                 await self.__aexit__()
         if not runtime.connected.done():
             raise runtime.last_failure
+        self._serving.add_done_callback(_report_failure)
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -193,6 +194,12 @@ def _by_name(handlers: Iterable[H], kind: type[H], decorator: str) -> dict[str, 
         if named.setdefault(handler.name, handler) is not handler:
             raise UsageError(f"two handlers have the name {handler.name}")
     return named
+
+
+def _report_failure(serving: asyncio.Task[None]) -> None:
+    """The block of a background worker raises its error only at its end, which can be much later."""
+    if not serving.cancelled() and serving.exception():
+        logger.error("the worker has given up: %s", serving.exception())
 
 
 def _in_own_loop(main: Callable[[], Any]) -> None:

@@ -1,0 +1,93 @@
+"""Runs the program that `ORC_BIN` names as a cluster of one node."""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import subprocess
+import time
+
+import pytest
+
+from orc import OrchestratorSync
+
+# The longest wait for a condition, in seconds. It allows for a debug build on a busy machine.
+PATIENCE = 45
+SETTINGS = {
+    "disk.low-percent": 0,
+    "disk.low-bytes": 0,
+    "disk.full-percent": 0,
+    "cluster.retryDelay": "10ms",
+    "cluster.workflow.retryDelay": "10ms",
+    "cluster.components.redeliveryDelay": "10ms",
+}
+
+
+def until(condition):
+    """Returns the first true value of `condition`."""
+    deadline = time.monotonic() + PATIENCE
+    while not (value := condition()):
+        assert time.monotonic() < deadline, "the condition did not come true in time"
+        time.sleep(0.01)
+    return value
+
+
+def free_ports(count):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [each.getsockname()[1] for each in sockets]
+    for each in sockets:
+        each.close()
+    return ports
+
+
+class RealNode:
+    """With `access`, `settings` has the authority and an administrator's token for a client."""
+
+    def __init__(self, folder, *, access=False):
+        self._program = os.environ.get("ORC_BIN") or pytest.fail("set ORC_BIN to the path of the `orc` program")
+        self._folder, self._access = folder, access
+        self._environment = {"ORC_CONTEXT": "none", "PATH": os.environ["PATH"]}
+        self._port, self._peer_port = free_ports(2)
+        self.url = f"{'https' if access else 'http'}://127.0.0.1:{self._port}"
+        self.settings = {"nodes": self.url}
+
+    def __enter__(self):
+        command = [self._program, "server", "--node-id=1", "--bootstrap", f"--data-dir={self._folder / 'data'}"]
+        command += [f"--listen=127.0.0.1:{self._port}", f"--peer-listen=127.0.0.1:{self._peer_port}"]
+        command += [f"--set={name}={value}" for name, value in SETTINGS.items()]
+        command += ["--access=on"] if self._access else []
+        with (self._folder / "node.log").open("wb") as log:
+            self._process = subprocess.Popen(command, env=self._environment, stdout=log, stderr=log)
+        try:
+            self._await_leader()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self._process.kill()
+        self._process.wait()
+
+    def _await_leader(self):
+        with OrchestratorSync(f"127.0.0.1:{self._port}", timeout=PATIENCE) as plain:
+            if not self._access:
+                plain.state.set("ready", True)
+                return
+            self.settings["ca"] = plain.request("GET", "/access/ca.pem").decode()
+        self.settings["token"] = json.loads(until(self._create_admin_token))["token"]
+
+    def _create_admin_token(self):
+        command = [
+            self._program,
+            "--local",
+            self._folder / "data",
+            "token",
+            "create",
+            "admin",
+            "--role=admin",
+            "-ojson",
+        ]
+        created = subprocess.run(command, env=self._environment, capture_output=True, timeout=PATIENCE, check=False)
+        return created.returncode == 0 and created.stdout

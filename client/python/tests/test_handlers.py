@@ -1,0 +1,143 @@
+"""Which functions can be handlers, and how their payloads are converted."""
+
+from __future__ import annotations
+
+import functools
+import json
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from enum import Enum
+from typing import TYPE_CHECKING, Any, Literal, Optional, Union
+
+import pydantic
+import pytest
+from typing_extensions import NotRequired, TypedDict
+
+from orc import Context, TaskError, UsageError, Worker, encode_json, message, task
+
+if TYPE_CHECKING:
+    from orc import Context as OnlyForTypeCheckers
+
+
+class Colour(Enum):
+    RED = "red"
+
+
+@dataclass
+class Tree:
+    size: int
+    children: list[Tree] = field(default_factory=list)
+
+
+class Row(TypedDict):
+    id: int
+    note: NotRequired[str]
+
+
+class Model(pydantic.BaseModel):
+    learning_rate: float = pydantic.Field(alias="learningRate", gt=0)
+
+
+def convert(annotation, payload):
+    def handler(value):
+        return value
+
+    handler.__annotations__ = {"value": annotation}
+    return task("a")(handler).apply(payload, None)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "payload", "expected"),
+    [
+        (Tree, {"size": 1, "children": [{"size": 2, "children": []}]}, Tree(1, [Tree(2)])),
+        (Row, {"id": 1}, {"id": 1}),
+        (Model, {"learningRate": 0.5}, Model(learningRate=0.5)),
+        (dict[str, list[Model]], {"a": [{"learningRate": 1}]}, {"a": [Model(learningRate=1)]}),
+        (tuple[Colour, Literal[1, 2]], ["red", 2], (Colour.RED, 2)),
+        (Union[int, set[str]], ["a"], {"a"}),
+        (Optional[dict], None, None),
+        (datetime, "2026-01-02T00:00:00+00:00", datetime(2026, 1, 2, tzinfo=timezone.utc)),
+        (Any, [None], [None]),
+    ],
+)
+def test_a_type_works_as_input_and_as_output(annotation, payload, expected):
+    assert convert(annotation, payload) == expected
+    assert json.loads(encode_json(expected)) == payload
+
+
+def test_unknown_fields_and_an_absent_payload_are_tolerated():
+    assert convert(Tree, {"size": 1, "novel": 2}) == Tree(1)
+    assert convert(dict, None) == {}
+
+
+@pytest.mark.parametrize(
+    ("annotation", "payload", "reason"),
+    [
+        (Tree, {"size": 1, "children": [{"size": "2"}]}, "payload.children[0].size must be an integer, not '2'"),
+        (Tree, None, "payload.size is missing"),
+        (Row, {"note": "a"}, "payload.id is missing"),
+        (Model, {"learningRate": 0}, "greater than 0"),
+        (int, True, "must be an integer"),
+        (float, 10**400, "must be a number"),
+        (dict, [], "must be an object"),
+        (list[str], "ab", "must be a list"),
+        (tuple[int, int], [1], "a list of 2 items"),
+        (Colour, "blue", "one of ['red']"),
+        (datetime, "soon", "a datetime as text"),
+    ],
+)
+def test_a_payload_that_does_not_fit_is_named(annotation, payload, reason):
+    with pytest.raises(TaskError) as raised:
+        convert(annotation, payload)
+    assert (raised.value.code, raised.value.retryable) == ("INVALID_PAYLOAD", False)
+    assert reason in raised.value.message
+
+
+def generator(payload):
+    yield payload
+
+
+def context_first(ctx: Context, payload): ...
+def unknown_name(payload: Missing): ...  # noqa: F821
+def integer_keys(payload: dict[int, str]): ...
+
+
+@pytest.mark.parametrize(
+    "function",
+    [lambda: 1, lambda a, b, c: 1, lambda a, *, b: 1, generator, context_first, unknown_name, integer_keys],
+)
+def test_a_wrong_handler_fails_at_registration(function):
+    with pytest.raises(TypeError, match="the handler of a"):
+        task("a")(function)
+
+
+def test_methods_partial_functions_and_objects_are_handlers():
+    class Service:
+        async def __call__(self, tree: Tree): ...
+
+        def scale(self, factor, tree: Tree, ctx: OnlyForTypeCheckers):
+            return factor * tree.size * ctx.attempt
+
+    assert task("a")(Service()).is_async
+    scale = task("a")(functools.partial(Service().scale, 3))
+    assert scale.apply({"size": 2}, Context()) == scale(Tree(2), Context()) == 6
+
+
+@pytest.mark.parametrize(
+    "mistake",
+    [
+        lambda: task(print),
+        lambda: task("a", retries=-1),
+        lambda: task("a", timeout="an hour"),
+        lambda: message("a")(lambda payload, ctx: 1),
+        lambda: Worker(tasks=[print]),
+        lambda: Worker(tasks=[task("a")(lambda _: 1), task("a")(lambda _: 2)]),
+        lambda: Worker(slots=0),
+        lambda: Worker(id="Not/valid"),
+        lambda: Worker(labels={"gpu": True}),
+        lambda: TaskError("the message without a code", "a"),
+    ],
+)
+def test_a_mistake_fails_before_the_worker_starts(mistake):
+    with pytest.raises((TypeError, UsageError)):
+        mistake()

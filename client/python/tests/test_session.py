@@ -1,0 +1,304 @@
+"""The worker's side of the protocol, against a mock that does what a real node rarely does."""
+
+import asyncio
+import json
+import queue
+import threading
+
+import pytest
+from mock_http import answer
+from real_node import PATIENCE, until
+from websockets.sync.server import serve
+
+from orc import OrcError, TaskError, UsageError, Worker, message, task
+from orc._worker import attempts, link
+
+
+class Session:
+    """The node's end of one WebSocket."""
+
+    def __init__(self, socket):
+        self.socket, self.headers, self._received = socket, socket.request.headers, []
+        self.hello = self.receive()
+
+    def send(self, type, **fields):
+        self.socket.send(json.dumps({"type": type, **fields}))
+
+    def welcome(self, interval=15_000):
+        self.send("welcome", heartbeatInterval=interval, time=1000)
+        return self
+
+    def receive(self):
+        while not self._received:
+            self._received = [json.loads(line) for line in self.socket.recv(PATIENCE).split("\n")]
+        return self._received.pop(0)
+
+    def sync(self):
+        """Returns once the worker has handled all earlier messages, and checks that it had nothing else to send."""
+        self.send("message", messageId="sync", messageType="ping", payload=None, replyBefore=10**9)
+        assert self.receive() == {"type": "reply", "messageId": "sync", "payload": None}
+
+
+class MockCluster:
+    """Runs a worker in a thread, and hands its sessions to the test."""
+
+    def __init__(self):
+        self._sockets, self._ended, self.errors = queue.SimpleQueue(), threading.Event(), []
+        self._server = serve(self._hold, "127.0.0.1", 0)
+        self.url = f"127.0.0.1:{self._server.socket.getsockname()[1]}"
+        self._threads = [threading.Thread(target=self._server.serve_forever)]
+        self._threads[0].start()
+
+    def _hold(self, socket):
+        self._sockets.put(socket)
+        self._ended.wait()
+
+    def start(self, *tasks, **settings):
+        def work():
+            try:
+                self.worker.run()
+            except OrcError as error:
+                self.errors.append(error.code)
+
+        self.worker = Worker(tasks, **{"nodes": self.url, "drain_timeout": 0, "slots": 2, **settings})
+        self._threads.append(threading.Thread(target=work))
+        self._threads[-1].start()
+        return self.accept()
+
+    def accept(self):
+        return Session(self._sockets.get(timeout=PATIENCE))
+
+    def close(self):
+        self.worker.stop()
+        self._ended.set()
+        self._server.shutdown()
+        for thread in self._threads:
+            thread.join(PATIENCE)
+
+
+@pytest.fixture
+def cluster():
+    started = MockCluster()
+    yield started
+    started.close()
+
+
+ATTEMPT = {"taskId": "task_1", "token": 5}
+COMPLETE = {"type": "complete", **ATTEMPT, "output": 1}
+
+
+@task("echo")
+async def echo(payload):
+    return payload
+
+
+@task("endless")
+async def endless(_, ctx):
+    ctx.heartbeat()
+    try:
+        await asyncio.Event().wait()
+    finally:
+        ctx.log(f"stopped: {ctx.cancelled}")
+
+
+@pytest.mark.parametrize("verdict", ["accepted", "refused"])
+def test_a_result_is_resent_until_the_node_answers(cluster, verdict):
+    session = cluster.start(echo).welcome()
+    session.send("task", **ATTEMPT, action="echo", payload=1)
+    assert session.receive() == COMPLETE
+    session.send("retry", **ATTEMPT, retryAfter=1)
+    assert session.receive() == COMPLETE
+    session.socket.close()
+
+    session = cluster.accept().welcome()
+    assert (session.hello["held"], session.receive()) == ([ATTEMPT], COMPLETE)
+    session.send(verdict, **ATTEMPT)
+    session.send("bye", reason="shutdown")
+    assert cluster.accept().hello["held"] == []
+
+
+def test_an_unanswered_result_is_resent(cluster, monkeypatch):
+    monkeypatch.setattr(attempts, "ANSWER_TIMEOUT", 0.01)
+    session = cluster.start(echo).welcome()
+    session.send("task", **ATTEMPT, action="echo", payload=1)
+    assert [session.receive(), session.receive()] == [COMPLETE, COMPLETE]
+
+
+def test_a_running_attempt_survives_its_session_and_starts_once(cluster):
+    session = cluster.start(endless).welcome()
+    session.send("task", **ATTEMPT, action="endless")
+    assert session.receive() == {"type": "heartbeat", "attempts": [ATTEMPT]}
+    session.send("bye", reason="a reason of the future")
+
+    session = cluster.accept().welcome()
+    assert session.hello["held"] == [ATTEMPT]
+    session.send("task", **ATTEMPT, action="endless")
+    session.sync()
+    session.send("cancel", **ATTEMPT, reason="enough")
+    assert [line["text"] for line in session.receive()["lines"]] == ["stopped: True"]
+    assert session.receive()["error"] == {"code": "CANCELLED", "message": "enough", "retryable": False}
+
+
+def test_a_newer_attempt_stops_the_older_one(cluster):
+    session = cluster.start(endless, echo, slots=1).welcome()
+    session.send("task", taskId="task_1", token=4, action="endless")
+    assert session.receive()["type"] == "heartbeat"
+    session.send("task", **ATTEMPT, action="echo", payload=1)
+    *logs, result = (session.receive() for _ in range(3))
+    assert [log["lines"][0]["text"] for log in logs if log["token"] == 4] == ["stopped: True"]
+    assert result == COMPLETE
+
+
+@pytest.mark.parametrize(
+    ("type", "fields", "code"),
+    [
+        ("cancel", {"reason": "of an unknown attempt"}, "CANCELLED"),
+        ("task", {"action": "other"}, "ACTION_UNKNOWN"),
+        # The time of this cluster is far from the time of the machine.
+        ("task", {"action": "sleep", "deadline": 1010}, "TASK_TIMEOUT"),
+    ],
+)
+def test_an_attempt_that_cannot_complete_fails(cluster, type, fields, code):
+    session = cluster.start(task("sleep")(lambda _, ctx: ctx.sleep("1h"))).welcome()
+    session.send(type, **ATTEMPT, **fields)
+    assert session.receive()["error"]["code"] == code
+
+
+def test_deadlines_are_in_the_time_of_the_cluster(cluster):
+    session = cluster.start(task("left")(lambda _, ctx: ctx.time_left)).welcome()
+    session.send("task", **ATTEMPT, action="left", deadline=3_601_000)
+    assert 3600 - PATIENCE < session.receive()["output"] <= 3600
+
+
+def test_a_failure_carries_its_pause_and_its_output(cluster):
+    @task("fail")
+    def fail(_):
+        raise TaskError("LATER", "not now", retry_after="7s", output={"rows": 1})
+
+    session = cluster.start(fail).welcome()
+    session.send("task", **ATTEMPT, action="fail")
+    failure = session.receive()
+    assert (failure["retryAfter"], failure["output"]) == (7000, {"rows": 1})
+
+
+def test_unknown_messages_are_ignored_and_heartbeats_are_sent(cluster):
+    session = cluster.start().welcome(interval=30)
+    session.socket.send('{"type":"novel"}\n\nnot json\n[]\n{"type":"task"}')
+    assert [session.receive(), session.receive()] == [{"type": "heartbeat"}] * 2
+
+
+def test_a_node_that_answers_no_ping_is_left(cluster, monkeypatch):
+    monkeypatch.setattr(link, "PONG_TIMEOUT_MIN", 0.01)
+    session = cluster.start()
+    monkeypatch.setattr(session.socket.protocol, "recv_frame", lambda _: None)
+    session.welcome(interval=30)
+    assert cluster.accept().hello["type"] == "hello"
+
+
+def test_dropped_log_lines_are_reported(cluster):
+    @task("flood")
+    async def flood(_, ctx):
+        for _ in range(100):
+            ctx.log("x" * 20_000)
+
+    session, lines = cluster.start(flood).welcome(), []
+    session.send("task", **ATTEMPT, action="flood")
+    while (received := session.receive())["type"] == "log":
+        lines += received["lines"]
+    *kept, notice = lines
+    assert {line["text"] for line in kept} == {"x" * 16_384 + "…"}
+    assert (notice["stream"], int(notice["text"].split()[0])) == ("system", 100 - len(kept))
+
+
+def test_a_drain_continues_in_the_next_session(cluster):
+    session = cluster.start(echo, drain_timeout=PATIENCE).welcome()
+    session.send("task", **ATTEMPT, action="echo", payload=1)
+    assert session.receive() == COMPLETE
+    cluster.worker.stop()
+    assert session.receive() == {"type": "drain"}
+    session.socket.close()
+    session = cluster.accept().welcome()
+    assert [session.receive(), session.receive()] == [COMPLETE, {"type": "drain"}]
+    session.send("accepted", **ATTEMPT)
+
+
+def test_an_unauthorized_worker_gives_up_only_for_a_problem(cluster):
+    cluster.start().welcome().send("bye", reason="unauthorized")
+    cluster.accept().send("bye", reason="unauthorized", problem={"code": "FORBIDDEN", "status": 403})
+    assert until(lambda: cluster.errors) == ["FORBIDDEN"]
+
+
+def test_a_redirect_is_not_followed(cluster, mock):
+    other = mock(answer())
+    redirecting = mock(answer(b"", 307, location=other.url.replace("http", "ws")))
+    session = cluster.start(nodes=[redirecting.url, cluster.url], token="secret")
+    assert (session.headers["authorization"], len(redirecting.requests), other.requests) == ("Bearer secret", 1, [])
+
+
+def test_run_leaves_the_event_loop_of_the_thread_alone(cluster):
+    cluster.worker = worker = Worker(nodes=cluster.url)
+
+    async def inside_a_loop():
+        with pytest.raises(UsageError, match="serve"):
+            worker.run()
+
+    loop = asyncio.new_event_loop()
+    asyncio.set_event_loop(loop)
+    try:
+        loop.run_until_complete(inside_a_loop())
+        worker.stop()
+        worker.run()
+        assert asyncio.get_event_loop() is loop
+    finally:
+        asyncio.set_event_loop(None)
+        loop.close()
+
+
+def deliver(session, *tokens):
+    """The first digit of a token is the round, and the second is the number of the message."""
+    for token in tokens:
+        round, number = divmod(token, 10)
+        session.send("durable", messageId=f"m{number}", messageType="note", payload=number, token=token, round=round)
+
+
+@pytest.fixture
+def notes(cluster):
+    """A session whose worker records durable messages. Each one waits for a permit."""
+    seen, permits = [], threading.Semaphore(0)
+
+    @message("note")
+    def note(number):
+        seen.append(number)
+        permits.acquire(timeout=PATIENCE)
+
+    yield cluster.start(messages=[note]).welcome(), seen, permits
+    permits.release(9)
+
+
+def test_a_message_that_is_delivered_again_is_processed_once(notes):
+    session, seen, permits = notes
+    deliver(session, 11, 12, 21, 22)
+    session.sync()
+    permits.release(2)
+    assert ([session.receive()["token"] for _ in range(3)], seen) == ([11, 21, 22], [1, 2])
+
+
+def test_a_stale_ack_skips_the_rest_of_its_round(notes):
+    session, seen, permits = notes
+    permits.release(9)
+    deliver(session, 11)
+    assert session.receive() == {"type": "ack", "messageId": "m1", "token": 11}
+    session.send("settled", messageId="m1", token=11, stale=True)
+    deliver(session, 12, 21, 22)
+    assert ([session.receive()["token"] for _ in range(2)], seen) == ([21, 22], [1, 2])
+
+
+def test_a_message_of_an_earlier_session_is_acknowledged_with_its_new_token(cluster, notes):
+    session, seen, permits = notes
+    deliver(session, 11)
+    session.send("bye", reason="shutdown")
+    session = cluster.accept().welcome()
+    deliver(session, 21)
+    session.sync()
+    permits.release()
+    assert (session.receive()["token"], seen) == (21, [1])

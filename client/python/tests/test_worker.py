@@ -1,0 +1,310 @@
+"""Workers against a real node."""
+
+import asyncio
+import signal
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+
+import pytest
+from real_node import PATIENCE, until
+
+from orc import OrcError, Orchestrator, OrchestratorSync, TaskError, Worker, message, task
+
+ML_TRAINING = """
+name: ml-training
+inputs: { epochs: { type: integer } }
+steps:
+  - { id: prepare, action: prepare_data }
+  - { id: train, action: train_model, config: { epochs: "${{ inputs.epochs }}" }, timeout: 1h, retry: 4 }
+"""
+
+
+@dataclass
+class TrainCfg:
+    epochs: int
+
+
+@dataclass
+class TrainOut:
+    accuracy: float
+
+
+def test_the_usual_program_works(orc, node, capsys):
+    @task("train_model", timeout="1h", retries=3)
+    async def train(cfg: TrainCfg, ctx) -> TrainOut:
+        return TrainOut(accuracy=cfg.epochs / 4)
+
+    @task("prepare_data")
+    def prepare(cfg: dict, ctx) -> dict:
+        return {"rows": 10}
+
+    async def main():
+        serving = asyncio.create_task(worker.serve())
+        async with Orchestrator(node.url) as o:
+            run = await o.run("ml-training", epochs=3)
+            async for ev in run.events():
+                print(ev.type)
+            print((await run.result())["accuracy"])
+        worker.stop()
+        await serving
+
+    orc.workflows.apply(ML_TRAINING)
+    worker = Worker(tasks=[train, prepare], slots=4)
+    asyncio.run(asyncio.wait_for(main(), PATIENCE))
+    first, *_, last, result = capsys.readouterr().out.split()
+    assert (first, last, result) == ("workflow.created", "workflow.completed", "0.75")
+
+
+def raises(error):
+    def handler(_):
+        raise error
+
+    return handler
+
+
+def in_coroutine(function):
+    async def handler(payload):
+        return function(payload)
+
+    return handler
+
+
+@pytest.mark.parametrize("form", [lambda function: function, in_coroutine], ids=["thread", "coroutine"])
+def test_each_kind_of_failure_has_its_code(orc, name, form):
+    cases = [
+        (raises(TaskError("NO_ROWS", "none \ud800", retry_after=0)), "NO_ROWS", 2),
+        (raises(TaskError("NO_ROWS", "none", retryable=False)), "NO_ROWS", 1),
+        (raises(KeyError("x" * 2_000_000)), "HANDLER_ERROR", 2),
+        (raises(SystemExit(1)), "HANDLER_ERROR", 2),
+        (raises(StopIteration()), "HANDLER_ERROR", 2),
+        (raises(asyncio.CancelledError()), "HANDLER_ERROR", 2),
+        (lambda _: float("nan"), "INVALID_OUTPUT", 1),
+        (lambda _: object(), "INVALID_OUTPUT", 1),
+        (lambda _: "x" * 2_000_000, "INVALID_OUTPUT", 1),
+    ]
+    tasks = [task(f"{name}-{index}", retries=1)(form(case[0])) for index, case in enumerate(cases)]
+    with Worker(tasks):
+        views = [handle.wait(PATIENCE) for handle in [orc.tasks.schedule(each) for each in tasks]]
+    assert [(view.error.code, view.attempts) for view in views] == [case[1:] for case in cases]
+
+
+def test_the_output_of_another_encoder_cannot_break_the_session(orc, name):
+    with Worker([task(name)(lambda text: text)], encoder=lambda text: text):
+        assert orc.tasks.schedule(name, "[\n1]").result(PATIENCE) == [1]
+        assert orc.tasks.schedule(name, "NaN").wait(PATIENCE).error.code == "INVALID_OUTPUT"
+
+
+def test_the_log_is_complete_when_the_result_is(orc, name):
+    @task(name, retries=0)
+    def chatty(_, ctx):
+        for number in range(1200):
+            ctx.log(f"{number:04} {'é' * 500}")
+        ctx.log("a\nb\n")
+        raise ValueError("the end")
+
+    with Worker([chatty]):
+        handle = orc.tasks.schedule(chatty)
+        handle.wait(PATIENCE)
+    lines = list(handle.logs())
+    assert [line.text[:4] for line in lines[:1202]] == [*(f"{number:04}" for number in range(1200)), "a", "b"]
+    assert [(line.stream, line.text) for line in handle.logs(tail=1)] == [("stderr", "ValueError: the end")]
+
+
+def test_the_options_of_a_task_become_the_limits_of_its_step(orc, name):
+    @task(name, timeout="1h", retries=4)
+    def describe(_, ctx):
+        if ctx.run_id:
+            ctx.vars["seen"] = ctx.step_id
+        return [ctx.attempt, ctx.attempts_max, ctx.time_left > 3000]
+
+    with Worker([describe]):
+        run = orc.run({"name": name, "vars": {"seen": ""}, "steps": [describe.step("only")]})
+        assert run.result(PATIENCE) == orc.tasks.schedule(describe).result(PATIENCE) == [1, 5, True]
+    assert run.get().raw["pipeline"]["vars"] == {"seen": "only"}
+
+
+def test_the_options_of_a_task_bound_the_limits_of_its_creator(orc, name):
+    @task(name, timeout=0.02, retries=1)
+    async def endless(_):
+        await asyncio.Event().wait()
+
+    with Worker([endless]):
+        view = orc.tasks.schedule(name, timeout="1h", retries=9).wait(PATIENCE)
+    assert (view.error.code, view.attempts) == ("TASK_TIMEOUT", 2)
+
+
+@pytest.mark.parametrize("options", [{"timeout": "1h"}, {"retries": 3}])
+def test_lower_limits_of_the_creator_are_reported_once(orc, name, caplog, options):
+    with Worker([task(name, **options)(lambda _: None)]):
+        for handle in orc.tasks.schedule_many(name, [1, 2]):
+            handle.result(PATIENCE)
+    assert caplog.text.count("allows less") == 1
+
+
+def test_blocking_handlers_run_in_as_many_threads_as_slots(orc, name):
+    barrier = threading.Barrier(3, timeout=PATIENCE)
+
+    @task(name)
+    def meet(_):
+        barrier.wait()
+        return threading.get_ident()
+
+    with Worker([meet], slots=3):
+        assert len({handle.result(PATIENCE) for handle in orc.tasks.schedule_many(meet, range(9))}) == 3
+
+
+def test_a_handler_that_ignores_a_cancel_keeps_its_slot(orc, name):
+    contexts, release = [], threading.Event()
+
+    @task(name)
+    def stubborn(_, ctx):
+        contexts.append(ctx)
+        return release.wait(PATIENCE)
+
+    with Worker([stubborn], slots=1, cancel_grace=0):
+        first = orc.tasks.schedule(stubborn)
+        until(lambda: contexts)
+        first.cancel()
+        assert first.wait(PATIENCE).status == "cancelled"
+        second = orc.tasks.schedule(stubborn)
+        assert "waiting for a slot" in until(lambda: list(second.logs()))[0].text
+        assert [ctx.cancelled for ctx in contexts] == [True]
+        release.set()
+        assert second.result(PATIENCE) is True
+
+
+def test_a_handler_calls_the_cluster_as_its_attempt(secured, name):
+    @task(name)
+    def who(_, ctx):
+        with ctx.orchestrator_sync() as own:
+            return [ctx.credential[:5], own.request("GET", "/access/me")["kind"]]
+
+    with Worker([who], **secured.settings), OrchestratorSync(**secured.settings) as orc:
+        assert orc.run({"name": name, "steps": [who.step("a")]}).result(PATIENCE) == ["orck_", "task"]
+
+
+def test_a_worker_without_a_token_gives_up(secured):
+    with pytest.raises(OrcError, match="UNAUTHENTICATED"), Worker(nodes=secured.url, ca=secured.settings["ca"]):
+        pytest.fail("the worker has connected")
+
+
+def test_a_worker_gives_up_when_another_takes_its_id(orc, name):
+    async def main():
+        first = asyncio.create_task(Worker(id=name).serve())
+        await asyncio.to_thread(until, lambda: any(each.subject == name for each in orc.events.newest("component.*")))
+        async with Worker(id=name):
+            await asyncio.wait_for(first, PATIENCE)
+
+    with pytest.raises(OrcError, match="SUPERSEDED"):
+        asyncio.run(main())
+
+
+def test_a_message_gets_a_reply(orc, connect, name):
+    @message("epochs")
+    def epochs(cfg: TrainCfg):
+        return cfg.epochs
+
+    client = connect()
+    with Worker(messages=[epochs, message("large")(lambda _: "x" * 2_000_000)], id=name):
+        assert client.messages.send(name, "epochs", TrainCfg(2)) == 2
+        assert (name, 7) in [(reply.component_id, reply.payload) for reply in client.messages.broadcast("ping", 7)]
+        for kind, code in [("epochs", "INVALID_PAYLOAD"), ("other", "NO_HANDLER"), ("large", "INVALID_OUTPUT")]:
+            with pytest.raises(OrcError, match=code):
+                client.messages.send(name, kind, [])
+
+
+def test_durable_messages_stay_in_order_after_a_failure(orc, name):
+    seen = []
+
+    @message(name)
+    def note(number: int):
+        seen.append(number)
+        if seen == [0, 1]:
+            raise TaskError("LATER", "not now")
+
+    orc.request("PUT", f"/components/{name}", {"type": "worker"})
+    for number in range(3):
+        orc.messages.send_durable(name, name, number)
+    with Worker(messages=[note], id=name):
+        assert orc.messages.broadcast_durable(name, 3)
+        until(lambda: not orc.request("GET", f"/components/{name}/messages")["items"])
+    assert seen == [0, 1, 1, 2, 3]
+
+
+@pytest.mark.parametrize("is_durable", [False, True])
+def test_a_drain_waits_for_the_handler_of_a_message(orc, name, is_durable):
+    started, release = threading.Event(), threading.Event()
+
+    @message("slow")
+    def slow(_):
+        started.set()
+        return release.wait(PATIENCE)
+
+    with ThreadPoolExecutor() as pool, Worker(messages=[slow], id=name) as worker:
+        sending = pool.submit(orc.messages.send_durable if is_durable else orc.messages.send, name, "slow")
+        assert started.wait(PATIENCE)
+        worker.stop()
+        until(lambda: orc.request("GET", f"/components/{name}")["status"] != "connected")
+        release.set()
+    assert sending.result()
+    assert orc.request("GET", f"/components/{name}/messages")["items"] == []
+
+
+PROGRAM = """
+import sys
+from orc import Worker, task
+
+@task(sys.argv[1])
+def wait(_):
+    print("started", flush=True)
+    return open(0, closefd=False).readline()
+
+Worker(tasks=[wait], slots=4, id=sys.argv[1], drain_timeout=float(sys.argv[2]), cancel_grace=0).run()
+"""
+
+
+@pytest.fixture
+def busy_process(orc, name):
+    """Starts a worker whose handler waits for a line of input. Returns it and the task."""
+    processes = []
+
+    def start(drain_timeout):
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        processes.append(
+            subprocess.Popen([sys.executable, "-c", PROGRAM, name, str(drain_timeout)], text=True, **pipes)
+        )
+        handle = orc.tasks.schedule(name)
+        until(lambda: handle.get().status == "running")
+        assert processes[0].stdout.readline() == "started\n"
+        return processes[0], handle
+
+    yield start
+    with processes[0]:
+        processes[0].kill()
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_a_signal_drains_the_worker(orc, name, busy_process, number):
+    process, handle = busy_process(drain_timeout=PATIENCE)
+    process.send_signal(number)
+    until(lambda: orc.request("GET", f"/components/{name}")["status"] == "draining")
+    assert process.communicate("go\n", timeout=PATIENCE) == ("", "")
+    assert (process.returncode, handle.result(0)) == (0, "go\n")
+
+
+def test_a_second_signal_ends_the_process(orc, name, busy_process):
+    process, _ = busy_process(drain_timeout=2 * PATIENCE)
+    process.terminate()
+    until(lambda: orc.request("GET", f"/components/{name}")["status"] == "draining")
+    process.terminate()
+    assert process.wait(PATIENCE) == -signal.SIGTERM
+
+
+def test_a_stuck_handler_does_not_outlast_the_drain(busy_process):
+    process, _ = busy_process(drain_timeout=0.05)
+    process.terminate()
+    assert process.wait(PATIENCE) == 1
+    assert "DRAIN_TIMEOUT" in process.stderr.read()
