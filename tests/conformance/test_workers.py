@@ -17,6 +17,7 @@ def run_of(worker, action, payload):
 
 def test_a_run_passes_its_input_to_a_handler(scenario, single):
     worker, client = scenario.worker(single), scenario.connect(single.urls)
+    worker.await_status("connected")
     single.call("PUT", f"/workflows/{worker.id}", run_of(worker, "echo", {"said": "${{ inputs.text }}"}))
     run_id = client.call("start", workflow=worker.id, inputs={"text": "hello"})
     assert client.call("waitRun", id=run_id) == "completed"
