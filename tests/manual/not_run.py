@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from pages import ROOT, require
+from pages import ROOT, page_names, require
 from session import Session
 
 
@@ -109,8 +109,12 @@ class NotRun:
 
 RUST = NotRun("use orc_client", "compiled as a doc test of the client library", check_rust)
 SCRAPE_CONFIG = NotRun("scrape_configs:", "needs Prometheus", None)
+API_CALL = NotRun("curl ", "is run by tests/contract", None)
+# The page of the types has no examples.
+API_PAGES = [name for name in page_names() if name.startswith("docs/api/") and name != "docs/api/types.md"]
 
 NOT_RUN = {
+    **{name: [API_CALL] for name in API_PAGES},
     "README.md": [
         NotRun("make demo|cargo build", "builds the program"),
         NotRun("make test", "runs this test"),
@@ -126,6 +130,7 @@ NOT_RUN = {
     "docs/internals/testing.md": [
         NotRun("cargo (test|nextest)|make (sim|chaos)|target/release/chaos", "builds or runs another test suite"),
     ],
+    "docs/libraries/rust.md": [NotRun("use |cargo ", "installs or compiles, and is run by tests/packages", None)],
     "docs/operations/clocks.md": [NotRun("WARN", "needs a wrong wall clock", check_clock_warning)],
     "docs/operations/deploy.md": [
         NotRun("# /etc/systemd", "needs systemd", check_unit),

@@ -9,6 +9,9 @@ Each page gets its own temporary folder and loopback ports. The code blocks of a
 - If a page shows output, the real output must match it, apart from ids and times. `…` stands for omitted text.
 - Any other block must be tested in scenarios.py, or listed with a reason in not_run.py.
 
+The pages in docs/libraries use the libraries of this checkout. They need Node.js 18 or newer, and this program must
+run in a Python that has `httpx` and `websockets`.
+
 MANUAL_TIMEOUT sets the seconds to wait for one command or condition (default: 120).
 """
 

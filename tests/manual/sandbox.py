@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -12,6 +13,7 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TypeVar
 
@@ -124,7 +126,9 @@ class Sandbox:
         self.folder.mkdir()
         self.bin.mkdir()
         (self.bin / "orc").symlink_to(orc)
-        (self.bin / "python3").symlink_to(sys.executable)
+        # Through a symbolic link, Python would not find the packages of its virtual environment.
+        (self.bin / "python3").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} "$@"\n')
+        (self.bin / "python3").chmod(0o755)
         self.allow(*TOOLS)
         # Makes an HTTP error fail the command.
         (self.root / ".curlrc").write_text("fail\nsilent\nshow-error\n")
@@ -135,6 +139,18 @@ class Sandbox:
             path = shutil.which(name) or ""
             require(path, f"the test of the manual needs `{name}` on the PATH")
             (self.bin / name).symlink_to(path)
+
+    def provide_javascript_library(self) -> None:
+        """Lets Node import the library by its name, without installing it."""
+        self.allow("node")
+        (self.folder / "node_modules").mkdir()
+        (self.folder / "node_modules/orc-client").symlink_to(ROOT / "client/js")
+
+    def provide_python_library(self) -> None:
+        """Lets Python import the library by its name, without installing it."""
+        for name in ("httpx", "websockets"):
+            require(find_spec(name), f"{sys.executable} lacks `{name}`: run `pip install ./client/python` with it")
+        self.environment["PYTHONPATH"] = str(ROOT / "client/python/src")
 
     def localize(self, text: str) -> str:
         """Replaces the addresses and system paths of a page. Refuses addresses that the sandbox does not own."""

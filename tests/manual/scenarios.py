@@ -220,6 +220,18 @@ def workflows(session: Session) -> None:
     session.start_dev()
 
 
+@page("docs/libraries/javascript.md")
+def javascript_library(session: Session) -> None:
+    session.sandbox.provide_javascript_library()
+    session.start_dev()
+
+
+@page("docs/libraries/python.md")
+def python_library(session: Session) -> None:
+    session.sandbox.provide_python_library()
+    session.start_dev()
+
+
 @page("docs/operations/backup.md")
 def backup(session: Session) -> None:
     old_node = session.start_node(1, "--bootstrap")
@@ -234,7 +246,7 @@ def backup(session: Session) -> None:
 def deploy(session: Session) -> None:
     start_three_machines(session)
     session.follow(before="orc cluster status")
-    session.run('''echo "oauth2-bearer = $ORC_TOKEN" >> "$HOME/.curlrc" ''')
+    session.run("""echo "oauth2-bearer = $ORC_TOKEN" >> "$HOME/.curlrc" """)
     session.follow(before="runuser")
     session.run(". ./ann.env && ORC_ADDR=$NODES")
     bootstrap = session.take("runuser").partition(" -- ")[2]
