@@ -1,4 +1,4 @@
-import { hasCode, OrcError, usage } from '../errors.js';
+import { hasCode, messageOf, OrcError, usage } from '../errors.js';
 import { backoff, settleAll, sleep } from '../time.js';
 import { noHandler } from '../worker/inbox.js';
 import { checkHandler, Worker } from '../worker/worker.js';
@@ -72,7 +72,7 @@ export class ComponentCoordinator extends Emitter {
   #connection;
   /** @type {Map<string, ComponentStatus>} */
   #components = new Map();
-  /** The components that run in this process. @type {Map<string, Worker>} */
+  /** The components that run in this process. @type {Map<string, { worker: Worker, stop: () => Promise<void> }>} */
   #own = new Map();
   /** @type {Map<string, MessageHandler>} */
   #handlers = new Map();
@@ -87,7 +87,7 @@ export class ComponentCoordinator extends Emitter {
     connection.join({
       load: () => this.#load(),
       apply: (event) => this.#apply(event),
-      stop: () => settleAll(Array.from(this.#own.values(), (worker) => worker.stop())),
+      stop: () => settleAll(Array.from(this.#own.values(), ({ stop }) => stop())),
     });
   }
 
@@ -103,9 +103,16 @@ export class ComponentCoordinator extends Emitter {
     const worker = new Worker(client, { ...info, id, type, slots: 0, onWarning: warn });
     const receive = this.#receiver(id, new Map(Object.entries(handlers)));
     worker.onMessage('*', receive).onMessage('ping', receive);
-    this.#own.set(id, worker);
-    await worker.start().catch((error) => {
-      this.#own.delete(id);
+    const life = new AbortController();
+    const ended = worker.run({ signal: life.signal }).finally(() => this.#own.delete(id));
+    const stop = () => {
+      life.abort();
+      return ended;
+    };
+    this.#own.set(id, { worker, stop });
+    ended.catch((error) => this.emit('componentError', { componentId: id, error }) || warn(messageOf(error)));
+    await worker.connected().catch(async (error) => {
+      await stop();
       throw error;
     });
     await this.#connection.seeWrite();
@@ -116,9 +123,7 @@ export class ComponentCoordinator extends Emitter {
    * @param {string} id
    */
   async unregisterComponent(id) {
-    const worker = this.#own.get(id);
-    this.#own.delete(id);
-    await worker?.stop();
+    await this.#own.get(id)?.stop();
     await this.#connection.client.components.deregister(id);
     await this.#connection.seeWrite();
   }
@@ -169,7 +174,7 @@ export class ComponentCoordinator extends Emitter {
     const { components } = this.#connection.client;
     const { type, payload } = split(message);
     // A component of this process that is changing nodes would miss the message.
-    await Promise.allSettled(Array.from(this.#own.values(), (worker) => worker.connected()));
+    await Promise.allSettled(Array.from(this.#own.values(), ({ worker }) => worker.connected()));
     const replies = await components.broadcast(type, payload, {
       timeout: this.#messageTimeout(),
       ...options,
@@ -202,7 +207,7 @@ export class ComponentCoordinator extends Emitter {
   async #request(id, type, payload, { timeout = this.#messageTimeout(), signal }) {
     const { components } = this.#connection.client;
     const deadline = performance.now() + timeout;
-    await Promise.allSettled([this.#own.get(id)?.connected()]);
+    await Promise.allSettled([this.#own.get(id)?.worker.connected()]);
     for (let failures = 1, remaining = timeout; ; failures++) {
       try {
         return await components.send(id, type, payload, { timeout: remaining, signal });

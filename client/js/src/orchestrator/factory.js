@@ -1,4 +1,6 @@
+import { within } from '../time.js';
 import { mergeConfig, validateConfig } from './config.js';
+import { ANSWER_TIMEOUT } from './monitor.js';
 import { SystemOrchestrator } from './orchestrator.js';
 
 /** @import { OrchestratorConfig } from './config.js' */
@@ -36,7 +38,9 @@ export const OrchestratorUtils = Object.freeze({
    */
   createHealthCheck(orchestrator) {
     return async () => {
-      const status = await orchestrator.fetchStatus().catch(() => orchestrator.getStatus());
+      // A failure shows as `healthy: false`.
+      await within(ANSWER_TIMEOUT, orchestrator.fetchStatus()).catch(() => {});
+      const status = orchestrator.getStatus();
       return { healthy: status.healthy, timestamp: new Date(), status };
     };
   },

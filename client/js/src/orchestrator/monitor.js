@@ -1,4 +1,4 @@
-import { sleep } from '../time.js';
+import { after, sleep } from '../time.js';
 
 /** @import { ClusterStatus } from '../client/wire.js' */
 /** @import { Connection } from './connection.js' */
@@ -7,6 +7,8 @@ import { sleep } from '../time.js';
 const REFRESH_MIN = 200;
 /** A node that dies causes no event. */
 const REFRESH_MAX = 5000;
+/** Without an answer in this time, the cluster counts as unreachable, although the request goes on. */
+export const ANSWER_TIMEOUT = 3000;
 
 /** Keeps the status of the cluster at hand for `getStatus()`. */
 export class StatusMonitor {
@@ -37,12 +39,18 @@ export class StatusMonitor {
     const { client, signal } = this.#connection;
     const number = ++this.#requestCount;
     this.#isOutdated = false;
+    const markUnreachable = () => {
+      if (number > this.#shown) this.isReachable = false;
+    };
+    const cancel = after(ANSWER_TIMEOUT, markUnreachable);
     try {
       const status = await client.status({ signal });
       if (number > this.#shown) [this.status, this.isReachable, this.#shown] = [status, true, number];
     } catch (error) {
-      if (number > this.#shown) this.isReachable = false;
+      markUnreachable();
       throw error;
+    } finally {
+      cancel();
     }
   }
 
@@ -52,8 +60,10 @@ export class StatusMonitor {
       const due = performance.now() + REFRESH_MAX;
       do await sleep(REFRESH_MIN, signal);
       while (!signal.aborted && !this.#isOutdated && performance.now() < due);
+      // The stream may be quiet only because its node hangs or is cut off from the others.
+      const catchUp = this.#isOutdated ? undefined : this.#connection.catchUp();
       // A failure shows as `healthy: false`.
-      await this.refresh().catch(() => {});
+      await Promise.allSettled([this.refresh(), catchUp]);
     }
   }
 }

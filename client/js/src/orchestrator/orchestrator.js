@@ -1,10 +1,10 @@
 import { OrcError, printWarning, usage } from '../errors.js';
-import { sleep } from '../time.js';
+import { sleep, within } from '../time.js';
 import { ComponentCoordinator } from './component-coordinator.js';
 import { clusterSettings, validateConfig, withDefaults } from './config.js';
 import { Connection } from './connection.js';
 import { Emitter } from './emitter.js';
-import { StatusMonitor } from './monitor.js';
+import { ANSWER_TIMEOUT, StatusMonitor } from './monitor.js';
 import { StateManager } from './state-manager.js';
 import { systemStatus } from './status.js';
 import { TaskScheduler } from './task-scheduler.js';
@@ -164,9 +164,11 @@ export class SystemOrchestrator extends Emitter {
   async #checkHealth(signal) {
     for (;;) {
       await sleep(this.config.healthCheckInterval, signal);
-      const error = await this.#monitor.refresh().catch((failure) => failure);
-      if (signal.aborted || this.#stopping) return;
-      if (error) this.emit('healthCheckError', error);
+      const refresh = this.#monitor.refresh().catch((error) => {
+        if (!this.#stopping) this.emit('healthCheckError', error);
+      });
+      await within(ANSWER_TIMEOUT, refresh);
+      if (this.#stopping) return;
       const status = this.getStatus();
       if (status.healthy) this.emit('healthCheckPassed', status);
       else this.emit('healthCheckFailed', { unhealthyComponents: status.unhealthyComponents });

@@ -62,7 +62,9 @@ export class TaskWorkers {
     const worker = new Worker(client, { slots, ...options, onWarning: warn }).task(action, handler);
     this.#workers.set(key, worker);
     // Actions that are registered in the same turn become part of the first session.
-    const run = Promise.resolve().then(() => worker.run({ signal }));
+    const run = Promise.resolve()
+      .then(() => worker.run({ signal }))
+      .finally(() => this.#workers.delete(key));
     this.#runs.push(
       run.catch((error) => {
         if (signal.aborted) throw error;
@@ -74,7 +76,6 @@ export class TaskWorkers {
   async #stop() {
     this.#life?.abort();
     this.#life = undefined;
-    this.#workers.clear();
     await settleAll(this.#runs.splice(0));
   }
 }

@@ -297,6 +297,7 @@ export class Worker {
         this.#offeredCount = count;
       } catch (error) {
         if (isFinal(error)) this.#end(error);
+        await sleep(SESSION_MIN, signal);
       }
     }
     this.#isOffering = false;

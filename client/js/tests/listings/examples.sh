@@ -1,0 +1,1 @@
+node src/orchestrator/examples/usage-example.js

@@ -1,0 +1,24 @@
+// Runs the tests in the given folders and files, or all. Versions of Node disagree on what a folder means to
+// `node --test`, so this script names the files.
+
+import { spawnSync } from 'node:child_process';
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+
+function testFiles(path) {
+  if (statSync(path).isDirectory()) return readdirSync(path).flatMap((name) => testFiles(join(path, name)));
+  return path.endsWith('.test.js') ? [path] : [];
+}
+
+const paths = process.argv.length > 2 ? process.argv.slice(2) : ['tests'];
+const files = paths.flatMap(testFiles);
+if (files.length === 0) throw new Error(`there are no tests in ${paths.join(', ')}`);
+
+// The tests must not reach a cluster of the user. Inside another test, NODE_TEST_CONTEXT would skip all files.
+const inherited = Object.entries(process.env).filter(
+  ([name]) => !/^(ORC_(?!BIN$)|NODE_TEST_CONTEXT$)/.test(name),
+);
+const env = { ...Object.fromEntries(inherited), ORC_CONTEXT: 'none' };
+// The tests mostly wait, for elections and timers.
+const flags = ['--test', '--test-concurrency=4', '--test-reporter=spec'];
+process.exitCode = spawnSync(process.execPath, [...flags, ...files], { env, stdio: 'inherit' }).status ?? 1;

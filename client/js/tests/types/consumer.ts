@@ -1,0 +1,48 @@
+// A user's program. It is only compiled: with the committed types, and without the types of Node.
+
+import {
+  Client,
+  OrcError,
+  OrchestratorFactory,
+  SystemOrchestrator,
+  type SystemStatus,
+  type TaskHandler,
+  TaskPriority,
+  TaskState,
+  Worker,
+} from 'orc-client';
+
+const orchestrator = new SystemOrchestrator({ url: ['a:7420'], state: { maxVersions: 3 } });
+orchestrator.registerTask<{ text: string }>(
+  'count',
+  (task, { signal }) => !signal.aborted && task.payload.text.length,
+);
+orchestrator.on('workflowFailed', ({ workflow, error }) => `${workflow.name}: ${error.code}`);
+orchestrator.stateManager.subscribe('app.*', (change) => change.key.length);
+
+export const id: string = await orchestrator.scheduleTask({ name: 'a', priority: TaskPriority.HIGH });
+export const isDone: boolean = (await orchestrator.waitForTask(id)).state === TaskState.COMPLETED;
+export const status: SystemStatus = OrchestratorFactory.testing().getStatus();
+export const active: number = status.components.workflowManager.activeWorkflows;
+export const workers: number | null = orchestrator.stateManager.getState<number>('config.workers');
+export const codeOf = (error: unknown): string => (error instanceof OrcError ? error.code : '');
+
+const client = new Client({ tokenFile: 'token' });
+const square: TaskHandler<number> = ({ payload }) => payload ** 2;
+await new Worker(client, { slots: 4 }).task('square', square).run();
+for await (const event of await client.events.stream({ types: ['task.*'] })) event.seq.toFixed();
+
+// @ts-expect-error: an unknown setting
+new SystemOrchestrator({ state: { maxVersion: 3 } });
+// @ts-expect-error: an unknown event
+orchestrator.on('workflowDone', () => {});
+// @ts-expect-error: this event has no error
+orchestrator.on('workflowCompleted', ({ error }) => error);
+// @ts-expect-error: a task needs a name
+orchestrator.scheduleTask({ type: 'count' });
+// @ts-expect-error: the payload has no such field
+orchestrator.registerTask<{ text: string }>('count', (task) => task.payload.words);
+// @ts-expect-error: not a state
+(await orchestrator.waitForWorkflow(id)).state === 'done';
+// @ts-expect-error: the key may have no value
+(await client.state.get('a')).value;
