@@ -52,7 +52,7 @@ async function serveRequests() {
 }
 
 async function work(id, slots) {
-  await new Worker(new Client(), { id, slots })
+  await new Worker(new Client(), { id, slots, labels: { worker: id } })
     .task('echo', ({ payload }) => payload)
     .task('fail', ({ payload: { code, message, retryable } }) => {
       throw new TaskError(code, message, { retryable });

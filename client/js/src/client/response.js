@@ -92,7 +92,7 @@ export function problemError({ code, detail, title, status, hint, requestId, ret
  */
 export function unreachable(node, cause) {
   const executed = cause?.unsent ? false : undefined;
-  const hint = /certificate/i.test(messageOf(cause))
+  const hint = cause?.untrusted
     ? "pass the cluster's certificate authority in `ca` or ORC_CA"
     : 'check the address, and that the node is running';
   const detail = `${node} did not answer: ${messageOf(cause)}`;

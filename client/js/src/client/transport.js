@@ -48,6 +48,9 @@ export class Transport {
   #options;
   #credential;
   #tokenReceivers;
+  #hasAnswer = false;
+  /** The nodes whose certificates were rejected. @type {Set<string>} */
+  #untrusted = new Set();
   /** @type {Promise<Http> | undefined} */
   #http;
 
@@ -193,6 +196,7 @@ export class Transport {
       try {
         const response = await http({ ...request, url: node + request.target, headers, signal });
         const { status } = response;
+        this.#hasAnswer = true;
         if (response.socket || (status >= 200 && status < 300)) return { response };
         const bytes = await readBytes(response);
         if (status !== 401 || !token) return { response, error: refusal(status, bytes) };
@@ -200,9 +204,21 @@ export class Transport {
         if (isRepeated || !(await this.#credential.renew(token)))
           return { response, error: refusal(status, bytes) };
       } catch (error) {
-        throw error instanceof OrcError ? error : unreachable(node, error);
+        throw error instanceof OrcError ? error : this.#noAnswer(node, error);
       }
     }
+  }
+
+  /**
+   * A client that has never had an answer and trusts no node has wrong settings, so waiting cannot help.
+   * @param {string} node
+   * @param {any} cause
+   */
+  #noAnswer(node, cause) {
+    if (cause?.untrusted) this.#untrusted.add(node);
+    const error = unreachable(node, cause);
+    error.retryable = this.#hasAnswer || !this.nodes.every((other) => this.#untrusted.has(other));
+    return error;
   }
 
   #connections() {

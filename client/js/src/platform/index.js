@@ -34,7 +34,8 @@ import * as browser from './browser.js';
  */
 
 /**
- * Rejects with an error that has `unsent: true` if the server certainly did not receive the request.
+ * Rejects with an error that has `unsent: true` if the server certainly did not receive the request, and
+ * `untrusted: true` if its certificate was rejected.
  * @typedef {(request: HttpRequest) => Promise<HttpResponse>} Http
  */
 

@@ -7,6 +7,7 @@ import { messageOf, usage } from '../errors.js';
 import { after, onAbort } from '../time.js';
 import { acceptUpgrade, upgradeHeaders } from './websocket.js';
 
+/** @import { TLSSocket } from 'node:tls' */
 /** @import { HttpRequest, HttpResponse, Platform } from './index.js' */
 
 /** Includes the TLS handshake. */
@@ -71,8 +72,10 @@ function send({ url, method, headers, body, signal, kind }, agent) {
     const length = body === undefined ? undefined : { 'content-length': Buffer.byteLength(body) };
     const outgoing = http.request(url, { method, agent, headers: { ...headers, ...length, ...upgrade } });
     let unsent = true;
-    const fail = (/** @type {unknown} */ cause) =>
-      reject(Object.assign(new Error(messageOf(cause), { cause }), { unsent }));
+    const fail = (/** @type {unknown} */ cause) => {
+      const untrusted = Boolean(/** @type {TLSSocket | null} */ (outgoing.socket)?.authorizationError);
+      reject(Object.assign(new Error(messageOf(cause), { cause }), { unsent, untrusted }));
+    };
 
     outgoing.on('error', fail);
     outgoing.on('socket', (socket) => {

@@ -14,10 +14,10 @@ describe('with tokens and TLS', BOUNDED, () => {
   });
 
   it('an unknown authority is refused with advice', async () => {
-    const client = new Client({ ...options, ca: undefined, timeout: 2000, attemptTimeout: 2000 });
-    await assert.rejects(client.components.send('a', 'ping', null, { timeout: 1 }), {
+    const client = new Client({ ...options, ca: undefined });
+    await assert.rejects(client.status(), {
       code: 'UNREACHABLE',
-      executed: false,
+      retryable: false,
       hint: /ORC_CA/,
     });
     await assert.rejects(new Client({ ...options, ca: options.tokenFile }).status(), { code: 'USAGE' });

@@ -82,7 +82,8 @@ export type Platform = {
  * @property {number} silence Milliseconds since bytes last arrived.
  */
 /**
- * Rejects with an error that has `unsent: true` if the server certainly did not receive the request.
+ * Rejects with an error that has `unsent: true` if the server certainly did not receive the request, and
+ * `untrusted: true` if its certificate was rejected.
  * @typedef {(request: HttpRequest) => Promise<HttpResponse>} Http
  */
 /** @typedef {{ url: string, stop: () => Promise<void> }} DevCluster */
