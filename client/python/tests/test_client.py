@@ -1,11 +1,12 @@
 """Every call of both clients, against a real node."""
 
+import asyncio
 from datetime import datetime, timedelta, timezone
 
 import pytest
 from real_node import PATIENCE, until
 
-from orc import NotCompletedError, OrcError, Priority
+from orc import NotCompletedError, OrcError, Orchestrator, Priority
 
 WAITS = [{"id": "hold", "wait": {"signal": "go"}}]
 
@@ -101,6 +102,19 @@ def test_a_list_has_all_its_pages(client, name):
     handles = client.tasks.schedule_many(name, range(201))
     assert sorted(each.id for each in client.tasks.list(action=name)) == sorted(each.id for each in handles)
     assert handles[7].get().payload == 7
+
+
+def test_many_concurrent_calls_share_few_connections_and_pass_the_waiting_ones(node, name):
+    async def main():
+        async with Orchestrator(node.url, timeout=PATIENCE) as orc:
+            handle = await orc.tasks.schedule(name)
+            waits = asyncio.gather(*(handle.wait() for _ in range(40)))
+            entries = await asyncio.gather(*(orc.state.set(name, number) for number in range(200)))
+            assert len(orc._connection.driver._all) <= 40 + 32
+            await handle.cancel()
+            return {entry.version for entry in entries}, {view.status for view in await waits}
+
+    assert asyncio.run(asyncio.wait_for(main(), PATIENCE)) == (set(range(1, 201)), {"cancelled"})
 
 
 def test_a_key_has_versions_and_conditions(client, name):

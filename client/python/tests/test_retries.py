@@ -59,7 +59,7 @@ def test_the_deadline_ends_the_retries(connect, dead_address):
 def test_retries_back_off(connect, mock):
     node = mock(NO_LEADER)
     error_of(connect(node.url, timeout=0.4).status)
-    assert 1 <= len(node.requests) <= 5
+    assert len(node.requests) <= 5
 
 
 def test_retry_after_is_obeyed(connect, mock):

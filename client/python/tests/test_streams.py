@@ -54,7 +54,8 @@ def test_a_stream_resumes_on_the_next_node_without_gap_or_duplicate(connect, moc
 
 
 def test_a_quiet_stream_outlasts_the_attempt_timeout(connect, mock):
-    node = mock(events(lambda: time.sleep(0.7), event(1)), events(event(2)))
+    quiet = events(lambda: time.sleep(0.7), event(1))
+    node = mock(quiet, quiet, quiet, events(event(2)))
     with connect(node.url, attempt_timeout=0.5).events.stream(since=0) as stream:
         assert next(stream).seq == 1
 

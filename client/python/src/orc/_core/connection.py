@@ -94,11 +94,16 @@ class Connection:
         deadline = time.monotonic() + self._timeout + call.wait
         position = self._preferred if position is None else position
         failure_count, untrusted_count, had_no_effect = 0, 0, True
+        error: OrcError | None = None
         while True:
             node, token, retry_after = self.nodes[position], self.nodes.token, None
             try:
-                response, content = await self._try(node, call, target, headers, body, deadline)
+                async with self.driver.turn(is_brief=not call.wait):
+                    response, content = await self._try(node, call, target, headers, body, deadline)
             except httpx.RequestError as cause:
+                if error and isinstance(cause, httpx.PoolTimeout):
+                    # This try was not made, so the previous one explains the failure.
+                    raise error from None
                 error = _unreachable(node, cause)
                 untrusted_count += _is_untrusted(cause)
                 # If no node was ever trusted, the settings of the client are wrong, and waiting does not help.
@@ -147,7 +152,9 @@ class Connection:
     ) -> tuple[Response, bytes]:
         if self._is_closed:
             raise UsageError("the client is closed: create a new one")
-        limit = max(min(self._attempt_timeout + call.wait, deadline - time.monotonic()), 0.001)
+        limit = min(self._attempt_timeout + call.wait, deadline - time.monotonic())
+        if limit <= 0:
+            raise httpx.PoolTimeout("the deadline passed before the call had its turn")
         connect_limit = min(limit, TLS_CONNECT_TIMEOUT if node.uses_tls else CONNECT_TIMEOUT)
         timeouts = {"connect": connect_limit, "write": limit, "read": limit}
         try:
@@ -161,7 +168,7 @@ class Connection:
             response = await self.driver.send(request)
         except (httpx.InvalidURL, httpx.LocalProtocolError) as error:
             raise UsageError(f"the request cannot be sent: {error}") from error
-        if call.streams and response.status == 200:
+        if call.streams and 200 <= response.status < 300:
             # httpx looks up the read timeout again when the body begins.
             timeouts["read"] = STREAM_SILENCE_MAX
             return response, b""
@@ -196,7 +203,7 @@ async def _read_body(response: Response, deadline: float) -> bytes:
 
 
 def _unreachable(node: Node, cause: httpx.RequestError) -> OrcError:
-    was_sent = not isinstance(cause, (httpx.ConnectError, httpx.ConnectTimeout))
+    was_sent = not isinstance(cause, (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout))
     reason = "timed out" if isinstance(cause, httpx.TimeoutException) else str(cause) or "the connection broke"
     hint = "check the address (ORC_ADDR), and that the node is running"
     if _is_untrusted(cause):

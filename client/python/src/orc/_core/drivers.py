@@ -7,14 +7,16 @@ driver never suspend, so these coroutines run to their end without an event loop
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import ssl
 import time
 from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import cached_property, partial
 
 import httpx
 
-# Streams and long polls each hold a connection, so a limit would let them starve other calls.
-LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=32)
+BRIEF_CALLS_MAX = 32
 
 
 class Driver(ABC):
@@ -22,6 +24,11 @@ class Driver(ABC):
 
     @abstractmethod
     def __init__(self, tls: ssl.SSLContext) -> None: ...
+
+    @contextlib.asynccontextmanager
+    async def turn(self, *, is_brief: bool) -> AsyncIterator[None]:
+        """Waits until a request may be sent. Long polls never wait, and do not make other calls wait."""
+        yield
 
     @abstractmethod
     async def send(self, request: httpx.Request) -> Response:
@@ -54,23 +61,56 @@ class Response(ABC):
 
 
 class AsyncDriver(Driver):
+    """Lends one transport to each request.
+
+    A shared transport compares all its requests with all its connections at every step. With a few hundred calls in
+    one `asyncio.gather`, that stalls the event loop until the calls time out.
+    """
+
     def __init__(self, tls: ssl.SSLContext) -> None:
-        self._transport = httpx.AsyncHTTPTransport(verify=tls, limits=LIMITS)
+        self._tls = tls
+        self._idle: list[httpx.AsyncHTTPTransport] = []
+        self._all: set[httpx.AsyncHTTPTransport] = set()
+
+    @cached_property
+    def _permits(self) -> asyncio.Semaphore:
+        # In Python 3.9, a semaphore belongs to the loop that is current at its creation.
+        return asyncio.Semaphore(BRIEF_CALLS_MAX)
+
+    @contextlib.asynccontextmanager
+    async def turn(self, *, is_brief: bool) -> AsyncIterator[None]:
+        async with self._permits if is_brief else contextlib.AsyncExitStack():
+            yield
 
     async def send(self, request: httpx.Request) -> Response:
-        return _AsyncResponse(await self._transport.handle_async_request(request))
+        transport = self._idle.pop() if self._idle else httpx.AsyncHTTPTransport(verify=self._tls)
+        self._all.add(transport)
+        try:
+            return _AsyncResponse(await transport.handle_async_request(request), partial(self._take_back, transport))
+        except BaseException:
+            await self._take_back(transport)
+            raise
+
+    async def _take_back(self, transport: httpx.AsyncHTTPTransport) -> None:
+        if len(self._idle) < BRIEF_CALLS_MAX:
+            self._idle.append(transport)
+        else:
+            self._all.discard(transport)
+            await transport.aclose()
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
     async def close(self) -> None:
-        await self._transport.aclose()
+        while self._all:
+            await self._all.pop().aclose()
 
 
 class _AsyncResponse(Response):
-    def __init__(self, response: httpx.Response) -> None:
+    def __init__(self, response: httpx.Response, give_back: Callable[[], Awaitable[None]]) -> None:
         super().__init__(response)
         self._chunks = response.aiter_bytes()
+        self._give_back = give_back
 
     async def read(self) -> bytes:
         async for chunk in self._chunks:
@@ -78,12 +118,19 @@ class _AsyncResponse(Response):
         return b""
 
     async def close(self) -> None:
-        await self._response.aclose()
+        try:
+            await self._response.aclose()
+        finally:
+            await self._give_back()
 
 
 class BlockingDriver(Driver):
+    """The number of threads limits the number of requests."""
+
     def __init__(self, tls: ssl.SSLContext) -> None:
-        self._transport = httpx.HTTPTransport(verify=tls, limits=LIMITS)
+        # Streams and long polls each hold a connection, so a limit would let them starve other calls.
+        limits = httpx.Limits(max_connections=None, max_keepalive_connections=BRIEF_CALLS_MAX)
+        self._transport = httpx.HTTPTransport(verify=tls, limits=limits)
 
     async def send(self, request: httpx.Request) -> Response:
         return _BlockingResponse(self._transport.handle_request(request))
