@@ -56,7 +56,14 @@ class MockNode:
         requests = self.requests = []
 
         class Handler(BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+
+            def end_headers(self):
+                self.send_header("connection", "close")
+                super().end_headers()
+
             def respond(self):
+                self.close_connection = True
                 body = self.rfile.read(int(self.headers.get("content-length", 0)))
                 requests.append(Request(self.command, self.path, self.headers, body))
                 with contextlib.suppress(ConnectionError):

@@ -2,7 +2,9 @@
 
 import asyncio
 from datetime import datetime, timedelta, timezone
+from unittest.mock import Mock
 
+import httpx
 import pytest
 from real_node import PATIENCE, until
 
@@ -104,13 +106,16 @@ def test_a_list_has_all_its_pages(client, name):
     assert handles[7].get().payload == 7
 
 
-def test_many_concurrent_calls_share_few_connections_and_pass_the_waiting_ones(node, name):
+def test_many_concurrent_calls_share_few_connections_and_pass_the_waiting_ones(node, name, monkeypatch):
+    transports = Mock(wraps=httpx.AsyncHTTPTransport)
+    monkeypatch.setattr(httpx, "AsyncHTTPTransport", transports)
+
     async def main():
         async with Orchestrator(node.url, timeout=PATIENCE) as orc:
             handle = await orc.tasks.schedule(name)
             waits = asyncio.gather(*(handle.wait() for _ in range(40)))
             entries = await asyncio.gather(*(orc.state.set(name, number) for number in range(200)))
-            assert len(orc._connection.driver._all) <= 40 + 32
+            assert transports.call_count <= 40 + 32
             await handle.cancel()
             return {entry.version for entry in entries}, {view.status for view in await waits}
 

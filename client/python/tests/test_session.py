@@ -235,6 +235,13 @@ def test_a_redirect_is_not_followed(cluster, mock):
     assert (session.headers["authorization"], len(redirecting.requests), other.requests) == ("Bearer secret", 1, [])
 
 
+def test_a_worker_outlasts_the_errors_of_a_proxy_but_not_its_lack_of_websockets(mock):
+    proxy = mock(answer(b"no backend", 404), answer(b"", 502), answer(b"", 426))
+    with pytest.raises(OrcError, match="does not forward WebSockets"):
+        Worker(nodes=proxy.url).run()
+    assert len(proxy.requests) == 3
+
+
 def test_run_leaves_the_event_loop_of_the_thread_alone(cluster):
     cluster.worker = worker = Worker(nodes=cluster.url)
 
