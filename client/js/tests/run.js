@@ -21,4 +21,5 @@ const inherited = Object.entries(process.env).filter(
 const env = { ...Object.fromEntries(inherited), ORC_CONTEXT: 'none' };
 // The tests mostly wait, for elections and timers.
 const flags = ['--test', '--test-concurrency=4', '--test-reporter=spec'];
-process.exitCode = spawnSync(process.execPath, [...flags, ...files], { env, stdio: 'inherit' }).status ?? 1;
+process.exitCode =
+  spawnSync(process.execPath, [...flags, ...files], { env, stdio: 'inherit', timeout: 900_000 }).status ?? 1;

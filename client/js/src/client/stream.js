@@ -74,7 +74,7 @@ async function* messages(transport, target, lastSeq, signal) {
       /** @type {Record<string, string>} */
       const headers = lastSeq() === undefined ? {} : { 'last-event-id': String(lastSeq()) };
       const request = { method: 'GET', target: `/api/v1${target}`, headers };
-      const response = await transport.open(position, { ...request, kind: 'wait' }, limit.signal);
+      const response = await transport.open(position, request, limit.signal);
       const isStream = response.header('content-type')?.startsWith('text/event-stream');
       const parser = new StreamParser();
       for await (const chunk of response.body) {

@@ -7,6 +7,7 @@ import { backoff, sleep, TimeLimit } from '../time.js';
 import { mayReceiveToken, parseNodes, writeQuery } from './address.js';
 import { Credential } from './credential.js';
 import { decodeBody, readBytes, refusal, unreachable } from './response.js';
+import { Slots } from './slots.js';
 
 /** @import { Http, HttpRequest } from '../platform/index.js' */
 /** @import { Query } from './address.js' */
@@ -41,6 +42,8 @@ import { decodeBody, readBytes, refusal, unreachable } from './response.js';
 /** @typedef {CallOptions & RequestDetails} RequestOptions */
 /** @typedef {Omit<HttpRequest, 'url' | 'signal'> & { target: string }} Request */
 
+/** A node accepts 512 connections from one address. Waits are not counted, because they would block all else. */
+const CALLS_MAX = 64;
 const RETRY_AFTER_MAX = 1000;
 const WITHHELD = 'the token was not sent, because http:// to another machine is not encrypted: use https://';
 
@@ -48,6 +51,7 @@ export class Transport {
   #options;
   #credential;
   #tokenReceivers;
+  #slots = new Slots(CALLS_MAX);
   #hasAnswer = false;
   /** The nodes whose certificates were rejected. @type {Set<string>} */
   #untrusted = new Set();
@@ -98,7 +102,8 @@ export class Transport {
     let mayHaveExecuted = false;
     for (let position = this.preferred, failures = 1; ; position++, failures++) {
       signal?.throwIfAborted();
-      const outcome = await this.#attempt(position, request, { deadline, wait, signal });
+      const attempt = () => this.#attempt(position, request, { deadline, wait, signal });
+      const outcome = await (wait > 0 ? attempt() : this.#slots.run(attempt, signal));
       if (!outcome.error) {
         this.preferred = position % this.nodes.length;
         return outcome.value;
@@ -136,7 +141,7 @@ export class Transport {
    * @param {RequestOptions} options
    * @returns {Request}
    */
-  #prepare(method, path, { query, body, headers: given = {}, idempotencyKey, wait }) {
+  #prepare(method, path, { query, body, headers: given = {}, idempotencyKey }) {
     const headers = Object.fromEntries(
       Object.entries(given).map(([name, text]) => [name.toLowerCase(), text]),
     );
@@ -150,7 +155,7 @@ export class Transport {
     const isEncoded = 'content-type' in headers && (typeof body === 'string' || body instanceof Uint8Array);
     if (body !== undefined) headers['content-type'] ??= 'application/json';
     const target = `/api/v1${path}${writeQuery(query)}`;
-    return { method, target, headers, body: isEncoded ? body : toJson(body), kind: wait ? 'wait' : 'call' };
+    return { method, target, headers, body: isEncoded ? body : toJson(body) };
   }
 
   /**

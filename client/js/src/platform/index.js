@@ -9,8 +9,7 @@ import * as browser from './browser.js';
  * @property {Record<string, string>} headers
  * @property {string | Uint8Array} [body]
  * @property {AbortSignal} signal
- * @property {'call' | 'wait' | 'socket'} kind A `wait` may hold its connection for long. A `socket` asks
- *   for an upgrade to WebSocket.
+ * @property {boolean} [isUpgrade] Asks for a WebSocket.
  */
 
 /**

@@ -14,8 +14,8 @@ import { acceptUpgrade, upgradeHeaders } from './websocket.js';
 const CONNECT_TIMEOUT = 4000;
 /** A node closes idle connections after 120 s. Closing them first avoids a race with the next request. */
 const IDLE_TIMEOUT = 60_000;
-/** A node accepts 512 connections from one address. Further short calls wait for a free connection. */
-const CALL_CONNECTIONS_MAX = 64;
+// Without `autoSelectFamily`, Node 18 tries only one address of `localhost`.
+const AGENT_OPTIONS = { keepAlive: true, timeout: IDLE_TIMEOUT, autoSelectFamily: true };
 
 /** @type {Platform['readFile']} */
 export const readFile = (path) => fs.readFile(path, 'utf8');
@@ -25,31 +25,20 @@ export const startDevCluster = async (dataDir) => (await import('./dev-cluster.j
 
 /** @type {Platform['createHttp']} */
 export const createHttp = async (ca) => {
-  const plain = createAgents(http.Agent, {});
-  /** @type {ReturnType<typeof createSecureAgents> | undefined} */
+  const plain = new http.Agent(AGENT_OPTIONS);
+  /** @type {Promise<http.Agent> | undefined} */
   let secure;
   return async (request) => {
-    if (!request.url.startsWith('https:')) return send(request, plain[request.kind]);
-    secure ??= createSecureAgents(ca);
-    return send(request, (await secure)[request.kind]);
+    if (!request.url.startsWith('https:')) return send(request, plain);
+    secure ??= createSecureAgent(ca);
+    return send(request, await secure);
   };
 };
 
-/**
- * @param {typeof http.Agent} Agent
- * @param {object} options
- */
-function createAgents(Agent, options) {
-  // Without `autoSelectFamily`, Node 18 tries only one address of `localhost`.
-  const shared = { ...options, keepAlive: true, timeout: IDLE_TIMEOUT, autoSelectFamily: true };
-  const wait = new Agent(shared);
-  return { call: new Agent({ ...shared, maxSockets: CALL_CONNECTIONS_MAX }), wait, socket: wait };
-}
-
 /** @param {string | undefined} ca PEM text, or the path of a PEM file. */
-async function createSecureAgents(ca) {
+async function createSecureAgent(ca) {
   const [https, tls] = await Promise.all([import('node:https'), import('node:tls')]);
-  if (!ca) return createAgents(https.Agent, {});
+  if (!ca) return new https.Agent(AGENT_OPTIONS);
   const isPem = (/** @type {string} */ text) => text.includes('-----BEGIN CERTIFICATE-----');
   const pem = ca.includes('-----BEGIN')
     ? ca
@@ -58,7 +47,7 @@ async function createSecureAgents(ca) {
       });
   if (!isPem(pem)) throw usage('the certificate authority (`ca` or ORC_CA) holds no PEM certificate');
   const secureContext = tls.createSecureContext({ ca: [...tls.rootCertificates, pem] });
-  return createAgents(https.Agent, { secureContext });
+  return new https.Agent({ ...AGENT_OPTIONS, secureContext });
 }
 
 /**
@@ -66,9 +55,9 @@ async function createSecureAgents(ca) {
  * @param {http.Agent} agent
  * @returns {Promise<HttpResponse>}
  */
-function send({ url, method, headers, body, signal, kind }, agent) {
+function send({ url, method, headers, body, signal, isUpgrade }, agent) {
   return new Promise((resolve, reject) => {
-    const upgrade = kind === 'socket' ? upgradeHeaders() : undefined;
+    const upgrade = isUpgrade ? upgradeHeaders() : undefined;
     const length = body === undefined ? undefined : { 'content-length': Buffer.byteLength(body) };
     const outgoing = http.request(url, { method, agent, headers: { ...headers, ...length, ...upgrade } });
     let unsent = true;
@@ -96,7 +85,6 @@ function send({ url, method, headers, body, signal, kind }, agent) {
       fail('the answer is not a WebSocket handshake');
     });
     const forget = onAbort(signal, () => {
-      // A request that waits for a connection reports its end only once it has one.
       fail(signal.reason);
       outgoing.destroy();
     });

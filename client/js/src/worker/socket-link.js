@@ -62,13 +62,14 @@ export class SocketLink {
   async #connect() {
     const { id, position, signal } = this.#options;
     const limit = new TimeLimit(this.#transport.attemptTimeout, signal);
-    const request = { method: 'GET', target: path`/api/v1/components/${id}/connect`, headers: {} };
+    const request = {
+      method: 'GET',
+      target: path`/api/v1/components/${id}/connect`,
+      headers: {},
+      isUpgrade: true,
+    };
     try {
-      const { socket, body } = await this.#transport.open(
-        position,
-        { ...request, kind: 'socket' },
-        limit.signal,
-      );
+      const { socket, body } = await this.#transport.open(position, request, limit.signal);
       if (socket) return socket;
       for await (const _ of body) break;
       throw notFromNode('not a WebSocket');

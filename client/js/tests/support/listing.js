@@ -25,12 +25,13 @@ export class Stage {
     stage.leader = await cluster.leader();
     process.env.ORC_ADDR = stage.leader.url.join(',');
     t.mock.method(console, 'warn', (text) => stage.warnings.push(text));
+    // An orchestrator that a failing listing leaves running would keep the process alive.
+    const { mock } = t.mock.method(SystemOrchestrator.prototype, 'initialize');
+    t.after(() => Promise.all(mock.calls.map((call) => call.this.shutdown())));
     return stage;
   }
 
-  /** Starts an orchestrator, and shuts it down after the test. */
   async start(orchestrator = new SystemOrchestrator()) {
-    this.#t.after(() => orchestrator.shutdown());
     await orchestrator.initialize();
     return orchestrator;
   }

@@ -46,7 +46,7 @@ export async function relay(t, target) {
   const server = createTcpServer((incoming) => {
     if (!state.isOpen) return incoming.destroy();
     const outgoing = connect(new URL(target).port, '127.0.0.1');
-    incoming.on('data', (bytes) => bytes.includes('/events/stream') && streams.push(outgoing));
+    outgoing.on('data', (bytes) => bytes.includes('text/event-stream') && streams.push(outgoing));
     for (const [from, to] of [
       [incoming, outgoing],
       [outgoing, incoming],

@@ -5,10 +5,9 @@ export type HttpRequest = {
     body?: string | Uint8Array;
     signal: AbortSignal;
     /**
-     * A `wait` may hold its connection for long. A `socket` asks
-     * for an upgrade to WebSocket.
+     * Asks for a WebSocket.
      */
-    kind: 'call' | 'wait' | 'socket';
+    isUpgrade?: boolean;
 };
 export type HttpResponse = {
     status: number;
@@ -60,8 +59,7 @@ export type Platform = {
  * @property {Record<string, string>} headers
  * @property {string | Uint8Array} [body]
  * @property {AbortSignal} signal
- * @property {'call' | 'wait' | 'socket'} kind A `wait` may hold its connection for long. A `socket` asks
- *   for an upgrade to WebSocket.
+ * @property {boolean} [isUpgrade] Asks for a WebSocket.
  */
 /**
  * @typedef {object} HttpResponse

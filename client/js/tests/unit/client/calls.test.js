@@ -74,6 +74,19 @@ describe('calls', BOUNDED, () => {
     assert.equal(node.requests.length, 2);
   });
 
+  it('a burst of calls shares its connections, and a call can leave the queue', async (t) => {
+    const node = await fakeNode(t, json({}));
+    const client = new Client({ url: node.url });
+    const burst = Array.from({ length: 200 }, () => client.status());
+    const controller = new AbortController();
+    const last = client.status({ signal: controller.signal });
+    controller.abort();
+    await assert.rejects(last, { name: 'AbortError' });
+    await Promise.all(burst);
+    assert.equal(node.requests.length, 200);
+    assert.ok(new Set(node.requests.map(({ socket }) => socket)).size < 100);
+  });
+
   it('a call ends at its deadline, or when its signal aborts', async (t) => {
     const unreachable = new Client({ url: await closedPort(), timeout: 200 });
     await assert.rejects(unreachable.status(), { code: 'UNREACHABLE', retryable: true, executed: false });
