@@ -33,7 +33,7 @@ export class Connection {
   #report;
   /** The settings of the cluster, kept current. @type {Record<string, any>} */
   clusterConfig = {};
-  /** What has happened since the start, for `getStatus`. @type {Map<string, number>} */
+  /** The counts since the start, for `getStatus`. @type {Map<string, number>} */
   #counts = new Map();
 
   /**
