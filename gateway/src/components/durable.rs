@@ -81,7 +81,7 @@ pub async fn queue(gateway: Arc<Gateway>, call: Call) -> Answered {
     let component = call.component_id()?;
     let query: MessagesQuery = call.query()?;
     let limit = paging::limit(query.limit)?;
-    let from = paging::cursor::<u64>(query.cursor.as_deref())?.map_or(0, |last| last + 1);
+    let from = paging::cursor::<u64>(query.cursor.as_deref())?.map_or(0, |last| last.saturating_add(1));
     gateway.await_consistency(&call).await?;
     if gateway.cluster.component(&component).is_none() {
         return Err(Rejection::ComponentUnknown { component }.into());

@@ -124,3 +124,15 @@ async fn incomplete_headers_time_out() {
     let closed = tokio::time::timeout(WAIT_TIMEOUT, stream.read_to_end(&mut rest)).await;
     assert!(closed.is_ok(), "the node closes the connection");
 }
+
+#[tokio::test]
+async fn the_highest_position_gives_an_empty_page() {
+    let node = shared().await;
+    node.put("/components/highest-position", "{}").await.ok(200);
+    let message = r#"{"type":"reload","durable":true}"#;
+    node.post("/components/highest-position/messages", message).await.ok(202);
+    for list in ["/events?since", "/components/highest-position/messages?cursor"] {
+        let page = node.read(&format!("{list}={}", u64::MAX)).await.ok(200);
+        assert_eq!(page["items"], serde_json::json!([]), "{list}");
+    }
+}

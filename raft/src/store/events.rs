@@ -101,6 +101,8 @@ pub(super) fn page(
     bytes_max: usize,
     filter: &dyn Fn(&Recorded) -> bool,
 ) -> Result<EventPage, EventsError> {
+    // A caller may name any position, and the next number must not overflow.
+    let after = after.min(u64::MAX - 1);
     let first_seq = || published.events_first.load(Ordering::Acquire);
     let compacted = || Err(EventsError::Compacted { first_seq: first_seq() });
     if after + 1 < first_seq() {
