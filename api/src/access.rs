@@ -77,6 +77,7 @@ open_enum! {
 
 /// The answer to `GET /access` and `PUT /access`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct AccessStatus {
@@ -97,6 +98,7 @@ pub struct AccessStatus {
 
 /// What one member reports about its key and its links.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct NodeAccess {
@@ -118,6 +120,7 @@ pub struct NodeAccess {
 
 /// Calls of one caller to one route that the mode `on` would have refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct ObservedCalls {
@@ -141,6 +144,7 @@ pub struct ObservedCalls {
 
 /// The body of `PUT /access`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SetAccess {
@@ -161,6 +165,7 @@ impl SetAccess {
 
 /// The answer to `GET /status`, including the access mode.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct StatusWithAccess {
     /// The status of the system.
@@ -209,24 +214,30 @@ impl<'de> Deserialize<'de> for TokenTtl {
 
 /// The body of `POST /access/tokens`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateToken {
     /// The name that approvals and the audit log show. Several tokens may have the same name.
+    #[cfg_attr(test, schemars(with = "crate::openapi::TokenName"))]
     pub name: String,
     /// At least one role.
+    #[cfg_attr(test, schemars(length(min = 1)))]
     pub roles: Vec<TokenRole>,
     /// The default is 90 days, or no expiry if the token has only the roles `worker` and `metrics`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<TokenTtl>,
     /// Limits the token to the workflows that match these patterns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<crate::openapi::Glob>"))]
     pub workflows: Vec<String>,
     /// Limits the token to the state keys that match these patterns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<crate::openapi::Glob>"))]
     pub keys: Vec<String>,
     /// Limits a worker to the actions that match these patterns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<crate::openapi::Glob>"))]
     pub actions: Vec<String>,
 }
 
@@ -240,6 +251,7 @@ impl CreateToken {
 
 /// A token, without its secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct TokenInfo {
@@ -272,6 +284,7 @@ pub struct TokenInfo {
 
 /// The answer to `POST /access/tokens`. No other answer contains the token's secret.
 #[derive(Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct TokenCreated {
@@ -293,6 +306,7 @@ impl fmt::Debug for TokenCreated {
 
 /// The query of `GET /access/tokens`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct TokensQuery {
@@ -301,6 +315,7 @@ pub struct TokensQuery {
     pub name: Option<String>,
     /// The maximum number of tokens on the page.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -309,6 +324,7 @@ pub struct TokensQuery {
 
 /// The answer to `GET /access/me` and `POST /access/session`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Identity {
     /// The kind of the caller's credential.
@@ -322,6 +338,7 @@ pub struct Identity {
 
 /// The body of `POST /access/invites`. It may be left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct CreateInvitation {
@@ -332,6 +349,7 @@ pub struct CreateInvitation {
 
 /// The answer to `POST /access/invites`.
 #[derive(Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct InvitationCreated {
@@ -363,6 +381,7 @@ impl fmt::Debug for InvitationCreated {
 
 /// The answer to `POST /access/key/rotate`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct KeyRotation {
@@ -391,6 +410,7 @@ pub type AuditPage = super::EventPage;
 
 /// The query of `GET /access/log` and `GET /access/log/stream`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct AuditQuery {
@@ -417,8 +437,10 @@ pub struct AuditQuery {
     pub before: Option<u64>,
     /// The maximum number of records on the page.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// `seq` (the default) lists the oldest records first, and `-seq` the newest.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("enum" = ["seq", "-seq"])))]
     pub sort: Option<String>,
 }

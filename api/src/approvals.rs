@@ -6,6 +6,7 @@ use super::{Raw, RunStatus, Timestamp};
 
 /// A pending approval, as listed by `GET /approvals`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ApprovalView {
     /// The id of the approval. It consists of `appr_`, the 26 characters of the run's id, and the position of
@@ -20,7 +21,7 @@ pub struct ApprovalView {
     /// The display name of the waiting step.
     pub step_name: String,
     /// The question for the approvers. Its `prompt` field has the text, and its `form` field is a JSON Schema
-    /// for [`Decide::data`].
+    /// for the `data` of a [`Decide`].
     pub request: Raw,
     /// The users who may decide. If the list is empty, any user may decide.
     #[serde(default)]
@@ -35,6 +36,7 @@ pub struct ApprovalView {
 
 /// The body of `POST /approvals/{id}/approve|reject`. It may be empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Decide {
     /// The user who decides. Defaults to the user in the `Orc-User` header, and then to the token's name.
@@ -43,6 +45,7 @@ pub struct Decide {
     pub by: Option<String>,
     /// A comment on the decision, at most 4096 bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(max = 4096)))]
     pub comment: Option<String>,
     /// The values that the user entered in the approval's form.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -51,6 +54,7 @@ pub struct Decide {
 
 /// The answer to `POST /approvals/{id}/approve|reject`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Decided {
     /// The id of the approval.
@@ -63,4 +67,22 @@ pub struct Decided {
     pub run_id: String,
     /// The status of the run after the decision.
     pub status: RunStatus,
+}
+
+/// The query parameters of `GET /approvals`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ApprovalsQuery {
+    /// Selects the approvals whose stored workflow is in this comma-separated list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<String>,
+    /// The number of items per page, from 1 to 500. Defaults to 50.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
+    pub limit: Option<u32>,
+    /// The `nextCursor` of the previous page. Absent for the first page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
 }

@@ -6,6 +6,7 @@ use crate::Timestamp;
 
 /// Refers to a stored file. A step's output has one reference for each of its artifacts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct ArtifactRef {
     /// The id of the file, such as `art_…`.
@@ -25,6 +26,7 @@ impl ArtifactRef {
 
 /// A stored file, which is either an artifact of a step or a cache of a workflow.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Artifact {
@@ -65,12 +67,14 @@ impl Artifact {
 
 /// The query of an upload.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UploadQuery {
     /// The fencing token of the running attempt.
     pub token: u64,
     /// The name of the artifact, or the key of the cache.
+    #[cfg_attr(test, schemars(length(min = 1, max = 512), pattern(r"^[^\x00-\x1f\x7f-\x9f]+$")))]
     pub name: String,
     /// A lower bound for the length. It lets the node refuse a large file before the file is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -82,6 +86,7 @@ pub struct UploadQuery {
 
 /// Asks for the cache that a task should restore.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
 pub struct FindCache {
@@ -89,11 +94,13 @@ pub struct FindCache {
     pub key: String,
     /// Prefixes to try in order if no cache has the exact key. The newest match is chosen.
     #[serde(default)]
+    #[cfg_attr(test, schemars(length(max = 32)))]
     pub restore_keys: Vec<String>,
 }
 
 /// The query of the lists of artifacts and caches.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ArtifactsQuery {
@@ -102,6 +109,7 @@ pub struct ArtifactsQuery {
     pub workflow: Option<String>,
     /// The maximum number of items on the page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -37,6 +37,7 @@ open_enum! {
 
 /// The body of `POST /batches`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct StartBatch {
     /// The action to apply to each run.
@@ -53,6 +54,7 @@ pub struct StartBatch {
 
 /// The answer to `POST /batches`. The HTTP status is 202, or 200 for a dry run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct BatchStarted {
     /// The id of the batch. Absent for a dry run.
@@ -68,6 +70,7 @@ pub struct BatchStarted {
 
 /// A batch, as returned by `GET /batches/{id}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct BatchView {
     /// The id of the batch.

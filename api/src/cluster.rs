@@ -23,6 +23,7 @@ open_enum! {
 
 /// One node's view of the cluster, as returned by `GET /cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
     /// The id of the cluster.
@@ -52,6 +53,7 @@ pub struct ClusterStatus {
 
 /// The answer to `POST /cluster/upgrade`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RulesRaised {
     /// The version of the state machine's rules that is active after the upgrade.
     pub rules: u32,
@@ -59,6 +61,7 @@ pub struct RulesRaised {
 
 /// A node in a [`ClusterStatus`]. For a node that is down, only its id, role and addresses are known.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterNode {
     /// The id of the node, such as `node-1`.
@@ -99,9 +102,11 @@ pub struct ClusterNode {
 
 /// The body of `POST /cluster/nodes`, which adds a node as a learner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct AddNode {
     /// The id of the node, such as `node-4`.
+    #[cfg_attr(test, schemars(with = "crate::openapi::NodeId"))]
     pub id: String,
     /// The address that other nodes connect to, as `host:port`.
     pub peer_addr: String,
@@ -111,6 +116,7 @@ pub struct AddNode {
 
 /// The answer to `POST /cluster/nodes`, `POST /cluster/nodes/{id}/promote` and `DELETE /cluster/nodes/{id}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Membership {
     /// The ids of the voters after the membership change.
     pub voters: Vec<String>,
@@ -120,15 +126,18 @@ pub struct Membership {
 
 /// The body of `POST /cluster/transfer-leadership`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct TransferLeadership {
     /// The id of the new leader, such as `node-2`. Defaults to the voter with the longest log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::NodeId>"))]
     pub to: Option<String>,
 }
 
 /// The answer to `POST /cluster/transfer-leadership`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeadershipTransferred {
     /// The id of the new leader.
     pub leader: String,
@@ -136,6 +145,7 @@ pub struct LeadershipTransferred {
 
 /// The answer to `POST /cluster/snapshot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SnapshotMade {
     /// The last log index that the snapshot contains.
     pub snapshot: u64,
@@ -144,6 +154,7 @@ pub struct SnapshotMade {
 /// The answer to `GET /status`. It has the same shape as the result of `getStatus()` in the JavaScript
 /// orchestrator API (see `docs/internals/javascript-api.md`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct SystemStatus {
     /// Whether the node has finished starting.
@@ -160,11 +171,13 @@ pub struct SystemStatus {
     #[serde(default)]
     pub disabled: Vec<String>,
     /// The status of the cluster, with the fields of [`ClusterStatus`].
+    #[cfg_attr(test, schemars(with = "ClusterStatus"))]
     pub cluster: Value,
 }
 
 /// The sections of a [`SystemStatus`], named as in the JavaScript orchestrator API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct StatusComponents {
     /// Statistics about runs.
@@ -179,6 +192,7 @@ pub struct StatusComponents {
 
 /// The statistics about runs in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct WorkflowManagerStatus {
     /// The number of runs that are being executed.
@@ -192,6 +206,7 @@ pub struct WorkflowManagerStatus {
 
 /// The statistics about tasks in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct TaskSchedulerStatus {
     /// The number of tasks that workers are executing.
@@ -211,6 +226,7 @@ pub struct TaskSchedulerStatus {
 
 /// The statistics about components in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ComponentCoordinatorStatus {
     /// The number of components that are connected to any node.
@@ -226,6 +242,7 @@ pub struct ComponentCoordinatorStatus {
 
 /// The statistics about state keys and events in a [`SystemStatus`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct StateManagerStatus {
     /// The number of state keys, including deleted keys whose versions are still stored.
@@ -234,4 +251,22 @@ pub struct StateManagerStatus {
     pub last_event: u64,
     /// The log index of the state that this answer reflects.
     pub rev: u64,
+}
+
+/// The answer to `GET /info`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct NodeInfo {
+    /// The prefix of the API's paths: `/api/v1`.
+    pub api: String,
+    /// The id of the cluster.
+    pub cluster_id: String,
+    /// The name of the program: `orc`.
+    pub name: String,
+    /// The id of the node that answered.
+    pub node: String,
+    /// The version of the program.
+    pub version: String,
 }

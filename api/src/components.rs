@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::session::{CancelOrder, DurableOrder, MessageOrder, TaskOrder};
+use super::setup::WithSetup;
 use super::{ErrorBody, Millis, Raw, Timestamp};
 
 open_enum! {
     /// The status of a component.
     ComponentStatus {
         /// The component is registered but has never connected. Nodes do not send this status and report
-        /// [`Self::Disconnected`] instead.
+        /// `disconnected` instead.
         Registered => "registered",
         /// The component has a session.
         Connected => "connected",
@@ -28,19 +29,24 @@ open_enum! {
 
 /// The body of `PUT /components/{id}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RegisterComponent {
     /// A display name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(max = 256)))]
     pub name: Option<String>,
     /// The kind of program, such as `worker` or `linear-integration`.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(max = 256)))]
     pub kind: Option<String>,
     /// The version of the program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(max = 256)))]
     pub version: Option<String>,
     /// The actions that the component offers, at most 1000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(length(max = 1000), inner(length(min = 1, max = 256))))]
     pub capabilities: Vec<String>,
     /// The labels of the component. A task can require its worker to have certain labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -48,6 +54,7 @@ pub struct RegisterComponent {
     /// The maximum number of tasks that the component executes concurrently. A component that is not a worker
     /// has 0 slots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(max = 100_000)))]
     pub slots: Option<u32>,
     /// How long the component stays registered after its last session ends. By default, it stays registered
     /// until it is removed explicitly.
@@ -57,6 +64,7 @@ pub struct RegisterComponent {
 
 /// A component, as returned by `GET` and `PUT /components/{id}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ComponentView {
     /// The id of the component.
@@ -94,6 +102,7 @@ pub struct ComponentView {
 
 /// The body of `POST /components/{id}/drain`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DrainComponent {
     /// How long running attempts may take to finish. After that time, their tasks are reassigned to other
@@ -104,6 +113,7 @@ pub struct DrainComponent {
 
 /// The body of `POST /components/{id}/poll`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Poll {
     /// The maximum number of tasks in the answer. Defaults to the number of free slots that the component
@@ -136,12 +146,31 @@ pub struct Polled {
     pub durable: Vec<DurableOrder>,
 }
 
+/// The answer to a [`Poll`] with the setup and credential of each task. Times are milliseconds since 1970.
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct PolledWithSetup {
+    /// The time of the cluster, which can differ from the clock of the component.
+    pub time: u64,
+    /// The attempts to start.
+    pub tasks: Vec<WithSetup<TaskOrder>>,
+    /// The messages that wait for a reply.
+    pub messages: Vec<MessageOrder>,
+    /// The attempts to stop.
+    pub cancels: Vec<CancelOrder>,
+    /// The durable messages to acknowledge, in order.
+    pub durable: Vec<DurableOrder>,
+}
+
 /// The body of `POST /components/{id}/messages` and `POST /components/broadcast`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SendMessage {
     /// The type of the message. The component uses the type to select a handler.
     #[serde(rename = "type")]
+    #[cfg_attr(test, schemars(length(min = 1, max = 256)))]
     pub kind: String,
     /// The content of the message, as any JSON value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -154,6 +183,7 @@ pub struct SendMessage {
 
 /// The reply of a component to a message: either `payload` or `error`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct MessageReply {
     /// The component that replied.
@@ -168,6 +198,7 @@ pub struct MessageReply {
 
 /// The answer to `POST /components/broadcast`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BroadcastReplies {
     /// One reply for each connected component.
     pub responses: Vec<MessageReply>,
@@ -175,6 +206,7 @@ pub struct BroadcastReplies {
 
 /// The body of `POST /messages/{id}/reply`: either `payload` or `error`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ReplyMessage {
     /// The content of the reply.

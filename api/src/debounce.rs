@@ -2,10 +2,32 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Timestamp;
+use crate::{Timestamp, WorkflowView};
+
+/// The answer to `GET /workflows/{name}`: a stored workflow with the runs that its triggers hold back.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct WorkflowReport {
+    /// The stored workflow.
+    #[serde(flatten)]
+    pub workflow: WorkflowView,
+    /// The runs that are held back.
+    #[serde(flatten)]
+    pub runs: DebouncedRuns,
+}
+
+impl WorkflowReport {
+    /// Combines a workflow with the runs that its triggers hold back.
+    #[must_use]
+    pub fn new(workflow: WorkflowView, runs: DebouncedRuns) -> Self {
+        Self { workflow, runs }
+    }
+}
 
 /// A further field of the answer to `GET /workflows/{name}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct DebouncedRuns {
     /// The runs that have not started yet, the earliest first. Absent if there are none.
@@ -15,6 +37,7 @@ pub struct DebouncedRuns {
 
 /// A run that starts when the events of its trigger pause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct DebouncedRunView {

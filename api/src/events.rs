@@ -7,6 +7,7 @@ use super::{Raw, Timestamp};
 
 /// A recorded fact. Events are numbered without gaps and are the same on every node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Event {
     /// The sequence number of the event.
     pub seq: u64,
@@ -37,6 +38,7 @@ impl Event {
 /// The answer to `GET /events`. It contains one page of events, oldest first. The page starts after the
 /// sequence number in the `since` query parameter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct EventPage {
     /// The events of this page.
@@ -55,6 +57,7 @@ pub const STREAM_EVENT_RESET: &str = "reset";
 
 /// The data of a `reset` event in an event stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StreamReset {
     /// The sequence number at which the stream resumes.
@@ -63,11 +66,13 @@ pub struct StreamReset {
 
 /// The body of `POST /events`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PostEvent {
     /// The type of the event, as words separated by dots. The type must not start with a word that is
     /// reserved for built-in events, such as `workflow`.
     #[serde(rename = "type")]
+    #[cfg_attr(test, schemars(with = "crate::openapi::EventType"))]
     pub kind: String,
     /// The details of the event, as any JSON value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,6 +81,7 @@ pub struct PostEvent {
 
 /// The answer to `POST /events`. The HTTP status is 202.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EventPosted {
     /// The log index at which the event was recorded.
     pub rev: u64,

@@ -16,6 +16,7 @@ open_enum! {
 
 /// The latest health checks of the responding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct HealthStatus {
     /// Whether all checks passed.
@@ -30,6 +31,7 @@ pub struct HealthStatus {
 
 /// The result of one health check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HealthCheck {
     /// The name of the check: `leader`, `applyLag`, `diskLatency`, `diskSpace`, `memory`, `heartbeats`,
     /// `nodes` (on the leader only), or an actor such as `workflowManager`.

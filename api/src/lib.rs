@@ -34,6 +34,18 @@ macro_rules! open_enum {
             }
         }
 
+        #[cfg(test)]
+        impl schemars::JsonSchema for $name {
+            fn schema_name() -> std::borrow::Cow<'static, str> {
+                stringify!($name).into()
+            }
+
+            fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+                let values = [$(($text, &[$(stringify!($variant_meta)),*][..])),+];
+                crate::openapi::open_enum(&[$(stringify!($meta)),*], &values)
+            }
+        }
+
         impl std::fmt::Display for $name {
             fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 formatter.pad(self.as_str())
@@ -71,6 +83,8 @@ pub mod headers;
 mod health;
 mod logs;
 mod messages;
+#[cfg(test)]
+mod openapi;
 pub mod paths;
 mod problem;
 mod query;
@@ -140,7 +154,9 @@ pub fn raw_null() -> Raw {
 
 /// One page of a list.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, schemars(rename = "{T}Page"))]
 pub struct Page<T> {
     /// The items of this page, in the order of the list.
     pub items: Vec<T>,
@@ -157,6 +173,7 @@ pub struct Page<T> {
 
 /// The reason why a run, a step, a task or a message failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ErrorBody {
     /// A stable upper-case code that programs can match on, such as `DEPENDENCY_FAILED`.
@@ -177,6 +194,7 @@ impl ErrorBody {
 
 /// Describes what a blocked run, step or task is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct WaitingFor {
     /// The kind of obstacle: `dependencies`, `limit`, `component`, `slot`, `timer`, `approval`, `signal`,

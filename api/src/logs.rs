@@ -37,6 +37,7 @@ pub fn dropped_log_lines(count: u64, why: &str) -> String {
 
 /// One line of the body of `POST /tasks/{id}/logs`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LogEntry {
     /// The text of the line, without its line break.
@@ -51,6 +52,7 @@ pub struct LogEntry {
 
 /// The query parameters of `POST /tasks/{id}/logs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LogToken {
     /// The fencing token of the attempt.
@@ -59,6 +61,7 @@ pub struct LogToken {
 
 /// A line that a task has logged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct LogLine {
     /// The time at which the line was written, according to the component's clock.
@@ -91,6 +94,7 @@ pub struct LogLine {
 /// A page of log lines from all nodes, ordered by time. `GET …/logs` returns one page, and
 /// `GET …/logs/stream` sends one page per event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct LogPage {
     /// The lines of this page.
@@ -112,6 +116,7 @@ pub struct LogPage {
 
 /// The query parameters of `GET /runs/{id}/logs`, `GET /tasks/{id}/logs` and their streams.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LogsQuery {
     /// Selects the lines of this step (such as `evaluate`) or `foreach` item (such as `evaluate[7]`). This
@@ -128,11 +133,13 @@ pub struct LogsQuery {
     /// The `next` cursor of the previous page. By default, the page starts at the oldest stored line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Starts reading this many lines before the end of the log. Cannot be combined with `from`.
+    /// Starts reading this many lines before the end of the log. Cannot be combined with `from` or `limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 5000)))]
     pub tail: Option<u32>,
     /// The number of lines per page, from 1 to 5000. Defaults to 500. Does not apply to streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 5000)))]
     pub limit: Option<u32>,
 }
 

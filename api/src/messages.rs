@@ -19,6 +19,7 @@ open_enum! {
 
 /// A durable message, as returned by `GET /messages/{id}`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct DurableMessage {
     /// The id of the message.
@@ -52,6 +53,7 @@ pub struct DurableMessage {
 
 /// The answer to a request that sends a durable message. The HTTP status is 202.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct MessageAccepted {
     /// The id of the message.
@@ -65,6 +67,7 @@ pub struct MessageAccepted {
 
 /// The answer to a durable broadcast. The HTTP status is 202.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BroadcastAccepted {
     /// One message for each registered component.
     pub messages: Vec<MessageAccepted>,
@@ -72,6 +75,7 @@ pub struct BroadcastAccepted {
 
 /// The body of `POST /messages/{id}/ack`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AckMessage {
     /// The token that was delivered with the message. It identifies one delivery.
@@ -80,6 +84,7 @@ pub struct AckMessage {
 
 /// The body of `POST /messages/{id}/nack`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct NackMessage {
     /// The token that was delivered with the message. It identifies one delivery.
@@ -93,13 +98,16 @@ pub struct NackMessage {
 
 /// The body of `POST /messages/dead/requeue` and `POST /messages/dead/drop`. Exactly one field must be set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectDeadMessages {
     /// The ids of 1 to 1000 messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(min = 1, max = 1000)))]
     pub ids: Option<Vec<String>>,
     /// Selects all dead-lettered messages for this component.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Name>"))]
     pub component: Option<String>,
     /// Selects all dead-lettered messages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -108,6 +116,7 @@ pub struct SelectDeadMessages {
 
 /// The number of messages that were requeued or dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MessagesMoved {
     /// The number of messages.
     pub count: u64,
@@ -115,13 +124,16 @@ pub struct MessagesMoved {
 
 /// The query parameters for listing durable messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MessagesQuery {
     /// Selects the messages for this component.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Name>"))]
     pub component: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -38,6 +38,8 @@ pub const RUN_VARS: &str = "/api/v1/runs/{id}/vars";
 pub const RUN_CHILDREN: &str = "/api/v1/runs/{id}/children";
 /// `GET` reads the steps of a run and their dependencies as a graph.
 pub const RUN_GRAPH: &str = "/api/v1/runs/{id}/graph";
+/// `GET` the steps of a run.
+pub const RUN_STEPS: &str = "/api/v1/runs/{id}/steps";
 /// `GET` reads one step of a run.
 pub const RUN_STEP: &str = "/api/v1/runs/{id}/steps/{step}";
 /// `GET` lists the items of a `foreach` step.
@@ -184,6 +186,8 @@ pub const STATE_KEYS: &str = "/api/v1/state/keys";
 pub const STATE_KEY: &str = "/api/v1/state/keys/{key}";
 /// `GET` lists the stored versions of a key.
 pub const STATE_VERSIONS: &str = "/api/v1/state/keys/{key}/versions";
+/// `GET` one version of a state key.
+pub const STATE_VERSION: &str = "/api/v1/state/keys/{key}/versions/{version}";
 /// `GET` streams key changes as events.
 pub const STATE_WATCH: &str = "/api/v1/state/watch";
 /// `POST` writes several keys in one transaction.
@@ -280,6 +284,16 @@ pub const HEALTHZ: &str = "/healthz";
 pub const READYZ: &str = "/readyz";
 /// `GET` reads the metrics of a node in the Prometheus text format.
 pub const METRICS: &str = "/metrics";
+/// `GET` the name, version and cluster of a node.
+pub const INFO: &str = "/api/v1/info";
+/// `GET` the OpenAPI document of this API.
+pub const OPENAPI: &str = "/api/v1/openapi.json";
+/// `GET` the manual.
+pub const DOCS: &str = "/docs/";
+/// `GET` a page of the manual. The parameter may have several segments.
+pub const DOCS_PAGE: &str = "/docs/{*page}";
+/// `GET` the explanation of an error. The error's `type` field contains this path.
+pub const DOCS_PROBLEM: &str = "/docs/problems/{code}";
 
 const SEGMENT: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'*').remove(b':');

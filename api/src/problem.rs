@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The reason why a request failed (RFC 9457, with additional members).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Problem {
     /// The documentation page that explains the error code, such as `/docs/problems/state-version-conflict`.
@@ -16,6 +17,7 @@ pub struct Problem {
     pub status: u16,
     /// A stable code that programs can match on, from [`super::codes`].
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "crate::openapi::ProblemCode"))]
     pub code: String,
     /// An explanation of this failure in one sentence.
     #[serde(default)]
@@ -42,6 +44,7 @@ pub struct Problem {
 
 /// A validation error in the body of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemError {
     /// The location of the error, as a JSON pointer (RFC 6901) into the body.
     pub pointer: String,

@@ -52,6 +52,7 @@ fn merge(pairs: &mut Vec<(String, String)>) -> bool {
 
 /// The query parameters of `GET /runs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RunsQuery {
     /// Selects the runs whose status is in this comma-separated list.
@@ -62,6 +63,7 @@ pub struct RunsQuery {
     pub workflow: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,42 +83,46 @@ pub struct RunsQuery {
     pub q: Option<String>,
     /// The order: `-createdAt` (newest first, the default), `createdAt`, `-endedAt` or `endedAt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("enum" = ["-createdAt", "createdAt", "-endedAt", "endedAt"])))]
     pub sort: Option<String>,
     /// The fields to return for each item, separated by commas. Defaults to all fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fields: Option<String>,
 }
 
-/// The filter that selects the runs of a batch. Its fields work like those of [`RunsQuery`].
+/// The filter that selects the runs of a batch. Its fields work like the parameters of `GET /runs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RunFilter {
-    /// See [`RunsQuery::status`].
+    /// Selects the runs whose status is in this comma-separated list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
-    /// See [`RunsQuery::workflow`].
+    /// Selects the runs whose workflow is in this comma-separated list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow: Option<String>,
-    /// See [`RunsQuery::label`].
+    /// Selects the runs with one of these labels: a comma-separated list of `name:value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// See [`RunsQuery::since`].
+    /// Selects the runs created at or after this time, or within an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// See [`RunsQuery::until`].
+    /// Selects the runs created before this time, or older than an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// See [`RunsQuery::q`].
+    /// Selects the runs whose id or workflow contains this text, ignoring case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
 }
 
-/// The query parameters of `GET /approvals` and `GET /runs/{id}/children`.
+/// The query parameters of `GET /runs/{id}/children`. `GET /approvals` accepts them, too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PageQuery {
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,6 +131,7 @@ pub struct PageQuery {
 
 /// The query parameters of `GET /runs/{id}/steps/{step}/items`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ItemsQuery {
     /// Selects the items whose status is in this comma-separated list.
@@ -132,6 +139,7 @@ pub struct ItemsQuery {
     pub status: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -140,10 +148,12 @@ pub struct ItemsQuery {
 
 /// The query parameters of `GET /workflows` and `GET /workflows/{name}/versions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct WorkflowsQuery {
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -152,10 +162,12 @@ pub struct WorkflowsQuery {
 
 /// The query parameters of `GET /workflows/{name}/graph`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct GraphQuery {
     /// The format of the answer: `json` (the default), `mermaid`, `dot` or `text`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("enum" = ["json", "mermaid", "dot", "text"])))]
     pub format: Option<String>,
     /// The version of the workflow. Defaults to the latest version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -164,6 +176,7 @@ pub struct GraphQuery {
 
 /// The query parameters of `GET /schedules`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct SchedulesQuery {
     /// Selects the schedules of this workflow.
@@ -171,6 +184,7 @@ pub struct SchedulesQuery {
     pub workflow: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -179,15 +193,18 @@ pub struct SchedulesQuery {
 
 /// The query parameters of `GET /schedules/{id}/next`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NextQuery {
     /// How many scheduled times to return, from 1 to 100. Defaults to 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 100)))]
     pub n: Option<u32>,
 }
 
 /// The query parameters of `GET /tasks`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct TasksQuery {
     /// Selects the tasks whose status is in this comma-separated list.
@@ -198,9 +215,11 @@ pub struct TasksQuery {
     pub action: Option<String>,
     /// Selects the tasks of this run. `run` is an alias for this parameter.
     #[serde(default, alias = "run", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::RunId>"))]
     pub run_id: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -220,6 +239,7 @@ pub struct TasksQuery {
     pub q: Option<String>,
     /// The order: `-createdAt` (newest first, the default), `createdAt`, `-endedAt` or `endedAt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("enum" = ["-createdAt", "createdAt", "-endedAt", "endedAt"])))]
     pub sort: Option<String>,
     /// The fields to return for each item, separated by commas. Defaults to all fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -228,6 +248,7 @@ pub struct TasksQuery {
 
 /// The query parameters of `GET /tasks/dead`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeadQuery {
     /// Selects the tasks of this action.
@@ -235,6 +256,7 @@ pub struct DeadQuery {
     pub action: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -243,6 +265,7 @@ pub struct DeadQuery {
 
 /// The query parameters of `GET /state/keys`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct KeysQuery {
     /// Selects the keys that begin with this text.
@@ -250,6 +273,7 @@ pub struct KeysQuery {
     pub prefix: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -258,6 +282,7 @@ pub struct KeysQuery {
 
 /// The query parameters of `POST /runs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct StartQuery {
     /// How long to wait for the run to end, in milliseconds. If this is set, the node answers with the
@@ -269,6 +294,7 @@ pub struct StartQuery {
 /// The query parameters of `GET /runs/{id}/wait`, `GET /tasks/{id}/wait`, `POST /components/{id}/messages`
 /// and `POST /components/broadcast`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WaitQuery {
     /// The maximum time to wait for the answer, in milliseconds, at most 300,000. Defaults to 30,000.
@@ -278,6 +304,7 @@ pub struct WaitQuery {
 
 /// The query parameters of `GET /events` and `GET /events/stream`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EventsQuery {
     /// Selects the events whose `seq` is greater than this value. By default, a page starts at the oldest
@@ -290,23 +317,29 @@ pub struct EventsQuery {
     pub types: Option<String>,
     /// Selects the events of this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::RunId>"))]
     pub run: Option<String>,
     /// Selects the changes to state keys that match this exact name or glob.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Glob>"))]
     pub key: Option<String>,
     /// Selects the events of this component.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Name>"))]
     pub component: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50. Does not apply to streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The sort order: `seq` (oldest first, the default) or `-seq` (newest first). Does not apply to streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("enum" = ["seq", "-seq"])))]
     pub sort: Option<String>,
 }
 
 /// The query parameters of `GET /components`. A component must match all fields that are set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ComponentsQuery {
     /// Selects the components that offer this action.
@@ -323,9 +356,11 @@ pub struct ComponentsQuery {
 
 /// The query parameters of `GET /state/watch`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WatchQuery {
     /// An exact key or a glob, such as `app.*` or `**`.
+    #[cfg_attr(test, schemars(with = "crate::openapi::Glob"))]
     pub pattern: String,
     /// Selects the changes whose `seq` is greater than this value. Cannot be combined with `rev`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,6 +6,7 @@ use super::{AttemptView, ErrorBody, Priority, TaskStatus, Timestamp, WaitingFor}
 
 /// The body of `PATCH /tasks/{id}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ChangeTask {
     /// The new priority of the task.
@@ -14,6 +15,7 @@ pub struct ChangeTask {
 
 /// The backlog of one action: how many of its tasks are waiting and how many are running.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ActionBacklog {
     /// The name of the action.
@@ -42,6 +44,7 @@ pub struct ActionBacklog {
 
 /// The answer to `POST /actions/{action}/pause|resume`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ActionChanged {
     /// The name of the action.
     pub action: String,
@@ -51,10 +54,12 @@ pub struct ActionChanged {
 
 /// The body of `POST /tasks/dead/requeue` and `POST /tasks/dead/drop`. Exactly one field must be set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectDead {
     /// The ids of 1 to 500 tasks. Every task must be on the dead-letter list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(min = 1, max = 500)))]
     pub ids: Option<Vec<String>>,
     /// Selects all dead-lettered tasks of this action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -66,6 +71,7 @@ pub struct SelectDead {
 
 /// A new task that replaces a dead-lettered task. `POST /tasks/{id}/retry` returns it with HTTP status 201.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct TaskRequeued {
     /// The id of the new task.
@@ -79,6 +85,7 @@ pub struct TaskRequeued {
 
 /// The answer to `POST /tasks/dead/requeue`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TasksRequeued {
     /// The new tasks. They are in the same order as the dead-lettered tasks that they replace, oldest first.
     pub tasks: Vec<TaskRequeued>,
@@ -89,6 +96,7 @@ pub struct TasksRequeued {
 
 /// The answer to `POST /tasks/dead/drop`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TasksDropped {
     /// The number of tasks that were removed from the dead-letter list.
     pub dropped: u64,
@@ -97,6 +105,7 @@ pub struct TasksDropped {
 /// Explains why a task or a run is waiting, or how it ended. Returned by `GET /tasks/{id}/explain` and
 /// `GET /runs/{id}/explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
     /// The id of the task, the run or the step.

@@ -7,6 +7,7 @@ use super::{ErrorBody, Raw, RunSummary, StepStatus};
 
 /// The parent of a child run, and the role of the child.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ParentView {
     /// The id of the parent run.
@@ -18,6 +19,7 @@ pub struct ParentView {
 
 /// The role of a child run in its parent run: an item of a `foreach`, a called workflow or a handler.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RoleView {
     /// The id of the parent's step that started this run. For a `compensate` handler, this field names the
@@ -35,6 +37,7 @@ pub struct RoleView {
 
 /// The origin of a retry, a rerun or a detached run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct OriginView {
     /// The id of the original run. For a detached run, this is the run that started it.
@@ -46,6 +49,7 @@ pub struct OriginView {
 
 /// A handler that a run has started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct HandlerView {
     /// The kind of handler: `onFailure`, `onCancel`, `finally` or `compensate`.
@@ -59,6 +63,7 @@ pub struct HandlerView {
 
 /// The progress of a `foreach` step, measured in items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemCounts {
     /// The total number of items.
     pub total: u32,
@@ -79,6 +84,7 @@ fn is_zero(count: &u32) -> bool {
 
 /// An item of a `foreach` step, as returned by `GET /runs/{id}/steps/{step}/items`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ItemView {
     /// The position of the item in the list, starting at 0.
@@ -105,6 +111,7 @@ pub struct ItemView {
 
 /// A child of a run, as returned by `GET /runs/{id}/children`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ChildView {
     /// The child run.
@@ -117,6 +124,7 @@ pub struct ChildView {
 
 /// The body of `POST /runs/{id}/retry`. An empty body selects the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RetryRun {
     /// Whether the new run reuses the results of completed steps. Defaults to `true`. With `false`, all steps
@@ -127,6 +135,7 @@ pub struct RetryRun {
 
 /// The body of `POST /runs/{id}/rerun`. An empty body repeats the whole run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RerunRun {
     /// The step or `foreach` item (such as `evaluate[7]`) to start from. The results of earlier completed
@@ -135,6 +144,7 @@ pub struct RerunRun {
     pub from_step: Option<String>,
     /// Inputs for the new run. Each one overrides the earlier run's input of the same name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Object>"))]
     pub inputs: Option<Raw>,
     /// A new input for the step named by `fromStep`, which must be a task. The worker receives this value
     /// instead of the step's `config`.
@@ -144,6 +154,7 @@ pub struct RerunRun {
 
 /// The graph of a run, as returned by `GET /runs/{id}/graph`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RunGraph {
     /// The steps of the run.
     pub nodes: Vec<GraphNode>,
@@ -153,6 +164,7 @@ pub struct RunGraph {
 
 /// A step of a [`RunGraph`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GraphNode {
     /// The id of the step within the run.
     pub id: String,
@@ -167,6 +179,7 @@ pub struct GraphNode {
 
 /// A dependency between two steps of a [`RunGraph`]: `to` depends on `from`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GraphEdge {
     /// The id of the step that must end before `to` can start.
     pub from: String,

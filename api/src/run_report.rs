@@ -8,6 +8,7 @@ use super::{Raw, RunView, StepView, WorkspaceView};
 
 /// A run with the details of its pipeline. In JSON, `pipeline` is one more field of the run.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct RunReport {
     /// The run and its own steps.
@@ -56,6 +57,7 @@ impl<'de> Deserialize<'de> for RunReport {
 
 /// The blocks, workspaces and variables of a run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct PipelineView {
@@ -83,6 +85,7 @@ pub struct PipelineView {
 
 /// The pipeline settings of a step, and their results.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct StepDetails {
@@ -150,6 +153,7 @@ pub struct StepDetails {
 
 /// A position in a limited series, such as round 3 of 30.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct CountOf {
@@ -169,6 +173,7 @@ impl CountOf {
 
 /// A rate limit of a step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct StepRateLimit {

@@ -81,10 +81,12 @@ impl StepStatus {
 
 /// The body of `POST /runs`. Either `definition` or `workflow` specifies what to run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct StartRun {
     /// The definition of the workflow: an object with its name, steps and limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::WorkflowDefinition>"))]
     pub definition: Option<Raw>,
     /// The name of a stored workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -94,6 +96,7 @@ pub struct StartRun {
     pub version: Option<u64>,
     /// The inputs of the run, a JSON object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Object>"))]
     pub inputs: Option<Raw>,
     /// The labels of the run. Lists of runs can be filtered by label.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -103,28 +106,33 @@ pub struct StartRun {
     pub priority: Option<Priority>,
     /// The kind of client that starts the run: `api` (the default) or `cli`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("enum" = ["api", "cli"])))]
     pub started_by: Option<String>,
     /// A deduplication key chosen by the caller. If the workflow already has an active run with this key, the
     /// request returns that run and does not start another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(min = 1, max = 256)))]
     pub dedupe: Option<String>,
     /// The name of the run's concurrency group. Overrides the workflow's `concurrency.group`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(min = 1, max = 256)))]
     pub concurrency_key: Option<String>,
     /// The value of the `trigger` variable in the run's expressions, such as `{"body": …}`. Use it to test a
     /// workflow that is normally started by a webhook or an event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Object>"))]
     pub trigger: Option<Raw>,
 }
 
 /// The answer to `POST /runs` and `POST /runs/{id}/retry|rerun`. The HTTP status is 201, or 200 if a run with
 /// the same deduplication key was active already.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RunStarted {
     /// The id of the run.
     pub run_id: String,
-    /// A copy of `run_id`, under the name that clients of the JavaScript orchestrator API expect.
+    /// The id of the run again, under the name that clients of the JavaScript orchestrator API expect.
     pub workflow_id: String,
     /// The current status of the run.
     pub status: RunStatus,
@@ -145,6 +153,7 @@ impl RunStarted {
 
 /// The body of `POST /runs/{id}/cancel|pause|resume` and `POST /tasks/{id}/cancel`. It may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Reason {
     /// The human-readable reason for the request.
@@ -154,6 +163,7 @@ pub struct Reason {
 
 /// The answer to `POST /runs/{id}/cancel|pause|resume`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RunChanged {
     /// The id of the run.
     pub id: String,
@@ -163,6 +173,7 @@ pub struct RunChanged {
 
 /// A run with its steps, as returned by `GET /runs/{id}`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RunView {
     /// The id of the run.
@@ -248,6 +259,7 @@ pub struct RunView {
 
 /// A step of a [`RunView`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StepView {
     /// The id of the step within the run.
@@ -318,6 +330,7 @@ pub struct StepView {
 
 /// A run as it appears in lists, without its steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RunSummary {
     /// The id of the run.

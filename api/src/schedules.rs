@@ -6,12 +6,15 @@ use super::{Millis, Raw, Timestamp};
 
 /// The body of `POST /schedules` and `PUT /schedules/{id}`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct SetSchedule {
     /// The name of the schedule. Required for `POST`. `PUT` takes the name from the path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ScheduleName>"))]
     pub id: Option<String>,
     /// The name of the workflow to start. The schedule always uses the workflow's latest version.
+    #[cfg_attr(test, schemars(with = "crate::openapi::Name"))]
     pub workflow: String,
     /// The cron expression with five fields: minute, hour, day of month, month, day of week.
     pub cron: String,
@@ -21,6 +24,7 @@ pub struct SetSchedule {
     /// What to do if a run is due while an earlier run of the schedule is still active: `skip` (the default),
     /// `queue`, `allow` or `cancelRunning`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("enum" = ["skip", "queue", "allow", "cancelRunning"])))]
     pub overlap: Option<String>,
     /// How late a run may start, for example after a cluster outage. A run that misses this window is
     /// skipped. Defaults to 10 minutes.
@@ -32,12 +36,14 @@ pub struct SetSchedule {
     pub jitter: Option<Millis>,
     /// The inputs of the runs, a JSON object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Object>"))]
     pub inputs: Option<Raw>,
 }
 
 /// A schedule, as returned by `GET /schedules/{id}`, by the list of schedules and by requests that change a
 /// schedule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ScheduleView {
     /// The name of the schedule.
@@ -94,6 +100,7 @@ pub struct ScheduleView {
 
 /// A run that a schedule has started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ScheduledRun {
     /// The id of the run.
@@ -106,6 +113,7 @@ pub struct ScheduledRun {
 
 /// The answer to `GET /schedules/{id}/next`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NextInstants {
     /// The next scheduled times, without jitter.
     pub items: Vec<Timestamp>,
@@ -114,6 +122,7 @@ pub struct NextInstants {
 /// The answer to `POST /hooks/{workflow}/{hook}`. The HTTP status is 201 if a run was started, and 200 if the
 /// filter of the webhook excluded the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct HookAnswered {
     /// Whether a run was started.
@@ -121,4 +130,20 @@ pub struct HookAnswered {
     /// The id of the run. Absent if none was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_id: Option<String>,
+}
+
+/// The answer to a delivery of a hook that starts no run now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct HookNotStarted {
+    /// Whether the hook's `debounce` holds a run back, which starts later.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub debounced: bool,
+    /// Why no run starts now. Absent if the hook's filter is false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Always `false`.
+    pub started: bool,
 }

@@ -10,6 +10,7 @@ use super::{Millis, ScheduleTask};
 
 /// At most `limit` attempts start within any period of length `per`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RateLimit {
@@ -18,6 +19,7 @@ pub struct RateLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// The number of attempts, from 1 to 1,000,000.
+    #[cfg_attr(test, schemars(range(min = 1, max = 1_000_000)))]
     pub limit: u32,
     /// The length of the period, at most 31 days.
     pub per: Millis,
@@ -39,13 +41,16 @@ impl RateLimit {
 
 /// The keys of an action's waiting tasks take turns, in proportion to their weights.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Fairness {
     /// The name of a team or tenant, for example. At most 512 bytes.
+    #[cfg_attr(test, schemars(length(max = 512)))]
     pub key: String,
     /// From 1 to 1,000. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 1000)))]
     pub weight: Option<u32>,
 }
 
@@ -65,6 +70,7 @@ impl Fairness {
 
 /// The rate limit of an action. Returned by `GET /actions/limits` and by `/actions/{action}/limit`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct ActionLimit {
     /// The name of the action.
@@ -77,8 +83,10 @@ pub struct ActionLimit {
 
 /// A task to schedule, with its rate limit and fairness key. In JSON, all fields are in one object.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
+#[cfg_attr(test, schemars(deny_unknown_fields, transform = crate::openapi::add_type_alias))]
 pub struct PacedTask {
     /// The other settings of the task.
     #[serde(flatten)]

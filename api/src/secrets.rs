@@ -8,15 +8,18 @@ use super::Timestamp;
 
 /// The body of `PUT /secrets/{name}`.
 #[derive(Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct SetSecret {
-    /// The value, with 1 to [`SetSecret::VALUE_BYTES_MAX`] bytes.
+    /// The value, with 1 to 65,536 bytes.
+    #[cfg_attr(test, schemars(length(min = 1, max = 65_536)))]
     pub value: String,
     /// Patterns for the stored workflows that may use the secret. An empty list allows every workflow,
     /// including inline definitions. Without this field, an existing secret keeps its patterns, and a new
     /// secret is for every workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<Vec<crate::openapi::Glob>>"))]
     pub workflows: Option<Vec<String>>,
 }
 
@@ -45,6 +48,7 @@ impl fmt::Debug for SetSecret {
 
 /// A stored secret, without its value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct SecretView {
@@ -85,6 +89,7 @@ pub fn is_secret_name(name: &str) -> bool {
 
 /// The query parameters of `POST /workflows/validate`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct ValidateQuery {
     /// Checks the secrets for a run of the definition itself, not for a stored workflow of its name.

@@ -218,6 +218,7 @@ pub struct Welcome {
 
 /// An instruction to start an attempt.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct TaskOrder {
     /// The id of the task.
@@ -255,6 +256,7 @@ pub struct TaskOrder {
 
 /// An instruction to stop an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct CancelOrder {
     /// The id of the task.
@@ -268,6 +270,7 @@ pub struct CancelOrder {
 
 /// A message that requires a reply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct MessageOrder {
     /// The id of the message. The reply must contain this id.
@@ -285,6 +288,7 @@ pub struct MessageOrder {
 /// A durable message. The cluster redelivers it until the component acknowledges it. Redelivery preserves the
 /// order of messages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct DurableOrder {
     /// The id of the message.

@@ -13,6 +13,7 @@ use crate::{
 
 /// The `setup` field of a task. It tells the worker how to prepare the attempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Setup {
@@ -32,6 +33,7 @@ pub struct Setup {
 
 /// The workspace of a task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct WorkspaceOrder {
     /// The id of the workspace, which is a valid folder name.
@@ -89,7 +91,9 @@ impl fmt::Debug for TaskCredential {
 
 /// A message from a node, together with the optional fields of a task or a `bye`.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
+#[cfg_attr(test, schemars(rename = "{M}WithSetup"))]
 pub struct WithSetup<M> {
     /// The other fields of the message.
     #[serde(flatten)]

@@ -6,13 +6,16 @@ use super::{Raw, Timestamp};
 
 /// The body of `POST /state/snapshots`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateSnapshot {
     /// An optional, unique name for the snapshot, 1 to 128 bytes long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(min = 1, max = 128)))]
     pub name: Option<String>,
     /// A JSON object of at most 16 KiB, such as `{"description": "…"}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Object>"))]
     pub metadata: Option<Raw>,
     /// A shorthand for `metadata.description`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -21,6 +24,7 @@ pub struct CreateSnapshot {
 
 /// A snapshot of all state keys.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotView {
     /// The id of the snapshot.
@@ -47,6 +51,7 @@ pub struct SnapshotView {
 
 /// The body of `POST /state/snapshots/{id}/restore`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RestoreSnapshot {
     /// Restores only keys that begin with this text. Defaults to all keys.
@@ -62,6 +67,7 @@ pub struct RestoreSnapshot {
 
 /// The result of a restore, or of its dry run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotRestored {
     /// The id of the snapshot.
@@ -82,6 +88,7 @@ pub struct SnapshotRestored {
 
 /// A key that differs between two snapshots, or between a snapshot and the current state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KeyDifference {
     /// The name of the key.
     pub key: String,
@@ -97,6 +104,7 @@ pub struct KeyDifference {
 
 /// A version of a key with its value.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KeyAt {
     /// The number of the version.
     pub version: u64,
@@ -106,6 +114,7 @@ pub struct KeyAt {
 
 /// The query for listing the keys of a snapshot or for comparing snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SnapshotQuery {
     /// The newer snapshot to compare with. Defaults to the current state.
@@ -116,6 +125,7 @@ pub struct SnapshotQuery {
     pub prefix: Option<String>,
     /// The number of items per page, from 1 to 500. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -124,6 +134,7 @@ pub struct SnapshotQuery {
 
 /// The query parameters of `GET /state/export`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExportQuery {
     /// Selects the keys that begin with this text.

@@ -9,6 +9,7 @@ use super::{Millis, Raw, Timestamp};
 /// The body of `PUT /state/keys/{key}`. With the header `If-Match: "n"`, the key must be at version `n`. With
 /// `If-None-Match: *`, the key must not exist.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetState {
     /// The new value, which can be any JSON value including `null`.
@@ -20,6 +21,7 @@ pub struct SetState {
 
 /// A key with its value, as returned by `GET` and `PUT /state/keys/{key}` and by the list of keys.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StateEntry {
     /// The name of the key, with dots between its parts.
@@ -38,6 +40,7 @@ pub struct StateEntry {
 
 /// The answer to `DELETE /state/keys/{key}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StateDeleted {
     /// The name of the key.
     pub key: String,
@@ -50,6 +53,7 @@ pub struct StateDeleted {
 
 /// A stored version of a key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StateVersion {
     /// The number of the version, starting at 1.
@@ -70,6 +74,7 @@ pub struct StateVersion {
 
 /// The stored versions of a key, newest first, as returned by `GET /state/keys/{key}/versions`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StateVersions {
     /// The versions.
     pub items: Vec<StateVersion>,
@@ -77,6 +82,7 @@ pub struct StateVersions {
 
 /// The data of a `state.changed` event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StateChanged {
     /// The name of the key.
@@ -100,20 +106,24 @@ pub struct StateChanged {
 /// The body of `POST /state/txn`. The transaction is atomic: either all operations are applied at the same
 /// log index, or none is applied.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct StateTransaction {
     /// The preconditions of the transaction. If any condition is false, nothing is written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compare: Vec<StateCondition>,
     /// The writes to apply. Each key may occur at most once.
+    #[cfg_attr(test, schemars(length(min = 1, max = 1000)))]
     pub ops: Vec<StateOperation>,
 }
 
 /// A condition on a key: its version, or whether it has a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct StateCondition {
     /// The name of the key.
+    #[cfg_attr(test, schemars(with = "crate::openapi::StateKey"))]
     pub key: String,
     /// The version that the key must have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,11 +135,13 @@ pub struct StateCondition {
 
 /// One write of a transaction.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct StateOperation {
     /// The kind of write.
     pub op: StateOp,
     /// The name of the key.
+    #[cfg_attr(test, schemars(with = "crate::openapi::StateKey"))]
     pub key: String,
     /// The new value, which can be any JSON value including `null`. Only `set` uses this field.
     #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
@@ -141,6 +153,7 @@ pub struct StateOperation {
 
 /// The kind of write in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum StateOp {
     /// Writes a value.
@@ -151,6 +164,7 @@ pub enum StateOp {
 
 /// The answer to `POST /state/txn`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StateWritten {
     /// The new version of each key.
     pub versions: BTreeMap<String, u64>,
@@ -161,6 +175,7 @@ pub struct StateWritten {
 
 /// The query parameters of `GET /state/keys/{key}/diff`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct VersionsDiffQuery {
     /// The version on the left side of the comparison.
@@ -171,6 +186,7 @@ pub struct VersionsDiffQuery {
 
 /// The difference between the values of two versions of a key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StateDiff {
     /// The name of the key.
     pub key: String,

@@ -41,15 +41,18 @@ impl TaskStatus {
 
 /// A task to schedule.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ScheduleTask {
     /// A display name, 1 to 256 bytes.
+    #[cfg_attr(test, schemars(length(min = 1, max = 256)))]
     pub name: String,
     /// The action that a worker must offer. Defaults to `echo`, which returns the payload. In JSON, `type` is
     /// an alias for this field.
     #[serde(default, alias = "type", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(min = 1, max = 256)))]
     pub action: Option<String>,
-    /// The priority of the task. Defaults to [`Priority::Normal`].
+    /// The priority of the task. Defaults to `NORMAL`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<Priority>,
     /// The input of the handler, as any JSON value. Defaults to `null`.
@@ -89,16 +92,19 @@ pub struct ScheduleTask {
 
 /// The retry policy of a task. Absent fields default to the cluster's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Retry {
     /// The maximum number of attempts including the first, from 1 to 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 1000)))]
     pub limit: Option<u32>,
     /// The delay before the second attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Millis>,
     /// The factor by which the delay grows after each attempt, from 1 to 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 100)))]
     pub backoff: Option<f64>,
     /// The maximum delay between two attempts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -165,6 +171,7 @@ impl<'de> Visitor<'de> for TaskOrBatchVisitor {
 
 /// The answer to `POST /tasks` with one task. The HTTP status is 201.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct TaskScheduled {
     /// The id of the task.
@@ -175,6 +182,7 @@ pub struct TaskScheduled {
 
 /// The answer to `POST /tasks` with a list. The HTTP status is 201.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TasksScheduled {
     /// The new tasks, in the order of the request.
     pub tasks: Vec<TaskScheduled>,
@@ -182,6 +190,7 @@ pub struct TasksScheduled {
 
 /// The answer to `POST /tasks/{id}/cancel|complete|fail`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TaskChanged {
     /// The id of the task.
     pub id: String,
@@ -191,6 +200,7 @@ pub struct TaskChanged {
 
 /// A task, as returned by `GET /tasks/{id}`. Lists of tasks omit `payload` and `output`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct TaskView {
     /// The id of the task.
@@ -265,6 +275,7 @@ pub struct TaskView {
 
 /// An attempt that has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AttemptView {
     /// The component that worked on the attempt.
@@ -294,6 +305,22 @@ pub struct CompleteAttempt {
     pub output: Option<Raw>,
 }
 
+/// The body of `POST /tasks/{id}/complete`, including the variables that the attempt sets.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CompleteAttemptWithVars {
+    /// The fencing token of the attempt.
+    pub token: u64,
+    /// The output of the attempt, as any JSON value. Defaults to `null`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<Raw>,
+    /// An object with new values for variables of the run. Any other value makes the attempt fail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vars: Option<Raw>,
+}
+
 /// The body of `POST /tasks/{id}/fail`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -309,6 +336,7 @@ pub struct FailAttempt {
 
 /// The body of `POST /tasks/{id}/fail` for a failed attempt that produced an output.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct FailAttemptLeaving {
     /// The fencing token of the attempt.
@@ -326,6 +354,7 @@ pub struct FailAttemptLeaving {
 
 /// The body of `POST /tasks/{id}/heartbeat`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct AttemptHeartbeat {
     /// The fencing token of the attempt.
@@ -337,6 +366,7 @@ pub struct AttemptHeartbeat {
 
 /// The answer to `POST /tasks/{id}/heartbeat`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AttemptPulse {
     /// Whether the attempt should stop.

@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orc_api::{
-    ComponentCoordinatorStatus, HealthCheck, HealthState, HealthStatus, StateManagerStatus, StatusComponents,
-    StatusWithAccess, SystemStatus, TaskSchedulerStatus, WorkflowManagerStatus, codes,
+    ComponentCoordinatorStatus, HealthCheck, HealthState, HealthStatus, NodeInfo, StateManagerStatus,
+    StatusComponents, StatusWithAccess, SystemStatus, TaskSchedulerStatus, WorkflowManagerStatus, codes,
 };
-use serde_json::json;
 
 use crate::{
     Gateway, Phase,
@@ -77,13 +76,13 @@ pub async fn metrics(gateway: Arc<Gateway>, _: Call) -> Answered {
 
 /// `GET /info`
 pub async fn info(gateway: Arc<Gateway>, _: Call) -> Answered {
-    Ok(Reply::json(&json!({
-        "name": "orc",
-        "version": env!("CARGO_PKG_VERSION"),
-        "node": gateway.cluster.node().to_string(),
-        "clusterId": gateway.cluster.replica().cluster().to_string(),
-        "api": "/api/v1",
-    })))
+    let mut info = NodeInfo::default();
+    info.api = "/api/v1".to_owned();
+    info.cluster_id = gateway.cluster.replica().cluster().to_string();
+    info.name = "orc".to_owned();
+    info.node = gateway.cluster.node().to_string();
+    info.version = env!("CARGO_PKG_VERSION").to_owned();
+    Ok(Reply::json(&info))
 }
 
 /// `GET /status`: the same data as `getStatus()` in the JavaScript orchestrator API.

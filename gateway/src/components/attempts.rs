@@ -4,11 +4,11 @@
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_api::{
-    AttemptHeartbeat, AttemptPulse, ErrorBody, FailAttemptLeaving, Raw, TaskChanged, TaskStatus, codes,
+    AttemptHeartbeat, AttemptPulse, CompleteAttemptWithVars, ErrorBody, FailAttemptLeaving, Raw, TaskChanged,
+    TaskStatus, codes,
 };
 use orc_domain::{Command, Failure, HeldAttempt, Json, Rejection, Rules, Task, TaskId, Text, Token};
 use orc_workflow::surrogates;
-use serde::Deserialize;
 use serde_json::{Value, value::RawValue};
 
 use crate::{
@@ -24,19 +24,10 @@ use crate::{
     tasks::create::PAYLOAD_MAX,
 };
 
-/// The fields of [`orc_api::CompleteAttempt`], with the variables that the attempt sets.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CompleteAttempt {
-    token: u64,
-    output: Option<Raw>,
-    vars: Option<Raw>,
-}
-
 /// `POST /tasks/{id}/complete`
 pub async fn complete(gateway: Arc<Gateway>, call: Call) -> Answered {
     let task = call.task_id()?;
-    let body: CompleteAttempt = call.json()?;
+    let body: CompleteAttemptWithVars = call.json()?;
     let output = body.output.as_ref().map_or("null", |output| output.get());
     if output.len() > PAYLOAD_MAX {
         return Err(too_large());

@@ -3,13 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use orc_actors::ConnectError;
-use orc_api::{
-    Poll,
-    session::{CancelOrder, DurableOrder, MessageOrder, TaskOrder},
-    setup::WithSetup,
-};
+use orc_api::{Poll, PolledWithSetup};
 use orc_domain::{Rejection, TaskId};
-use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::{
@@ -28,16 +23,6 @@ const WAIT: Duration = Duration::from_secs(30);
 /// its requested `wait` has elapsed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
-
-/// The fields of [`orc_api::Polled`], with the setup of each task.
-#[derive(Serialize)]
-struct Polled {
-    time: u64,
-    tasks: Vec<WithSetup<TaskOrder>>,
-    messages: Vec<MessageOrder>,
-    cancels: Vec<CancelOrder>,
-    durable: Vec<DurableOrder>,
-}
 
 /// `POST /components/{id}/poll`: answers as soon as there is a task or a message, or when `wait` has elapsed.
 pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -97,21 +82,19 @@ pub fn refuse(error: ConnectError) -> Refusal {
 }
 
 impl Gateway {
-    async fn show_polled(&self, polled: orc_actors::Polled) -> Polled {
-        let mut tasks = Vec::with_capacity(polled.tasks.len());
+    async fn show_polled(&self, polled: orc_actors::Polled) -> PolledWithSetup {
+        let mut shown = PolledWithSetup::default();
         for delivery in &polled.tasks {
             if let Some(mut order) = self.task_order(delivery).await {
                 order.credential = self.task_credential(delivery.task.id, delivery.token);
-                tasks.push(order);
+                shown.tasks.push(order);
             }
         }
-        Polled {
-            time: self.cluster.now().0,
-            tasks,
-            messages: polled.messages.iter().map(message_order).collect(),
-            cancels: polled.cancels.iter().map(cancel_order).collect(),
-            durable: polled.durable.iter().filter_map(|message| durable_order(message)).collect(),
-        }
+        shown.time = self.cluster.now().0;
+        shown.messages = polled.messages.iter().map(message_order).collect();
+        shown.cancels = polled.cancels.iter().map(cancel_order).collect();
+        shown.durable = polled.durable.iter().filter_map(|message| durable_order(message)).collect();
+        shown
     }
 
     /// Whether the task belongs to a run that is missing on this node. Either the node is lagging, or the run

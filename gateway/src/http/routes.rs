@@ -43,20 +43,6 @@ pub struct Route {
     pub endpoints: &'static [Endpoint],
 }
 
-/// `GET` the steps of a run.
-pub const RUN_STEPS: &str = "/api/v1/runs/{id}/steps";
-/// `GET` one version of a state key.
-pub const STATE_VERSION: &str = "/api/v1/state/keys/{key}/versions/{version}";
-/// `GET` the name, version and cluster of this node.
-pub const INFO: &str = "/api/v1/info";
-
-/// `GET` the manual.
-const DOCS: &str = "/docs/";
-/// `GET` a page of the manual.
-const DOCS_PAGE: &str = "/docs/{*page}";
-/// `GET` the explanation of an error. The error's `type` field contains this path.
-const DOCS_PROBLEM: &str = "/docs/problems/{code}";
-
 macro_rules! routes {
     (@is adds) => { true };
     (@is) => { false };
@@ -83,7 +69,7 @@ pub static ROUTES: &[Route] = routes! {
     paths::RUNS => GET [Read, RunList] runs::list, POST [Write, Start] @adds runs_start::start;
     paths::RUN => GET [Read, Run] runs::get, DELETE [Operate] runs::delete;
     paths::RUN_WAIT => GET [Read, Run] runs::wait;
-    RUN_STEPS => GET [Read, Run] runs::steps;
+    paths::RUN_STEPS => GET [Read, Run] runs::steps;
     paths::RUN_CANCEL => POST [Write, Run] runs::cancel;
     paths::RUN_PAUSE => POST [Write, Run] runs::pause;
     paths::RUN_RESUME => POST [Write, Run] runs::resume;
@@ -159,7 +145,7 @@ pub static ROUTES: &[Route] = routes! {
         PUT [Write, Key] @adds state_write::set,
         DELETE [Write, Key] state_write::delete;
     paths::STATE_VERSIONS => GET [Read, Key] state::versions;
-    STATE_VERSION => GET [Read, Key] state::version;
+    paths::STATE_VERSION => GET [Read, Key] state::version;
     paths::STATE_WATCH => GET [Read, Watch] watch::watch;
     paths::EVENTS => GET [Read, EventList] events::list, POST [Write, Event] @adds events::post;
     paths::EVENT => GET [Read] events::get;
@@ -218,13 +204,14 @@ pub static ROUTES: &[Route] = routes! {
     paths::ACCESS_SESSION => POST [Identified] browser::sign_in, DELETE [Identified] browser::sign_out;
     paths::HOOK => POST [Open] hooks::receive;
     paths::STATUS => GET [Read] system::status;
-    INFO => GET [Any] system::info;
+    paths::INFO => GET [Any] system::info;
     paths::HEALTHZ => GET [Open] system::healthz;
     paths::READYZ => GET [Open] system::readyz;
     paths::METRICS => GET [Metrics] system::metrics;
-    DOCS => GET [Open] manual::contents;
-    DOCS_PROBLEM => GET [Open] manual::problem;
-    DOCS_PAGE => GET [Open] manual::page;
+    paths::OPENAPI => GET [Open] manual::openapi::document;
+    paths::DOCS => GET [Open] manual::contents;
+    paths::DOCS_PROBLEM => GET [Open] manual::problem;
+    paths::DOCS_PAGE => GET [Open] manual::page;
 };
 
 /// The method and the path template of every endpoint.

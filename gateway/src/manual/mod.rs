@@ -1,6 +1,7 @@
 //! `/docs/`: serves the manual as web pages. The `type` URL of an error links to that error's row in the
 //! error reference.
 
+pub mod openapi;
 mod pages;
 
 use std::{collections::BTreeSet, sync::Arc};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use orc_api::{self, ApprovalView, Decide, Decided, Page, Raw, headers};
+use orc_api::{self, ApprovalView, ApprovalsQuery, Decide, Decided, Page, Raw, headers};
 use orc_domain::{
     AccessRejection, Answer, BadId, Command, Rejection, RunId, State, StepIx, StepStatus, Text, Work,
 };
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use uuid::Uuid;
 
 use crate::{
@@ -25,14 +25,6 @@ use crate::{
         within,
     },
 };
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ApprovalsQuery {
-    limit: Option<u32>,
-    cursor: Option<String>,
-    workflow: Option<String>,
-}
 
 /// `GET /approvals`: approvals of older runs come first.
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {

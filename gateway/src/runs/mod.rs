@@ -28,9 +28,8 @@ pub mod waiting_view;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
-use orc_api::{Raw, Reason, RunChanged, RunReport, RunSummary, RunsQuery, StepView, WaitQuery, codes};
+use orc_api::{Page, Raw, Reason, RunChanged, RunReport, RunSummary, RunsQuery, WaitQuery, codes};
 use orc_domain::{Answer, Command, Json, Run, RunId, RunStatus, StepStatus, TaskId, Text, Work};
-use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -60,14 +59,11 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 /// `GET /runs/{id}/steps`
 pub async fn steps(gateway: Arc<Gateway>, call: Call) -> Answered {
-    #[derive(Serialize)]
-    struct Steps {
-        items: Vec<StepView>,
-    }
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    Ok(Reply::json(&Steps { items: gateway.show_run(&run).await?.steps }))
+    let items = gateway.show_run(&run).await?.steps;
+    Ok(Reply::json(&Page { items, next_cursor: None, total: None, total_is_exact: None }))
 }
 
 /// `GET /runs/{id}/wait`: answers when the run has ended.

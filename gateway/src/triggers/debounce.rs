@@ -1,9 +1,8 @@
 //! Builds the requests of triggers with `debounce`, and lists the runs that these triggers hold back.
 
-use orc_api::{DebouncedRunView, DebouncedRuns, WorkflowView, codes};
+use orc_api::{DebouncedRunView, DebouncedRuns, WorkflowReport, WorkflowView, codes};
 use orc_domain::{CreateRun, DebounceRun, DebouncedRun, Definition, WorkflowName};
 use orc_workflow::{definition::triggers::Debounce, expression::text_before_run};
-use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use crate::{Gateway, http::problem::Refusal, render};
@@ -44,28 +43,19 @@ fn key_of(template: &str, definition: &Definition, create: &CreateRun) -> Result
         .hint("change the key, or exclude such events with the trigger's `filter`"))
 }
 
-/// The answer to `GET /workflows/{name}`.
-#[derive(Serialize)]
-pub struct WithDebounced {
-    #[serde(flatten)]
-    workflow: WorkflowView,
-    #[serde(flatten)]
-    runs: DebouncedRuns,
-}
-
 impl Gateway {
     /// Adds the runs that are held back to the view of a workflow.
     pub async fn with_debounced(
         &self,
         name: WorkflowName,
         workflow: WorkflowView,
-    ) -> Result<WithDebounced, Refusal> {
+    ) -> Result<WorkflowReport, Refusal> {
         let mut rows =
             self.cluster.replica().reader().inspect(move |state| state.debounced_runs(&name)).await?;
         rows.sort_by_key(|held| held.due_at);
         let mut runs = DebouncedRuns::default();
         runs.debounced.extend(rows.iter().map(|held| view(held)));
-        Ok(WithDebounced { workflow, runs })
+        Ok(WorkflowReport::new(workflow, runs))
     }
 }
 

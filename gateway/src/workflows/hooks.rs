@@ -7,13 +7,13 @@ mod signature;
 
 use std::{sync::Arc, time::UNIX_EPOCH};
 
-use orc_api::{self, HookAnswered, RunsQuery, codes, paths};
+use orc_api::{self, HookAnswered, HookNotStarted, RunsQuery, codes, paths};
 use orc_domain::{Answer, Command, Idempotency, Json, Run, RunId, StartedBy, WorkflowName};
 use orc_workflow::{
     definition::triggers::WebhookTrigger,
     expression::{self, ExpressionError},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 use warp::http::StatusCode;
 
 use crate::{
@@ -70,7 +70,7 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
     let trigger = delivery.trigger();
     match hook.filter.as_ref().map_or(Ok(true), |filter| expression::filter(filter, &trigger)) {
         Ok(true) => {}
-        Ok(false) => return Ok(Reply::json(&HookAnswered { started: false, run_id: None })),
+        Ok(false) => return Ok(Reply::json(&HookNotStarted::default())),
         // The filter uses a field that this event lacks, which is normal if a hook receives several event
         // types. Report success, because senders disable webhooks that keep failing.
         Err(error @ ExpressionError::UnknownName { .. }) if delivery.payload.omitted.is_empty() => {
@@ -112,8 +112,10 @@ fn started(accepted: &Accepted) -> Answered {
 }
 
 fn debounced() -> Reply {
-    let reason = "one run starts with the last delivery, after the deliveries pause";
-    Reply::json(&json!({"started": false, "debounced": true, "reason": reason})).status(StatusCode::ACCEPTED)
+    let mut answer = HookNotStarted::default();
+    answer.debounced = true;
+    answer.reason = Some("one run starts with the last delivery, after the deliveries pause".to_owned());
+    Reply::json(&answer).status(StatusCode::ACCEPTED)
 }
 
 fn run_reply(id: RunId) -> Reply {
@@ -123,7 +125,9 @@ fn run_reply(id: RunId) -> Reply {
 
 /// Builds the reply for an ignored delivery. The sending service shows `reason` in its delivery history.
 fn ignored(reason: &str) -> Reply {
-    Reply::json(&json!({"started": false, "reason": reason}))
+    let mut answer = HookNotStarted::default();
+    answer.reason = Some(reason.to_owned());
+    Reply::json(&answer)
 }
 
 fn label(idempotency: &Idempotency) -> String {

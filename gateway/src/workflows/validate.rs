@@ -1,10 +1,9 @@
 //! `POST /workflows/validate`: checks a workflow definition without storing it, and returns its graph or all
 //! of its errors.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
-use orc_api::{ProblemError, ValidateQuery};
-use serde::Serialize;
+use orc_api::{ValidateQuery, ValidatedStep, ValidationReport};
 
 use super::definitions::UPGRADE_HINT;
 use crate::{
@@ -16,71 +15,53 @@ use crate::{
     },
 };
 use orc_workflow::definition::{
-    Compiled, Compiler,
+    Compiler,
     outline::{self, StepOutline},
 };
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Validated<'c> {
-    valid: bool,
-    errors: Vec<ProblemError>,
-    warnings: Vec<String>,
-    /// Declared secrets that no node has. Runs are refused until these secrets are set.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    missing_secrets: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    workflow: Option<&'c str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mode: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    graph: Option<Vec<StepOutline<'c>>>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    handlers: BTreeMap<&'static str, Vec<StepOutline<'c>>>,
-}
 
 /// Validates a definition in JSON or YAML. An invalid definition also gets status 200, with `valid: false`
 /// and a list of errors.
 pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: ValidateQuery = call.query()?;
     let text = call.document()?;
-    let compiled = Compiler::new(&gateway.cluster.config()).text(&text);
-    Ok(match compiled {
-        Ok(compiled) => {
-            let stored = compiled.workflow.parse().ok().filter(|_| !query.inline);
-            let lacking = gateway.lacking(&compiled.secrets, stored.as_ref()).await;
-            let warnings = compiled.warnings.iter().cloned().chain(lacking.iter().map(ToString::to_string));
-            let upgrade = gateway.missing_rules(&compiled.definition);
-            let warnings = warnings.chain(upgrade.map(|detail| format!("{detail}: {UPGRADE_HINT}")));
-            let missing = lacking.iter().filter(|secret| !secret.elsewhere).map(|secret| secret.name.clone());
-            Reply::json(&Validated {
-                warnings: warnings.collect(),
-                missing_secrets: missing.collect(),
-                ..valid(&compiled)
-            })
+    let mut report = ValidationReport::default();
+    let compiled = match Compiler::new(&gateway.cluster.config()).text(&text) {
+        Ok(compiled) => compiled,
+        Err(errors) => {
+            report.errors = definition_errors(errors);
+            return Ok(Reply::json(&report));
         }
-        Err(errors) => Reply::json(&Validated {
-            valid: false,
-            errors: definition_errors(errors),
-            warnings: Vec::new(),
-            missing_secrets: Vec::new(),
-            workflow: None,
-            mode: None,
-            graph: None,
-            handlers: BTreeMap::new(),
-        }),
-    })
+    };
+    let stored = compiled.workflow.parse().ok().filter(|_| !query.inline);
+    let lacking = gateway.lacking(&compiled.secrets, stored.as_ref()).await;
+    let upgrade = gateway.missing_rules(&compiled.definition);
+    report.valid = true;
+    report.warnings.extend(compiled.warnings.iter().cloned().chain(lacking.iter().map(ToString::to_string)));
+    report.warnings.extend(upgrade.map(|detail| format!("{detail}: {UPGRADE_HINT}")));
+    let missing = lacking.iter().filter(|secret| !secret.elsewhere);
+    report.missing_secrets = missing.map(|secret| secret.name.clone()).collect();
+    report.workflow = Some(compiled.workflow.to_string());
+    report.mode = Some(compiled.mode.name().to_owned());
+    report.graph = Some(steps(outline::steps(&compiled.definition)));
+    let handlers = outline::handlers(&compiled.definition).into_iter();
+    report.handlers = handlers.map(|(kind, outlines)| (kind.to_owned(), steps(outlines))).collect();
+    Ok(Reply::json(&report))
 }
 
-fn valid(compiled: &Compiled) -> Validated<'_> {
-    Validated {
-        valid: true,
-        errors: Vec::new(),
-        warnings: Vec::new(),
-        missing_secrets: Vec::new(),
-        workflow: Some(&compiled.workflow),
-        mode: Some(compiled.mode.name()),
-        graph: Some(outline::steps(&compiled.definition)),
-        handlers: outline::handlers(&compiled.definition),
-    }
+fn steps(outlines: Vec<StepOutline<'_>>) -> Vec<ValidatedStep> {
+    let view = |outline: StepOutline<'_>| {
+        let mut step = ValidatedStep::default();
+        step.id = outline.id.to_owned();
+        step.name = outline.name.to_owned();
+        step.kind = outline.kind.to_owned();
+        step.needs = outline.needs.into_iter().map(str::to_owned).collect();
+        step.goto = outline.goto.map(str::to_owned);
+        step.each = steps(outline.each);
+        step.compensate = steps(outline.compensate);
+        step.steps = steps(outline.steps);
+        step.on_failure = steps(outline.on_failure);
+        step.notes = outline.notes;
+        step
+    };
+    outlines.into_iter().map(view).collect()
 }

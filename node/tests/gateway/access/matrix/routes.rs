@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 ///
 /// The last two lines must stay last, because their calls end credentials.
 const TABLE: &str = "
-open         -   GET        /healthz /readyz /docs/ /docs/:none /docs/problems/:none access/ca.pem
+open         -   GET        /healthz /readyz /docs/ /docs/:none /docs/problems/:none access/ca.pem openapi.json
 open         -   POST       hooks/:workflow/:none
 any          -   GET        info calls schemas/workflow.json
 metrics      -   GET        /metrics

@@ -1,0 +1,62 @@
+//! The operations on artifacts, caches and workspaces.
+
+use super::Area;
+use crate::{
+    openapi::{operation::*, parameters::Shared},
+    paths::*,
+    *,
+};
+
+const FILE: &str = "application/octet-stream";
+
+pub fn artifacts() -> Area {
+    let upload = |operation: Operation, query| {
+        let operation = operation.query::<UploadQuery>().body_as(FILE, binary).fails(&[409, 507]);
+        let operation = operation.example_ids(&["$RUNNING_TASK"]).example_query(query);
+        operation.option("--data-binary @files.tar").answers::<Artifact>(201, "The stored file.")
+    };
+    let operations = vec![
+        upload(
+            post(TASK_ARTIFACTS, "uploadArtifact", "Upload an artifact"),
+            "token=$FENCING_TOKEN&name=dist",
+        )
+        .about("The body is an uncompressed tar archive. The limit of request bodies does not apply."),
+        get(RUN_ARTIFACTS, "listArtifacts", "List the artifacts of a run")
+            .query::<ArtifactsQuery>()
+            .reads()
+            .ok::<Page<Artifact>>("One page of artifacts, oldest first."),
+        get(ARTIFACT, "getArtifact", "Describe a file").reads().ok::<Artifact>("The artifact or cache."),
+        get(ARTIFACT_CONTENT, "downloadArtifact", "Download a file")
+            .reads()
+            .takes(Shared::Range)
+            .option("--output download.tar")
+            .empty(200, "The whole file. The `ETag` is its SHA-256 hash.")
+            .or(FILE, binary)
+            .empty(206, "The requested range.")
+            .or(FILE, binary)
+            .fails(&[410, 416]),
+        upload(post(TASK_CACHES, "uploadCache", "Upload a cache"), "token=$FENCING_TOKEN&name=cargo-9f2"),
+        post(TASK_CACHE_FIND, "findCache", "Find a cache")
+            .reads()
+            .example_ids(&["$RUNNING_TASK"])
+            .body::<FindCache>(r#"{"key": "cargo-41c", "restoreKeys": ["cargo-"]}"#)
+            .ok::<Option<Artifact>>("The best cache of the task's workflow, or `null`.")
+            .fails(&[409]),
+        get(CACHES, "listCaches", "List caches")
+            .query::<ArtifactsQuery>()
+            .reads()
+            .ok::<Page<Artifact>>("One page of caches, oldest first."),
+        delete(CACHE, "deleteCache", "Delete a cache").writes().empty(204, "The cache is deleted."),
+        get(WORKSPACES, "listWorkspaces", "List workspaces")
+            .query::<WorkspacesQuery>()
+            .ok::<WorkspacePage>("One page of workspaces."),
+    ];
+    Area {
+        name: "artifacts",
+        title: "Artifacts, caches and workspaces",
+        description: "Steps pass files on as [artifacts and caches](/docs/guides/artifacts), or share a \
+                      [workspace](/docs/guides/workspaces). In the examples, `$RUNNING_TASK` and `$FENCING_TOKEN` \
+                      identify the attempt of a step. `$RUN`, `$ARTIFACT` and `$CACHE` are ids.",
+        operations,
+    }
+}

@@ -1,0 +1,149 @@
+//! The operations of components: registration, polls, results and messages.
+
+use super::Area;
+use crate::{
+    openapi::{operation::*, schemas::of},
+    paths::*,
+    *,
+};
+
+pub fn workers() -> Area {
+    Area {
+        name: "components",
+        title: "Components and workers",
+        description: "A component is a connected program, and a worker is a component that executes tasks. The \
+                      [worker protocol](/docs/reference/worker-protocol) says how these calls work together. In the \
+                      examples, `$RUNNING_TASK` and `$FENCING_TOKEN` are the `taskId` and `token` from a poll.",
+        operations: [registry(), attempts()].into_iter().flatten().collect(),
+    }
+}
+
+fn registry() -> Vec<Operation> {
+    vec![
+        put(COMPONENT, "registerComponent", "Register a component")
+            .writes()
+            .optional_body::<RegisterComponent>(
+                r#"{"type": "worker", "capabilities": ["train_model"], "slots": 4}"#,
+            )
+            .ok::<ComponentView>("The component."),
+        get(COMPONENTS, "listComponents", "List components").query::<ComponentsQuery>().reads().ok::<Page<
+            ComponentView,
+        >>(
+            "All matching components, on one page.",
+        ),
+        get(COMPONENT, "getComponent", "Get a component").reads().ok::<ComponentView>("The component."),
+        get(COMPONENT_CONNECT, "connectComponent", "Open a session").websocket(
+            "The connection is now a [session](/docs/reference/worker-protocol#websocket-session).",
+        ),
+        post(COMPONENT_POLL, "poll", "Poll for work")
+            .reads()
+            .optional_body::<Poll>(r#"{"max": 4, "wait": 500}"#)
+            .ok::<PolledWithSetup>("The work, as soon as there is some or when `wait` is over.")
+            .fails(&[409]),
+        post(COMPONENT_HEARTBEAT, "sendComponentHeartbeat", "Keep a component connected")
+            .empty(204, "The component stays connected."),
+        post(COMPONENT_DRAIN, "drainComponent", "Drain a component")
+            .about("The component finishes its attempts, but receives no further tasks.")
+            .writes()
+            .optional_body::<DrainComponent>(r#"{"deadline": "10m"}"#)
+            .ok::<ComponentView>("The component."),
+        delete(COMPONENT, "deregisterComponent", "Deregister a component")
+            .writes()
+            .empty(204, "The component is removed."),
+    ]
+}
+
+fn attempts() -> Vec<Operation> {
+    let operations = [
+        post(TASK_COMPLETE, "completeAttempt", "Complete an attempt")
+            .writes()
+            .body::<CompleteAttemptWithVars>(r#"{"token": $FENCING_TOKEN, "output": {"accuracy": 0.91}}"#)
+            .ok::<TaskChanged>("The result is recorded."),
+        post(TASK_FAIL, "failAttempt", "Fail an attempt")
+            .writes()
+            .body::<FailAttemptLeaving>(
+                r#"{"token": $FENCING_TOKEN, "error": {"code": "NO_DATA", "message": "shard 7 is missing"}}"#,
+            )
+            .ok::<TaskChanged>("The failure is recorded. The status shows whether the task is tried again."),
+        post(TASK_HEARTBEAT, "sendAttemptHeartbeat", "Keep an attempt alive")
+            .reads()
+            .body::<AttemptHeartbeat>(r#"{"token": $FENCING_TOKEN}"#)
+            .ok::<AttemptPulse>("Whether the attempt should stop."),
+        post(TASK_LOGS, "appendLogs", "Write to the log")
+            .about("Each line of the body is a `LogEntry`.")
+            .query::<LogToken>()
+            .reads()
+            .body_as(headers::NDJSON, of::<LogEntry>)
+            .example_query("token=$FENCING_TOKEN")
+            .option("-H 'Content-Type: application/x-ndjson' --data-binary '{\"text\": \"epoch 1\"}'")
+            .empty(204, "The node has the lines."),
+    ];
+    operations.map(|operation| operation.example_ids(&["$RUNNING_TASK"]).fails(&[409])).into()
+}
+
+pub fn messages() -> Area {
+    Area {
+        name: "messages",
+        title: "Messages",
+        description: "A [message](/docs/guides/messages) waits for a reply. A durable message stays in a queue until \
+                      its component acknowledges it. In the examples, `$QUESTION` is the `messageId` of a message \
+                      from a poll. `$MESSAGE` and `$DELIVERY_TOKEN` are the `messageId` and `token` of a durable one.",
+        operations: [exchange(), queues()].into_iter().flatten().collect(),
+    }
+}
+
+fn exchange() -> Vec<Operation> {
+    let example = r#"{"type": "reload", "payload": {"model": "v2"}, "durable": true}"#;
+    vec![
+        post(COMPONENT_MESSAGES, "sendMessage", "Send a message")
+            .about("The idempotency key applies only to durable messages.")
+            .query::<WaitQuery>()
+            .writes()
+            .body::<SendMessage>(example)
+            .ok::<MessageReply>("The reply of the component.")
+            .answers::<MessageAccepted>(202, "The durable message is in the queue.")
+            .fails(&[504]),
+        post(COMPONENTS_BROADCAST, "broadcastMessage", "Send a message to all components")
+            .about("A durable message goes to all registered components, any other to all connected ones.")
+            .query::<WaitQuery>()
+            .writes()
+            .body::<SendMessage>(example)
+            .ok::<BroadcastReplies>("A reply or an error for each component.")
+            .answers::<BroadcastAccepted>(202, "The durable messages are in the queues."),
+        post(MESSAGE_REPLY, "replyToMessage", "Reply to a message")
+            .example_ids(&["$QUESTION"])
+            .body::<ReplyMessage>(r#"{"payload": {"loaded": true}}"#)
+            .empty(204, "The sender receives the reply."),
+    ]
+}
+
+fn queues() -> Vec<Operation> {
+    let moved = |operation: Operation| {
+        let operation = operation.writes().body::<SelectDeadMessages>(r#"{"component": "trainer"}"#);
+        operation.ok::<MessagesMoved>("How many messages have left the list.").fails(&[404])
+    };
+    vec![
+        get(COMPONENT_MESSAGES, "listQueuedMessages", "List a queue")
+            .query::<MessagesQuery>()
+            .without(&["component"])
+            .reads()
+            .ok::<Page<DurableMessage>>("One page of durable messages, in order."),
+        get(MESSAGE, "getMessage", "Get a durable message").reads().ok::<DurableMessage>("The message."),
+        post(MESSAGE_ACK, "acknowledgeMessage", "Acknowledge a durable message")
+            .writes()
+            .body::<AckMessage>(r#"{"token": $DELIVERY_TOKEN}"#)
+            .empty(204, "The message has left the queue."),
+        post(MESSAGE_NACK, "returnMessage", "Return a durable message")
+            .writes()
+            .body::<NackMessage>(
+                r#"{"token": $DELIVERY_TOKEN, "error": {"code": "BUSY", "message": "training"}}"#,
+            )
+            .empty(204, "The message is delivered again, or moves to the dead-letter list."),
+        get(MESSAGES_DEAD, "listDeadMessages", "List dead-lettered messages")
+            .query::<MessagesQuery>()
+            .reads()
+            .ok::<Page<DurableMessage>>("One page of messages."),
+        moved(post(MESSAGES_DEAD_REQUEUE, "requeueDeadMessages", "Requeue dead-lettered messages")),
+        moved(post(MESSAGES_DEAD_DROP, "dropDeadMessages", "Drop dead-lettered messages")),
+    ]
+}
