@@ -1,0 +1,31 @@
+"""Runs Schemathesis with its default checks over all operations of a real node."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import document
+import resources
+from nodes import Cluster, environment
+
+HERE = Path(__file__).resolve().parent
+
+
+def test_schemathesis_finds_no_failure(tmp_path: Path) -> None:
+    # These settings end polls and messages quickly.
+    settings = resources.SETTINGS | {"cluster.componentTimeout": "1s", "cluster.components.messageTimeout": "50ms"}
+    with Cluster(tmp_path / "cluster", access=True, settings=settings) as cluster:
+        url = cluster.urls[0]
+        variables = {
+            "ORC_ADDR": url,
+            "ORC_TOKEN": cluster.admin_token,
+            "ORC_CA": str(cluster.ca),
+            "SCHEMATHESIS_HOOKS": "hooks",
+            "PYTHONPATH": os.pathsep.join([str(HERE), str(HERE.parent / "conformance")]),
+        }
+        command = [Path(sys.executable).with_name("schemathesis"), "run", document.PATH, "--url", url]
+        command += ["--tls-verify", cluster.ca, "--header", f"Authorization: Bearer {cluster.admin_token}"]
+        command += ["--seed", os.environ.get("SEED", "1"), "--max-examples", os.environ.get("EXAMPLES", "10")]
+        done = subprocess.run(command, cwd=tmp_path, env=environment() | variables, timeout=3600, check=False)
+    assert done.returncode == 0
