@@ -5,7 +5,8 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
-  rolling-restarts rolling-upgrade limits fail-points chaos-pipelines chaos-mutants fuzz interop
+  rolling-restarts rolling-upgrade limits fail-points chaos-pipelines chaos-mutants fuzz interop \
+  test-programs lint-python contract libraries test-js test-python conformance test-packages
 
 # The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
 SIMULATION := tests/simulation
@@ -18,6 +19,10 @@ MUTANTS := $(TARGET_DIR)/mutants
 BUILD_FOR_TESTS := cargo build --workspace --bins --tests --examples
 PYTHON ?= python3
 NODES ?= 3
+# Runs a program of the Python environment of the tests, with the Python library of this checkout.
+IN_PYTHON_ENV = bin=$$(PYTHON=$(PYTHON) $(CURDIR)/tools/python_env.sh); PATH=$$bin:$$PATH PYTHONPATH=$(CURDIR)/client/python/src
+# Names the program under test. ORC_BIN=path skips the build.
+WITH_ORC = export ORC_BIN=$(abspath $(or $(ORC_BIN),$(TARGET_DIR)/debug/orc));
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*## ' $(firstword $(MAKEFILE_LIST)) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -32,7 +37,7 @@ dev: setup ## a cluster of NODES=3 on this machine, in the foreground
 	cargo build --release -p orc-node --bin orc
 	exec $(TARGET_DIR)/release/orc dev --nodes $(NODES)
 
-test: setup ## all tests, including the commands of the manual
+test: setup ## the tests of the workspace, and the commands of the manual
 	$(BUILD_FOR_TESTS)
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	  set -x; tools/with_docker.sh cargo nextest run --workspace; \
@@ -41,7 +46,7 @@ test: setup ## all tests, including the commands of the manual
 	  tools/with_docker.sh cargo test -p orc-tests -- --test-threads=1; \
 	fi
 	cargo test --workspace --doc
-	ORC_BIN=$(TARGET_DIR)/debug/orc $(PYTHON) tests/manual/run.py
+	export ORC_BIN=$(TARGET_DIR)/debug/orc; $(IN_PYTHON_ENV) python tests/manual/run.py
 	@command -v chromium chromium-browser google-chrome >/dev/null || \
 	  echo "make test: tests with a real browser were LEFT OUT, there is none on PATH: apt-get install chromium"
 	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || \
@@ -49,7 +54,7 @@ test: setup ## all tests, including the commands of the manual
 	@command -v weed >/dev/null || echo "make test: the test of artifacts in S3 was LEFT OUT, it needs SeaweedFS (weed) on PATH"
 	@echo "make test: every test passed"
 
-check: setup ## what CI runs: format, lints, docs, tests
+check: setup lint-python ## what CI runs first: format, lints, docs, tests
 	cargo fmt --all --check
 	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml --check
 	cargo fmt --manifest-path fuzz/Cargo.toml --check
@@ -61,6 +66,38 @@ check: setup ## what CI runs: format, lints, docs, tests
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
 	@$(MAKE) --no-print-directory test
 	@echo "make check: format, lints, docs and tests are in order"
+
+lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
+	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app benches/libraries tools/bench_artifacts.py tools/bench_libraries.py
+	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null tests/manual/*.py tests/stored/*.py examples/app/src
+	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null --follow-imports=silent tools/bench_artifacts.py
+	$(IN_PYTHON_ENV) MYPYPATH=tests/manual mypy --strict --cache-dir=/dev/null --follow-imports=silent \
+	  tools/bench_libraries.py benches/libraries/*.py \
+	  $$(ls tests/{conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
+
+test-programs: $(if $(ORC_BIN),,setup)
+	$(if $(ORC_BIN),,$(BUILD_FOR_TESTS))
+
+contract: test-programs ## the OpenAPI document against real nodes: every curl example, and Schemathesis; EXAMPLES=10 SEED=1
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 90m pytest --quiet --capture=no tests/contract
+
+libraries: test-js test-python conformance test-packages ## the four below
+
+# OLDEST=folder names the `node` and `python` of the oldest supported versions, for the libraries' own tests.
+test-js: test-programs ## lints, types and tests of the JavaScript library
+	npm --prefix client/js ci --prefer-offline --no-audit --no-fund
+	npm --prefix client/js run lint
+	$(WITH_ORC) cd client/js; timeout 15m $(OLDEST:%=%/)node tests/run.js
+
+test-python: test-programs ## lints, types and tests of the Python library
+	cd client/python; $(IN_PYTHON_ENV) sh -c 'ruff check --no-cache && ruff format --no-cache --check && mypy --cache-dir=/dev/null'
+	$(WITH_ORC) cd client/python; $(IN_PYTHON_ENV) timeout 15m $(OLDEST:%=%/)python -m pytest --quiet
+
+conformance: test-programs ## the scenarios that the Rust, JavaScript and Python libraries must all pass
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m pytest --quiet tests/conformance
+
+test-packages: test-programs ## installs each library in an empty folder and runs its quick start
+	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_PACKAGES_TARGET=$(abspath $(TARGET_DIR))/packages timeout 30m pytest --quiet tests/packages
 
 fix: setup ## format and apply the lints' suggestions
 	cargo fmt --all
@@ -141,11 +178,10 @@ chaos-pipelines: setup ## a cancel, killed workers and a killed leader in the mi
 	$(BUILD_FOR_TESTS)
 	tools/with_docker.sh timeout 15m $(TARGET_DIR)/debug/chaos pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
 
-interop: $(if $(ORC_BIN),,setup) ## a node behind real nginx, and hooks signed by their senders' libraries; needs nginx and npm; ORC_BIN=path skips the build
-	$(if $(ORC_BIN),,$(BUILD_FOR_TESTS))
+interop: test-programs ## a node behind real nginx, and hooks signed by their senders' libraries; needs nginx and npm; ORC_BIN=path skips the build
 	npm --prefix tests/interop ci --prefer-offline --no-audit --no-fund
 	npm --prefix tests/interop run lint
-	ORC_BIN=$(abspath $(or $(ORC_BIN),$(TARGET_DIR)/debug/orc)) timeout 5m npm --prefix tests/interop test
+	$(WITH_ORC) timeout 5m npm --prefix tests/interop test
 
 fuzz: setup ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
 	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)
