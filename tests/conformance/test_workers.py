@@ -70,6 +70,16 @@ def test_heartbeats_keep_the_session_and_the_attempt_of_a_busy_handler(scenario,
     assert len(worker.events("component.connected")) == 1
 
 
+def test_a_handler_that_sends_no_heartbeats_is_stopped(scenario, single):
+    worker = scenario.worker(single)
+    worker.await_status("connected")
+    payload = {"until": str(scenario.folder / "never"), "silent": True}
+    task = worker.schedule("hold", payload, heartbeatTimeout=2000)
+    worker.expect("started", task.id)
+    worker.expect("cancelled", task.id)
+    assert task.outcome()[1] == "HEARTBEAT_TIMEOUT"
+
+
 def test_cancelling_a_task_stops_its_handler(scenario, single):
     worker, client = scenario.worker(single), scenario.connect(single.urls)
     kept, cancelled = worker.hold(), worker.hold()

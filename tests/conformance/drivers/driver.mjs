@@ -65,13 +65,14 @@ async function work(id, slots) {
     .run();
 }
 
-async function hold({ id, payload }, { signal }) {
+async function hold({ id, payload }, { signal, heartbeat }) {
   write({ started: id });
   while (!signal.aborted) {
     if (existsSync(payload.until)) {
       write({ released: id });
       return 'released';
     }
+    if (!payload.silent) heartbeat();
     await sleep(20);
   }
   write({ cancelled: id });

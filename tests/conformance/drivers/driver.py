@@ -168,7 +168,8 @@ async def hold_async(payload: dict[str, Any], ctx: Context) -> str:
 
 
 def is_held(payload: dict[str, Any], ctx: Context) -> bool:
-    ctx.heartbeat()
+    if not payload.get("silent"):
+        ctx.heartbeat()
     return not Path(payload["until"]).exists()
 
 

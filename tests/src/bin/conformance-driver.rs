@@ -48,6 +48,8 @@ struct Failure {
 #[derive(Deserialize)]
 struct Hold {
     until: PathBuf,
+    #[serde(default)]
+    silent: bool,
 }
 
 #[tokio::main(worker_threads = 1)]
@@ -212,8 +214,9 @@ async fn hold(ctx: TaskCtx, hold: Hold) -> Result<&'static str, TaskError> {
             tokio::time::sleep(HOLD_TICK).await;
         }
     };
+    let held = async { if hold.silent { released.await } else { ctx.alive_while(released).await } };
     tokio::select! {
-        () = ctx.alive_while(released) => {
+        () = held => {
             println!("{}", json!({ "released": ctx.task_id() }));
             Ok("released")
         }

@@ -66,7 +66,7 @@
  * @property {Duration} [timeout] The time limit of one attempt.
  * @property {Duration} [queueTimeout]
  * @property {Duration} [totalTimeout]
- * @property {Duration} [heartbeatTimeout]
+ * @property {Duration} [heartbeatTimeout] An attempt fails unless its handler calls `heartbeat()` this often.
  * @property {RetryPolicy} [retry]
  * @property {Record<string, string>} [labels] Labels that the worker must have.
  * @property {Date | Duration} [runAt] A time, or a delay from now.

@@ -2,6 +2,7 @@
 
 import { TaskError } from '../errors.js';
 import { after } from '../time.js';
+import { Heartbeats } from './heartbeats.js';
 import { AttemptLog } from './log.js';
 import { describeFailure, encodeResult, withJson } from './protocol.js';
 
@@ -24,6 +25,8 @@ import { describeFailure, encodeResult, withJson } from './protocol.js';
  * @typedef {object} TaskContext
  * @property {AbortSignal} signal Aborts when the attempt is cancelled, times out or is given to another worker.
  * @property {(text: string) => void} log Adds lines to the log of the task.
+ * @property {() => void} heartbeat Reports progress, and is cheap. A task with a `heartbeatTimeout` fails
+ *   without these calls.
  * @property {number} attempt The number of this attempt, from 1.
  * @property {number} attemptsMax
  * @property {Date} deadline When the attempt times out, by the clock of this machine.
@@ -52,7 +55,7 @@ export class Attempt {
   #result;
   #isOver = false;
   #cancelTimer = () => {};
-  /** @type {ReturnType<typeof setInterval> | undefined} */
+  /** @type {Heartbeats | undefined} */
   #heartbeats;
 
   /**
@@ -79,10 +82,7 @@ export class Attempt {
     this.#cancelTimer = after(remaining, () =>
       this.#stop(new TaskError('TASK_TIMEOUT', 'the attempt did not end before its deadline')),
     );
-    if (heartbeatTimeout) {
-      const heartbeat = () => this.#outlet.send({ type: 'heartbeat', attempts: [this.ref] });
-      this.#heartbeats = setInterval(heartbeat, Math.min(heartbeatTimeout / 3, 60_000));
-    }
+    if (heartbeatTimeout) this.#heartbeats = new Heartbeats(this.#outlet, this.ref, heartbeatTimeout);
     try {
       const context = this.#context(order, remaining, client);
       const output = await handler({ id, name, action, payload, runId, stepId }, context);
@@ -152,6 +152,9 @@ export class Attempt {
       log: (text) => {
         if (!this.#isOver) this.#log.write(String(text));
       },
+      heartbeat: () => {
+        if (!this.#isOver) this.#heartbeats?.request();
+      },
       attempt,
       attemptsMax,
       deadline: new Date(Date.now() + remaining),
@@ -182,7 +185,7 @@ export class Attempt {
   #end() {
     this.#isOver = true;
     this.#cancelTimer();
-    clearInterval(this.#heartbeats);
+    this.#heartbeats?.cancel();
   }
 }
 

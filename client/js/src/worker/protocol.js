@@ -32,6 +32,7 @@ import { messageOf, TaskError } from '../errors.js';
  * @typedef {object} Link
  * @property {() => Promise<void>} run Connects, and settles when the session has ended.
  * @property {(line: string) => void} send Takes one message as JSON.
+ * @property {() => void} [flush] Sends at once what `send` has collected.
  * @property {number} backlog The size of the messages that wait to be sent.
  */
 

@@ -43,7 +43,7 @@ export class SocketLink {
     socket.send(JSON.stringify({ type: 'hello', kind, ...fields, held: held() }));
     this.#cancelTimer = after(this.#transport.attemptTimeout, () => socket.destroy());
     const forget = onAbort(signal, () => {
-      this.#flush();
+      this.flush();
       socket.close();
     });
     await socket.listen((text) => this.#receive(socket, text));
@@ -54,9 +54,14 @@ export class SocketLink {
 
   /** @param {string} line */
   send(line) {
-    if (this.#frame.length + line.length > FRAME_LENGTH_MAX) this.#flush();
-    if (this.#frame === '') setImmediate(() => this.#flush());
+    if (this.#frame.length + line.length > FRAME_LENGTH_MAX) this.flush();
+    if (this.#frame === '') setImmediate(() => this.flush());
     this.#frame += this.#frame === '' ? line : `\n${line}`;
+  }
+
+  flush() {
+    if (this.#frame !== '') this.#socket?.send(this.#frame);
+    this.#frame = '';
   }
 
   async #connect() {
@@ -114,11 +119,6 @@ export class SocketLink {
     }, pause);
     this.#cancelTimer();
     this.#cancelTimer = () => clearInterval(timer);
-  }
-
-  #flush() {
-    if (this.#frame !== '') this.#socket?.send(this.#frame);
-    this.#frame = '';
   }
 }
 

@@ -115,6 +115,17 @@ describe('on a real node', BOUNDED, () => {
       assert.deepEqual([signal.reason.code, signal.reason.message], ['CANCELLED', 'enough']);
     });
 
+    it('sends the heartbeats of a handler that blocks the event loop', async (t) => {
+      const heartbeatTimeout = 2000;
+      const compute = (_task, { heartbeat }) => {
+        const end = performance.now() + 1.5 * heartbeatTimeout;
+        const cell = new Int32Array(new SharedArrayBuffer(4));
+        for (; performance.now() < end; Atomics.wait(cell, 0, 0, 10)) heartbeat();
+      };
+      await cluster.worker(t).task('compute', compute).start();
+      assert.equal((await execute('compute', { heartbeatTimeout })).status, 'completed');
+    });
+
     it('keeps an attempt when its connection breaks, and sends the result later', async (t) => {
       const way = await relay(t, cluster.url[0]);
       const hold = holding();

@@ -23,6 +23,11 @@ export type TaskContext = {
      */
     log: (text: string) => void;
     /**
+     * Reports progress, and is cheap. A task with a `heartbeatTimeout` fails
+     * without these calls.
+     */
+    heartbeat: () => void;
+    /**
      * The number of this attempt, from 1.
      */
     attempt: number;

@@ -45,6 +45,10 @@ export type Link = {
      */
     send: (line: string) => void;
     /**
+     * Sends at once what `send` has collected.
+     */
+    flush?: () => void;
+    /**
      * The size of the messages that wait to be sent.
      */
     backlog: number;

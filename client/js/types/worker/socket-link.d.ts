@@ -11,4 +11,5 @@ export declare class SocketLink {
     run(): Promise<void>;
     /** @param {string} line */
     send(line: string): void;
+    flush(): void;
 }
