@@ -1,14 +1,18 @@
 """Every call of both clients, against a real node."""
 
 import asyncio
+import subprocess
+import sys
 from datetime import datetime, timedelta, timezone
+from pathlib import Path
 from unittest.mock import Mock
 
 import httpx
 import pytest
+from mock_http import answer
 from real_node import PATIENCE, until
 
-from orc import NotCompletedError, OrcError, Orchestrator, Priority
+from orc import NotCompletedError, OrcError, Orchestrator, Priority, UsageError
 
 WAITS = [{"id": "hold", "wait": {"signal": "go"}}]
 
@@ -89,6 +93,25 @@ def test_an_invalid_workflow_names_its_mistake(client):
         client.workflows.apply(wrong)
 
 
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_workflow_file_from_windows_is_stored(orc, name, encoding):
+    assert orc.workflows.apply(f"name: {name}\r\nsteps: [{{id: a, wait: 1ms}}]\r\n".encode(encoding)).name == name
+
+
+@pytest.mark.parametrize(
+    ("mistake", "advice"),
+    [
+        (lambda orc: orc.workflows.apply("flows/train.yaml"), "read_bytes"),
+        (lambda orc: orc.workflows.validate(Path("train")), "read_bytes"),
+        (lambda orc: orc.tasks.schedule(print), "@task"),
+        (lambda orc: list(orc.runs.list(labels={"team": "a,team:b"})), "comma"),
+    ],
+)
+def test_a_wrong_argument_is_explained(orc, mistake, advice):
+    with pytest.raises(UsageError, match=advice):
+        mistake(orc)
+
+
 def test_a_task_is_scheduled_changed_and_cancelled(client, name):
     first = client.tasks.schedule(name, run_at=datetime.now(timezone.utc) + timedelta(hours=1), labels={"gpu": "yes"})
     second = client.tasks.schedule(name, [1], name="Second", dependencies=[first.id], run_at="1h", retry_delay=1)
@@ -120,6 +143,31 @@ def test_many_concurrent_calls_share_few_connections_and_pass_the_waiting_ones(n
             return {entry.version for entry in entries}, {view.status for view in await waits}
 
     assert asyncio.run(asyncio.wait_for(main(), PATIENCE)) == (set(range(1, 201)), {"cancelled"})
+
+
+FORKS = """
+import os
+from orc import OrchestratorSync
+
+orc = OrchestratorSync()
+orc.status()
+child = os.fork()
+key = f"forked.{os.getpid()}"
+assert all(orc.state.set(key, number).key == key for number in range(50))
+assert not child or os.wait()[1] == 0
+"""
+
+
+@pytest.mark.usefixtures("orc")
+def test_forked_processes_do_not_read_each_others_answers():
+    subprocess.run([sys.executable, "-c", FORKS], timeout=PATIENCE, check=True)
+
+
+def test_a_call_from_a_second_event_loop_is_explained(mock):
+    orc = Orchestrator(mock(answer()).url)
+    asyncio.run(orc.status())
+    with pytest.raises(UsageError, match="another event loop"):
+        asyncio.run(orc.status())
 
 
 def test_a_key_has_versions_and_conditions(client, name):
@@ -176,6 +224,14 @@ def test_a_token_that_is_limited_to_keys_can_watch_them(connect, secured, name):
     with connect(**{**secured.settings, "token": token}).state.watch(name) as changes:
         admin.state.set(name, 1)
         assert next(changes).new_value == 1
+
+
+def test_a_token_that_is_limited_to_workflows_can_follow_their_runs(connect, secured, name):
+    admin = connect(**secured.settings)
+    admin.workflows.apply({"name": name, "steps": WAITS})
+    token = admin.request("POST", "/access/tokens", {"name": name, "roles": ["viewer"], "workflows": [name]})["token"]
+    with connect(**{**secured.settings, "token": token}).runs.handle(admin.run(name).id).events() as stream:
+        assert next(stream).type == "workflow.created"
 
 
 def test_an_unknown_authority_is_reported_at_once(connect, secured):

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import functools
 import json
+import sys
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Literal, Optional, Union
+from typing import TYPE_CHECKING, Any, Generic, Literal, Optional, TypeVar, Union
 
 import pydantic
 import pytest
@@ -18,6 +19,8 @@ from orc import Context, TaskError, UsageError, Worker, encode_json, message, ta
 if TYPE_CHECKING:
     from orc import Context as OnlyForTypeCheckers
 
+T = TypeVar("T")
+
 
 class Colour(Enum):
     RED = "red"
@@ -27,6 +30,12 @@ class Colour(Enum):
 class Tree:
     size: int
     children: list[Tree] = field(default_factory=list)
+
+
+@dataclass
+class Page(Generic[T]):
+    first: T
+    rest: list[T]
 
 
 class Row(TypedDict):
@@ -50,6 +59,8 @@ def convert(annotation, payload):
     ("annotation", "payload", "expected"),
     [
         (Tree, {"size": 1, "children": [{"size": 2, "children": []}]}, Tree(1, [Tree(2)])),
+        (Page[Colour], {"first": "red", "rest": ["red"]}, Page(Colour.RED, [Colour.RED])),
+        (tuple[Page[int], Page], [{"first": 1, "rest": []}, {"first": "a", "rest": []}], (Page(1, []), Page("a", []))),
         (Row, {"id": 1}, {"id": 1}),
         (Model, {"learningRate": 0.5}, Model(learningRate=0.5)),
         (dict[str, list[Model]], {"a": [{"learningRate": 1}]}, {"a": [Model(learningRate=1)]}),
@@ -63,6 +74,11 @@ def convert(annotation, payload):
 def test_a_type_works_as_input_and_as_output(annotation, payload, expected):
     assert convert(annotation, payload) == expected
     assert json.loads(encode_json(expected)) == payload
+
+
+@pytest.mark.parametrize(("fraction", "microseconds"), [("5", 500_000), ("123456789", 123_456)])
+def test_a_time_may_have_any_number_of_decimals(fraction, microseconds):
+    assert convert(datetime, f"2026-01-02T00:00:00.{fraction}Z").microsecond == microseconds
 
 
 def test_unknown_fields_and_an_absent_payload_are_tolerated():
@@ -109,6 +125,30 @@ def integer_keys(payload: dict[int, str]): ...
 def test_a_wrong_handler_fails_at_registration(function):
     with pytest.raises(TypeError, match="the handler of a"):
         task("a")(function)
+
+
+def test_an_annotation_that_cannot_be_evaluated_is_explained():
+    with pytest.raises(TypeError, match="top level of the module"):
+        task("a")(unknown_name)
+    if sys.version_info < (3, 10):
+        with pytest.raises(TypeError, match="use `Optional`"):
+            convert("int | None", 1)
+
+
+def test_the_context_does_not_replace_the_default_of_another_parameter():
+    def annotated(_, attempt: Context | None = None):
+        return attempt
+
+    context = Context()
+    handlers = [lambda _, factor=2: factor, lambda _, ctx=None: ctx, annotated]
+    assert [task("a")(each).apply(None, context) for each in handlers] == [2, context, context]
+
+
+@pytest.mark.parametrize(
+    ("timeout", "sent"), [(90, 90_000), (timedelta(seconds=1.5), 1500), ("2m", "2m"), (None, 5_400_000)]
+)
+def test_the_timeout_of_a_step_is_in_seconds_like_every_duration(timeout, sent):
+    assert task("a", timeout="1h30m")(lambda _: 1).step("b", timeout=timeout)["timeout"] == sent
 
 
 def test_methods_partial_functions_and_objects_are_handlers():

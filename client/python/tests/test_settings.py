@@ -3,7 +3,7 @@
 import subprocess
 import sys
 from datetime import timedelta
-from importlib.metadata import version
+from pathlib import Path
 
 import pytest
 
@@ -82,4 +82,7 @@ def test_a_dependency_is_imported_only_when_it_is_needed(statement, expected):
 
 def test_every_export_is_documented():
     assert [name for name in orc.__all__ if not getattr(orc, name).__doc__] == []
-    assert orc.__version__ == version("orc-client")
+
+
+def test_the_version_is_that_of_the_package():
+    assert f'\nversion = "{orc.__version__}"\n' in (Path(__file__).parents[1] / "pyproject.toml").read_text()

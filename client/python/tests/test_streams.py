@@ -1,13 +1,14 @@
 """How streams are parsed, and how they resume."""
 
+import asyncio
 import json
 import time
 from itertools import islice
 
 import pytest
-from mock_http import answer, events, hang_up, problem
+from mock_http import answer, events, hang_up, problem, stay_silent
 
-from orc import EventsCompactedError, OrcError
+from orc import EventsCompactedError, OrcError, Orchestrator, UsageError
 from orc._core import sse
 
 
@@ -68,8 +69,33 @@ def test_a_gap_is_an_error(connect, mock):
 
 def test_the_events_of_a_run_start_at_the_oldest_kept_one(connect, mock):
     end = event(51, type="workflow.failed", subject="run_1")
-    node = mock(answer({"status": "running"}), events(reset(50), event(50), end, event(52)))
+    node = mock(
+        answer({"status": "running", "rev": 9}), answer({"lastSeq": 52}), events(reset(50), event(50), end, event(52))
+    )
     assert [each.seq for each in connect(node.url).runs.handle("run_1").events()] == [50, 51]
+
+
+@pytest.mark.parametrize(
+    ("older", "start"),
+    [(answer({"items": [{"seq": 98_001, "rev": 8}]}), "98001"), (problem(410, "EVENTS_COMPACTED"), "0")],
+)
+def test_the_events_of_a_run_do_not_make_the_node_scan_all_older_ones(connect, mock, older, start):
+    run, newest = answer({"status": "running", "rev": 9}), answer({"lastSeq": 100_000})
+    node = mock(run, newest, answer({"items": [{"seq": 99_001, "rev": 9}]}), older, events(event(98_500)))
+    with connect(node.url).runs.handle("run_1").events() as stream:
+        assert next(stream).seq == 98_500
+    assert node.headers("last-event-id")[-1] == start
+
+
+def test_a_stream_does_not_end_silently_after_a_cancelled_read(mock):
+    async def main():
+        async with Orchestrator(mock(stay_silent).url) as orc, orc.events.stream(since=0) as stream:
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(stream.__anext__(), 0.2)
+            with pytest.raises(UsageError, match="open a new stream"):
+                await stream.__anext__()
+
+    asyncio.run(main())
 
 
 def test_a_refusal_ends_a_stream(connect, mock):

@@ -1,6 +1,7 @@
 """Workers against a real node."""
 
 import asyncio
+import logging
 import signal
 import subprocess
 import sys
@@ -89,6 +90,11 @@ def test_each_kind_of_failure_has_its_code(orc, name, form):
     with Worker(tasks):
         views = [handle.wait(PATIENCE) for handle in [orc.tasks.schedule(each) for each in tasks]]
     assert [(view.error.code, view.attempts) for view in views] == [case[1:] for case in cases]
+
+
+def test_a_coroutine_that_nobody_awaits_is_explained(orc, name):
+    with Worker([task(name)(lambda _: asyncio.sleep(0))]):
+        assert "await it in an `async def`" in orc.tasks.schedule(name).wait(PATIENCE).error.message
 
 
 def test_the_output_of_another_encoder_cannot_break_the_session(orc, name):
@@ -184,6 +190,14 @@ def test_a_handler_calls_the_cluster_as_its_attempt(secured, name):
 
     with Worker([who], **secured.settings), OrchestratorSync(**secured.settings) as orc:
         assert orc.run({"name": name, "steps": [who.step("a")]}).result(PATIENCE) == ["orck_", "task"]
+
+
+def test_the_debug_log_does_not_show_the_token(secured, caplog):
+    caplog.set_level(logging.DEBUG)
+    with Worker(**secured.settings), OrchestratorSync(**secured.settings) as orc:
+        orc.status()
+    assert "is connected" in caplog.text
+    assert secured.settings["token"] not in caplog.text
 
 
 def test_a_worker_without_a_token_gives_up(secured):
@@ -308,3 +322,26 @@ def test_a_stuck_handler_does_not_outlast_the_drain(busy_process):
     process.terminate()
     assert process.wait(PATIENCE) == 1
     assert "DRAIN_TIMEOUT" in process.stderr.read()
+
+
+FORKS = """
+import os, signal, sys
+from orc import Worker, task
+
+@task(sys.argv[1])
+def fork(_):
+    worker.stop()
+    if not os.fork():
+        signal.raise_signal(signal.SIGTERM)
+        os._exit(0)
+    return os.waitstatus_to_exitcode(os.wait()[1])
+
+worker = Worker(tasks=[fork])
+worker.run()
+"""
+
+
+def test_a_process_that_a_handler_forks_can_be_terminated(orc, name):
+    handle = orc.tasks.schedule(name)
+    subprocess.run([sys.executable, "-c", FORKS, name], timeout=PATIENCE, check=True)
+    assert handle.result(PATIENCE) == -signal.SIGTERM

@@ -45,7 +45,7 @@ class OrcError(Exception):
         self.errors = errors
 
     def __str__(self) -> str:
-        parts = [f"{part.get('pointer')}: {part.get('detail')}" for part in self.errors]
+        parts = [": ".join(filter(None, (part.get("pointer"), part.get("detail")))) for part in self.errors]
         hints = [f"hint: {self.hint}"] if self.hint else []
         return "\n  ".join([f"{self.code}: {self.detail}", *parts, *hints])
 

@@ -16,13 +16,14 @@ from uuid import UUID
 from ._errors import UsageError
 
 Duration = Union[float, str, timedelta]
-"""Seconds, a `timedelta`, or text such as `"250ms"`, `"30s"`, `"5m"`, `"1h"` and `"2d"`."""
+"""Seconds, a `timedelta`, or text such as `"250ms"`, `"30s"`, `"5m"`, `"1h30m"` and `"2d"`."""
 
 Encoder = Callable[[Any], Union[str, bytes]]
 """A function that writes a value as JSON, such as `encode_json` or `orjson.dumps`."""
 
 SECONDS_MAX = 1e12
 UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+DURATION_PART = r"([0-9]{1,10}) ?(ms|s|m|h|d)"
 
 
 class Priority(IntEnum):
@@ -43,8 +44,8 @@ def milliseconds(duration: Duration | None) -> int | None:
     """Converts a duration to the unit of the API."""
     if duration is None:
         return None
-    if isinstance(duration, str) and (match := re.fullmatch(r"([0-9]{1,10}) ?(ms|s|m|h|d)", duration)):
-        return int(match[1]) * UNIT_MS[match[2]]
+    if isinstance(duration, str) and re.fullmatch(f"({DURATION_PART})+", duration):
+        return sum(int(count) * UNIT_MS[unit] for count, unit in re.findall(DURATION_PART, duration))
     number = duration.total_seconds() if isinstance(duration, timedelta) else duration
     if isinstance(number, (int, float)) and 0 <= number < SECONDS_MAX:
         return round(number * 1000)

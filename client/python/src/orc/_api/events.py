@@ -8,9 +8,13 @@ from typing import Any
 from .._core.connection import Connection
 from .._core.feed import Feed
 from .._core.modes import Api, Items, Mode, operation, stream
+from .._errors import OrcError
 from .._values import present
 from ..views import Event
 from .reading import Names, follow_events
+
+# A node scans this many events in about the time of one request.
+SEARCH_DISTANCE_MIN = 1000
 
 
 class Events(Api[Mode]):
@@ -47,3 +51,22 @@ class Events(Api[Mode]):
 async def last_seq(connection: Connection) -> int:
     """Returns the position at which a stream of new events starts."""
     return int((await connection.get("/events", limit=1))["lastSeq"])
+
+
+async def seq_before(connection: Connection, rev: int) -> int:
+    """Returns a position before all events of the log index `rev`, by looking back in growing steps.
+
+    A node has no index of events by run, so a stream from position 0 would scan all events that it keeps.
+    """
+    try:
+        newest, distance = await last_seq(connection), SEARCH_DISTANCE_MIN
+        while distance < newest:
+            found = (await connection.get("/events", since=newest - distance, limit=1))["items"]
+            if found and found[0]["rev"] < rev:
+                return int(found[0]["seq"])
+            distance *= 2
+    except OrcError as error:
+        # A task's credential, or a token that is limited to workflows, may read only the events of single runs.
+        if error.code not in ("EVENTS_COMPACTED", "FORBIDDEN"):
+            raise
+    return 0

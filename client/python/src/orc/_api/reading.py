@@ -11,7 +11,7 @@ from .._core.connection import Call, Connection, decode
 from .._core.feed import Feed
 from .._core.modes import Items
 from .._core.nodes import PAUSE_MIN, logger
-from .._errors import EventsCompactedError, OrcError
+from .._errors import EventsCompactedError, OrcError, UsageError
 from .._values import Duration, seconds
 from ..views import Event, LogLine, RunView, TaskView, View
 
@@ -37,7 +37,10 @@ async def pages(connection: Connection, view: type[V], path: str, **query: Any) 
 
 def label_filter(labels: Mapping[str, str] | None) -> str | None:
     """Returns the filter for items that have all of these labels."""
-    return ";".join(f"{name}:{value}" for name, value in labels.items()) if labels else None
+    pairs = [f"{name}:{value}" for name, value in (labels or {}).items()]
+    if any("," in pair or ";" in pair for pair in pairs):
+        raise UsageError(f"lists cannot be filtered by a label with a comma or a semicolon: {labels!r}")
+    return ";".join(pairs) or None
 
 
 async def wait_for_end(connection: Connection, view: type[Ending], path: str, timeout: Duration | None) -> Ending:
@@ -59,10 +62,14 @@ async def wait_for_end(connection: Connection, view: type[Ending], path: str, ti
 
 
 async def follow_events(
-    feed: Feed, since: int | None, convert: Callable[[Event], V], is_last: Callable[[Event], bool] | None = None
+    feed: Feed,
+    position: int,
+    convert: Callable[[Event], V],
+    is_last: Callable[[Event], bool] | None = None,
+    *,
+    allows_gap: bool = False,
 ) -> Items[V]:
-    """Yields each event after `since` once. Without `since`, it starts at the oldest event that is still kept."""
-    position, allows_gap = since or 0, since is None
+    """Yields each event after `position` once. With `allows_gap`, those before the first one may have been deleted."""
     try:
         while True:
             frame = await feed.next(position)

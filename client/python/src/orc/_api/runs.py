@@ -12,6 +12,7 @@ from .._core.nodes import path
 from .._errors import NotCompletedError
 from .._values import Duration, Priority, json_bytes, present
 from ..views import Event, LogLine, RunView
+from .events import seq_before
 from .reading import Names, follow_events, follow_log, label_filter, pages, read_log, wait_for_end
 
 END_EVENTS = {
@@ -107,8 +108,9 @@ class RunHandle(Api[Mode]):
     @stream
     async def events(self, *, since: int | None = None) -> Items[Event]:
         """Follows the events of the run until it ends: all that are still kept, or those after the `seq` `since`."""
-        last_seq = None
-        if RunView.parse(await self._connection.get(self._path)).ended:
+        run, last_seq = RunView.parse(await self._connection.get(self._path)), None
+        start = await seq_before(self._connection, run.raw["rev"]) if since is None else since
+        if run.ended and (since is not None or not start):
             # The final event may be deleted, or lie before `since`. A stream would then wait for it forever.
             newest = (await self._connection.get(f"{self._path}/events", since=since, sort="-seq", limit=1))["items"]
             if not newest:
@@ -119,7 +121,7 @@ class RunHandle(Api[Mode]):
             return event.seq == last_seq or (event.type in END_EVENTS and event.subject == self.id)
 
         feed = Feed(self._connection, "/events/stream", {"run": self.id})
-        return follow_events(feed, since, lambda event: event, is_last)
+        return follow_events(feed, start, lambda event: event, is_last, allows_gap=since is None)
 
     @stream
     async def logs(self, *, follow: bool = False, step: str | None = None, tail: int | None = None) -> Items[LogLine]:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from .._core.connection import Call, Connection
 from .._core.modes import Api, Items, Mode, operation, stream
 from .._core.nodes import path
-from .._errors import NotCompletedError
+from .._errors import NotCompletedError, UsageError
 from .._values import Duration, Priority, milliseconds, present
 from ..views import LogLine, TaskView
 from .reading import Names, follow_log, label_filter, pages, read_log, wait_for_end
@@ -107,6 +107,8 @@ class Tasks(Api[Mode]):
 def _defaults(action: str | Task[..., Any]) -> dict[str, Any]:
     if isinstance(action, str):
         return {"name": action, "action": action}
+    if not hasattr(action, "limits"):
+        raise UsageError(f'{action!r} is not an action: pass its name, or mark the function with @task("NAME")')
     return {"name": action.name, "action": action.name, **action.limits}
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import ssl
 import time
 from abc import ABC, abstractmethod
@@ -15,6 +16,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import cached_property, partial
 
 import httpx
+
+from .._errors import UsageError
 
 BRIEF_CALLS_MAX = 32
 
@@ -71,6 +74,7 @@ class AsyncDriver(Driver):
         self._tls = tls
         self._idle: list[httpx.AsyncHTTPTransport] = []
         self._all: set[httpx.AsyncHTTPTransport] = set()
+        self._loop: asyncio.AbstractEventLoop | None = None
 
     @cached_property
     def _permits(self) -> asyncio.Semaphore:
@@ -79,6 +83,11 @@ class AsyncDriver(Driver):
 
     @contextlib.asynccontextmanager
     async def turn(self, *, is_brief: bool) -> AsyncIterator[None]:
+        self._loop = self._loop or asyncio.get_running_loop()
+        if self._loop is not asyncio.get_running_loop():
+            raise UsageError(
+                "the connections of this client belong to another event loop: create a client in each loop"
+            )
         async with self._permits if is_brief else contextlib.AsyncExitStack():
             yield
 
@@ -130,7 +139,14 @@ class BlockingDriver(Driver):
     def __init__(self, tls: ssl.SSLContext) -> None:
         # Streams and long polls each hold a connection, so a limit would let them starve other calls.
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=BRIEF_CALLS_MAX)
-        self._transport = httpx.HTTPTransport(verify=tls, limits=limits)
+        self._new_transport = partial(httpx.HTTPTransport, verify=tls, limits=limits)
+        self._by_process = {os.getpid(): self._new_transport()}
+
+    @property
+    def _transport(self) -> httpx.HTTPTransport:
+        """After a fork, two processes on one connection would read each other's answers."""
+        process = os.getpid()
+        return self._by_process.get(process) or self._by_process.setdefault(process, self._new_transport())
 
     async def send(self, request: httpx.Request) -> Response:
         return _BlockingResponse(self._transport.handle_request(request))

@@ -6,10 +6,12 @@ driver of the client. For a type checker, they are descriptors whose overloads l
 
 from __future__ import annotations
 
+from asyncio import CancelledError
 from collections.abc import AsyncGenerator, Callable, Coroutine
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
+from .._errors import UsageError
 from .connection import Connection
 
 T = TypeVar("T")
@@ -43,6 +45,7 @@ class Stream(Generic[T]):
     def __init__(self, opening: Callable[[], Coroutine[Any, Any, Items[T]]]) -> None:
         self._opening = opening
         self._items: Items[T] | None = None
+        self._was_interrupted = False
 
     async def _open(self) -> Items[T]:
         if self._items is None:
@@ -53,7 +56,15 @@ class Stream(Generic[T]):
         return self
 
     async def __anext__(self) -> T:
-        return await (await self._open()).__anext__()
+        if self._was_interrupted:
+            raise UsageError("the stream was closed when a wait for its next item was cancelled: open a new stream")
+        items = await self._open()
+        try:
+            return await items.__anext__()
+        except (CancelledError, KeyboardInterrupt):
+            # This ends the generator, and the next read would look like the regular end of the stream.
+            self._was_interrupted = True
+            raise
 
     async def __aenter__(self) -> Stream[T]:
         await self._open()

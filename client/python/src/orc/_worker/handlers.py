@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import re
 import sys
 import typing
 from collections.abc import Callable
@@ -90,7 +91,8 @@ class Handler(Generic[P, R]):
         try:
             self._convert = converter(_annotation(function, parameters[0]))
         except (NameError, TypeError) as error:
-            raise TypeError(f"the type of `{parameters[0].name}` in the handler of {name}: {error}") from error
+            place = f"the type of `{parameters[0].name}` in the handler of {name}"
+            raise TypeError(f"{place}: {error}{_advice(error)}") from error
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         """Calls the function without any conversion."""
@@ -127,9 +129,13 @@ class Task(Handler[P, R]):
         """The options of the decorator, as fields of a task or a step."""
         return present(timeout=self.timeout_ms, retry=None if self.retries is None else {"limit": self.retries + 1})
 
-    def step(self, id: str, config: Any = None, **fields: Any) -> dict[str, Any]:
-        """Returns a step for a workflow definition, with this action and its limits. `config` is the payload."""
-        return {"id": id, "action": self.name, **present(config=config), **self.limits, **fields}
+    def step(self, id: str, config: Any = None, *, timeout: Duration | None = None, **fields: Any) -> dict[str, Any]:
+        """Returns a step for a workflow definition, with this action and its limits.
+
+        `config` is the payload. Other `fields` are as in a workflow file, where durations are in milliseconds.
+        """
+        given = present(config=config, timeout=timeout if isinstance(timeout, str) else milliseconds(timeout))
+        return {"id": id, "action": self.name, **self.limits, **given, **fields}
 
 
 class MessageHandler(Handler[P, R]):
@@ -152,12 +158,27 @@ def _given_parameters(function: Callable[..., Any], count_max: int) -> list[insp
     else:
         signature = inspect.signature(function)
     positional = [each for each in signature.parameters.values() if each.kind <= each.POSITIONAL_OR_KEYWORD]
-    given = positional[:count_max]
+    given = positional[:1] + [each for each in positional[1:count_max] if _wants_context(each)]
     try:
         signature.bind(*given)
     except TypeError:
         return None
     return given or None
+
+
+def _wants_context(parameter: inspect.Parameter) -> bool:
+    """Any other parameter keeps its default, as `factor` does in `def scale(payload, factor=2)`."""
+    is_named = parameter.name in ("ctx", "context") or re.search(r"\bContext\b", str(parameter.annotation))
+    return parameter.default is parameter.empty or bool(is_named)
+
+
+def _advice(error: Exception) -> str:
+    """Explains the two ways in which an annotation fails only when it is evaluated."""
+    if isinstance(error, NameError):
+        return ": define or import it at the top level of the module, before the handler"
+    if sys.version_info < (3, 10) and "for |" in str(error):
+        return ": Python 3.9 cannot evaluate `A | B`, so use `Optional` or `Union`"
+    return ""
 
 
 def _annotation(function: Callable[..., Any], parameter: inspect.Parameter) -> Any:

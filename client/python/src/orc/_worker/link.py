@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import logging
 from collections import deque
 from collections.abc import Iterator
 from typing import Any
@@ -21,6 +22,10 @@ OPEN_TIMEOUT = 4.0
 CLOSE_TIMEOUT = 1.0
 PONG_TIMEOUT_MIN = 2.0
 FRAME_BYTES_MAX = 64 << 20
+
+# At the level DEBUG, `websockets` logs the header with the token, and parts of frames with credentials and secrets.
+_socket_logger = logger.getChild("socket")
+_socket_logger.setLevel(logging.INFO)
 
 
 class Link:
@@ -42,6 +47,7 @@ class Link:
                     additional_headers=nodes.authorization(node),
                     user_agent_header=f"orc-python/{__version__}",
                     ssl=nodes.tls if node.uses_tls else None,
+                    logger=_socket_logger,
                     proxy=None,
                     compression=None,
                     open_timeout=OPEN_TIMEOUT,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import re
 import reprlib
 import types
 import typing
@@ -16,7 +17,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
 from pathlib import Path
-from typing import Any, Literal, Union
+from typing import Any, Literal, TypeVar, Union
 from uuid import UUID
 
 Converter = Callable[[Any, str], Any]
@@ -26,7 +27,7 @@ UNIONS = (Union, getattr(types, "UnionType", Union))
 LISTS = {list: list, abc.Sequence: list, abc.Iterable: list, set: set, frozenset: frozenset}
 SCALARS = {type(None): "null", bool: "true or false", int: "an integer", str: "text"}
 FROM_TEXT: dict[type, Callable[[str], Any]] = {
-    datetime: lambda text: datetime.fromisoformat(text.replace("Z", "+00:00")),
+    datetime: lambda text: datetime.fromisoformat(_with_microseconds(text).replace("Z", "+00:00")),
     date: date.fromisoformat,
     Decimal: Decimal,
     UUID: UUID,
@@ -56,7 +57,7 @@ def converter(annotation: Any) -> Callable[[Any], Any]:
 class _Builder:
     def __init__(self) -> None:
         # A class is entered here before its fields are built, so that it can contain itself.
-        self._records: dict[type, Converter] = {}
+        self._records: dict[Any, Converter] = {}
 
     def build(self, annotation: Any) -> Converter:
         annotation = type(None) if annotation is None else getattr(annotation, "__supertype__", annotation)
@@ -87,14 +88,16 @@ class _Builder:
             if hasattr(kind, "model_validate_json"):
                 return _model(kind)
             if dataclasses.is_dataclass(kind) or hasattr(kind, "__required_keys__"):
-                return self._records.get(kind) or self._record(kind)
+                return self._records.get((kind, arguments)) or self._record(kind, arguments)
         raise TypeError(
             f"JSON cannot be converted to {annotation!r}: use a dataclass, a TypedDict, a pydantic model or a JSON type"
         )
 
-    def _record(self, kind: type) -> Converter:
+    def _record(self, kind: type, arguments: tuple[Any, ...]) -> Converter:
         """Converts to a dataclass or a `TypedDict`. Fields that the class does not have are ignored."""
         hints = typing.get_type_hints(kind)
+        variables = getattr(kind, "__parameters__", ())
+        bound = dict(zip(variables, arguments or [Any] * len(variables)))
         is_required = _fields(kind)
         required = {name for name in is_required if is_required[name]}
         fields: dict[str, Converter] = {}
@@ -105,8 +108,8 @@ class _Builder:
                 raise ValueError(f"{place}.{min(missing)} is missing")
             return kind(**{name: fields[name](given[name], f"{place}.{name}") for name in given if name in fields})
 
-        self._records[kind] = convert
-        fields.update((name, self.build(hints[name])) for name in is_required)
+        self._records[kind, arguments] = convert
+        fields.update((name, self.build(_substitute(hints[name], bound))) for name in is_required)
         return convert
 
 
@@ -120,6 +123,19 @@ def _fields(kind: Any) -> dict[str, bool]:
         name: _is_marker(hint, "Required") or (name in kind.__required_keys__ and not _is_marker(hint, "NotRequired"))
         for name, hint in typing.get_type_hints(kind, include_extras=True).items()
     }
+
+
+def _substitute(hint: Any, bound: dict[Any, Any]) -> Any:
+    """Replaces type variables, so that `list[T]` in the class `Page[int]` becomes `list[int]`."""
+    if isinstance(hint, TypeVar):
+        return bound.get(hint, hint)
+    variables = getattr(hint, "__parameters__", ()) if typing.get_origin(hint) else ()
+    return hint[tuple(bound.get(each, each) for each in variables)] if variables else hint
+
+
+def _with_microseconds(time: str) -> str:
+    """Before Python 3.11, `fromisoformat` reads only fractions of three or six digits."""
+    return re.sub(r"(?<=\.)[0-9]+", lambda digits: digits[0].ljust(6, "0")[:6], time)
 
 
 def _is_marker(annotation: Any, *names: str) -> bool:

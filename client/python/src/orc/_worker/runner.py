@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import inspect
 import queue
 import threading
 import traceback
@@ -58,6 +59,10 @@ class Runner:
 
     def encode(self, output: Any) -> Outcome:
         """Writes an output as JSON."""
+        if inspect.iscoroutine(output):
+            output.close()
+            detail = "the handler returned a coroutine: await it in an `async def`, also in a decorator's wrapper"
+            return TaskError("INVALID_OUTPUT", detail, retryable=False)
         try:
             return json_bytes(output, self._encoder)
         except UsageError as error:

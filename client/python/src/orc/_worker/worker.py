@@ -222,10 +222,15 @@ def _on_first_signal(action: Callable[[], None]) -> Iterator[None]:
         for number, handler in previous.items():
             signal.signal(number, handler or signal.SIG_DFL)
 
-    def handle(*_: object) -> None:
+    def handle(number: int, _: object) -> None:
         restore()
-        action()
+        if os.getpid() == process:
+            action()
+        else:
+            # A process that a handler has forked inherits this function, but has no worker to drain.
+            signal.raise_signal(number)
 
+    process = os.getpid()
     # Python delivers signals only to the main thread.
     numbers = (signal.SIGTERM, signal.SIGINT) if threading.current_thread() is threading.main_thread() else ()
     previous = {number: signal.getsignal(number) for number in numbers}
