@@ -67,9 +67,7 @@ def project(request, tmp_path_factory, repository, cluster, clone):
     project = Project(folder, repository, {"ORC_ADDR": cluster.urls[0], "PATH": path})
     project.run(f"{PYTHON} -m venv .venv")
     if request.param == "git":
-        # After `NAME @`, the pip of Python 3.11 takes only URLs that have a host.
-        url = repository.as_uri().replace("file://", "file://localhost")
-        project.run(inline_command(PAGE, r"pip install .*git\+").replace("git+URL", f"git+{url}"))
+        project.run(inline_command(PAGE, r"pip install .*git\+"))
     else:
         Project(clone.folder, repository, {"PATH": path}).run(inline_command(PAGE, "pip wheel"))
         [wheel] = clone.folder.glob("*.whl")
