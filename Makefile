@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
   rolling-restarts rolling-upgrade limits fail-points chaos-pipelines chaos-mutants fuzz interop \
-  test-programs lint-python contract libraries test-js test-python conformance test-packages
+  bench-libraries test-programs lint-python contract libraries test-js test-python conformance test-packages
 
 # The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
 SIMULATION := tests/simulation
@@ -58,11 +58,13 @@ check: setup lint-python ## what CI runs first: format, lints, docs, tests
 	cargo fmt --all --check
 	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml --check
 	cargo fmt --manifest-path fuzz/Cargo.toml --check
+	cargo fmt --manifest-path benches/libraries/Cargo.toml --check
 	tests/mutants/plant.sh --check
 	cargo clippy --workspace --all-targets -- -D warnings
 	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
 	cargo clippy --manifest-path $(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) -- -D warnings
 	cargo clippy --manifest-path fuzz/Cargo.toml --target-dir $(TARGET_DIR) --all-features -- -D warnings
+	cargo clippy --manifest-path benches/libraries/Cargo.toml --target-dir $(TARGET_DIR) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
 	@$(MAKE) --no-print-directory test
 	@echo "make check: format, lints, docs and tests are in order"
@@ -103,6 +105,7 @@ fix: setup ## format and apply the lints' suggestions
 	cargo fmt --all
 	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml
 	cargo fmt --manifest-path fuzz/Cargo.toml
+	cargo fmt --manifest-path benches/libraries/Cargo.toml
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
 
@@ -117,6 +120,10 @@ bench-bursts: setup ## a foreach over 10,000 items beside state writes, and 10,0
 
 bench-peers: setup ## orc and its peers (Restate, etcd, NATS, BullMQ) in turn on this machine; ARGS="--only w3 --rounds 1"
 	@$(PYTHON) tools/bench_peers.py $(ARGS)
+
+bench-libraries: setup ## workers in Rust, JavaScript and Python: tasks a second, and time to the first result; ARGS="--rounds 1"
+	cargo build --release -p orc-node --bin orc
+	@$(PYTHON) tools/bench_libraries.py --binary $(TARGET_DIR)/release/orc $(ARGS)
 
 coverage: setup ## line coverage of all tests, by package, about 10 minutes; fails below 90 % of domain or 80 % of everything
 	@$(PYTHON) tools/coverage.py $(ARGS)
