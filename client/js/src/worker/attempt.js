@@ -86,7 +86,8 @@ export class Attempt {
     try {
       const context = this.#context(order, remaining, client);
       const output = await handler({ id, name, action, payload, runId, stepId }, context);
-      if (this.#stopReason?.code === 'CANCELLED') throw this.#stopReason;
+      // A handler that was asked to stop may return partial work.
+      if (this.#stopReason) throw this.#stopReason;
       this.#finish(
         withJson({ type: 'complete', ...this.ref }, 'output', encodeResult(output, OUTPUT_BYTES_MAX)),
       );
