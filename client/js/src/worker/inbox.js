@@ -29,6 +29,7 @@ export class Inbox {
   #outlet;
   #signal;
   #requestCount = 0;
+  #isRefusing = false;
 
   /** @type {NodeMessage[]} */
   #waiting = [];
@@ -53,12 +54,17 @@ export class Inbox {
     return this.#requestCount === 0 && !this.#isWorking;
   }
 
+  refuseRequests() {
+    this.#isRefusing = true;
+  }
+
   /** @param {NodeMessage} request */
   async answer(request) {
     const reply = { type: 'reply', messageId: request.messageId };
     const limit = new TimeLimit(this.#outlet.timeUntil(request.replyBefore), this.#signal);
     this.#requestCount++;
     try {
+      if (this.#isRefusing) throw new TaskError('BUSY', 'the component is stopping');
       if (this.#requestCount > REQUESTS_MAX)
         throw new TaskError('BUSY', `${REQUESTS_MAX} messages are being handled`);
       const payload = await new Promise((resolve, reject) => {
@@ -106,14 +112,18 @@ export class Inbox {
     for (let delivery = this.#waiting.shift(); delivery; delivery = this.#waiting.shift()) {
       const { messageId, token, round } = delivery;
       const { link } = this.#outlet;
+      // Listeners that handlers add to the worker's signal would stay as long as the worker.
+      const limit = new TimeLimit(Number.POSITIVE_INFINITY, this.#signal);
       try {
-        if (!this.#handled.has(messageId)) await this.#handle(delivery, this.#signal);
+        if (!this.#handled.has(messageId)) await this.#handle(delivery, limit.signal);
         this.#remember(messageId);
         if (link === this.#outlet.link) this.#acknowledge(delivery);
       } catch (error) {
         if (link !== this.#outlet.link) continue;
         this.#skip(round);
         this.#outlet.send({ type: 'nack', messageId, token, ...describeFailure(error) });
+      } finally {
+        limit.release();
       }
     }
     this.#isWorking = false;

@@ -39,6 +39,8 @@ const FAREWELL_TIMEOUT = 2000;
 const SESSION_MIN = 1000;
 /** A shorter outage, such as a failover, causes no warning. */
 const QUIET_OUTAGE = 3000;
+/** The cluster refuses a whole registration because of one longer action. */
+const ACTION_BYTES_MAX = 256;
 
 export class Worker {
   #client;
@@ -88,6 +90,8 @@ export class Worker {
    */
   task(action, handler) {
     checkHandler(action, handler);
+    if (new TextEncoder().encode(action).length > ACTION_BYTES_MAX)
+      throw usage(`the name of an action has at most ${ACTION_BYTES_MAX} bytes: shorten ${action}`);
     this.#handlers.set(action, handler);
     this.#offerActions();
     return this;
@@ -275,6 +279,8 @@ export class Worker {
    */
   #onBye({ reason, problem }) {
     if (problem) this.#end(problemError(problem));
+    // The node does not say why it refuses a `hello`, but it explains a refused request.
+    else if (reason === 'protocol' && !this.#outlet.link) this.#register();
     if (reason === 'drained') this.#end();
     if (reason === 'superseded') {
       const hint = 'give each worker an id of its own';
@@ -289,18 +295,22 @@ export class Worker {
     const { signal } = this.#life;
     while (this.#outlet.link && this.#offeredCount < this.#handlers.size && !signal.aborted) {
       const count = this.#handlers.size;
-      try {
-        await this.#client.request('PUT', path`/components/${this.id}`, {
-          body: this.#registration(),
-          signal,
-        });
-        this.#offeredCount = count;
-      } catch (error) {
-        if (isFinal(error)) this.#end(error);
-        await sleep(SESSION_MIN, signal);
-      }
+      if (await this.#register()) this.#offeredCount = count;
+      else await sleep(SESSION_MIN, signal);
     }
     this.#isOffering = false;
+  }
+
+  /** @returns {Promise<boolean>} Whether the cluster has accepted the registration. */
+  async #register() {
+    const request = { body: this.#registration(), signal: this.#life.signal };
+    try {
+      await this.#client.request('PUT', path`/components/${this.id}`, request);
+      return true;
+    } catch (error) {
+      if (isFinal(error)) this.#end(error);
+      return false;
+    }
   }
 
   #drain() {
@@ -308,7 +318,9 @@ export class Worker {
     this.#isDraining = true;
     const { drainTimeout } = this.#options;
     this.#cancelDrainTimeout = after(drainTimeout, () => {
-      const detail = `${this.#attempts.size} attempts were not done after ${drainTimeout} ms`;
+      if (this.#isIdle()) return this.#end();
+      const work = this.#attempts.size > 0 ? `${this.#attempts.size} attempts` : 'the handlers of messages';
+      const detail = `${work} were not done after ${drainTimeout} ms`;
       this.#end(new OrcError('DRAIN_TIMEOUT', detail, { hint: 'raise `drainTimeout`' }));
     });
     this.#continueDrain();
@@ -316,18 +328,22 @@ export class Worker {
 
   #continueDrain() {
     if (!this.#isDraining || this.#life.signal.aborted) return;
-    const isIdle = () => this.#attempts.size === 0 && this.#inbox.isIdle;
+    // The node sends requests to a draining component, and a steady flow of them would never let it end.
+    if (this.#attempts.size === 0) this.#inbox.refuseRequests();
     if (!this.#outlet.link) {
-      if (isIdle()) this.#end();
+      if (this.#isIdle()) this.#end();
       return;
     }
-    // The node ends the session after the last attempt, even if a message is being handled.
-    if (!this.#isDrainSent && (this.#attempts.size > 0 || this.#inbox.isIdle)) {
+    if (!this.#isDrainSent) {
       this.#isDrainSent = true;
       this.#outlet.send({ type: 'drain' });
     }
     this.#cancelFarewell();
-    this.#cancelFarewell = after(FAREWELL_TIMEOUT, () => isIdle() && this.#end());
+    this.#cancelFarewell = after(FAREWELL_TIMEOUT, () => this.#isIdle() && this.#end());
+  }
+
+  #isIdle() {
+    return this.#attempts.size === 0 && this.#inbox.isIdle;
   }
 
   /** @param {unknown} [failure] */

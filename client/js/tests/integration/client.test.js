@@ -172,6 +172,68 @@ describe('on a real node', BOUNDED, () => {
       assert.deepEqual(seen, [1, 2, 2, 3]);
     });
 
+    it('a backlog of durable messages does not hold up a drain', async (t) => {
+      const { components } = cluster.client;
+      const hold = holding();
+      const worker = cluster.worker(t, { id: 'backlog', slots: 0 }).onMessage('mail', hold.handler);
+      await worker.start();
+      await Promise.all(Array.from({ length: 70 }, () => components.sendDurable(worker.id, 'mail')));
+      await eventually(() => hold.started.length > 0);
+      const stopped = worker.stop();
+      await eventually(async () => (await components.get(worker.id)).status === 'draining');
+      hold.release();
+      await stopped;
+      assert.ok(hold.started.length <= 64);
+    });
+
+    it('new messages do not hold up a drain', async (t) => {
+      const { components } = cluster.client;
+      const hold = holding();
+      const worker = cluster.worker(t, { slots: 0 }).onMessage('slow', hold.handler);
+      await worker.start();
+      const reply = components.send(worker.id, 'slow');
+      await eventually(() => hold.started.length > 0);
+      const stopped = worker.stop();
+      await assert.rejects(components.send(worker.id, 'ping'), { code: 'BUSY' });
+      hold.release('reply');
+      assert.equal(await reply, 'reply');
+      await stopped;
+    });
+
+    it('an idle worker does not fail a short drain', async (t) => {
+      const worker = cluster.worker(t, { drainTimeout: 0 });
+      await worker.start();
+      await assert.doesNotReject(worker.stop());
+    });
+
+    it('listeners on the signal of a durable message do not pile up', async (t) => {
+      const signals = [];
+      const worker = cluster
+        .worker(t, { slots: 0 })
+        .onMessage('mail', (_, { signal }) => signals.push(signal));
+      await worker.start();
+      for (const payload of [1, 2]) await cluster.client.components.sendDurable(worker.id, 'mail', payload);
+      await eventually(() => signals.length === 2);
+      assert.notEqual(signals[0], signals[1]);
+    });
+
+    it('an invalid registration is not reported as an unreachable node', async (t) => {
+      for (const [options, message] of [
+        [{ slots: 1_000_000 }, /at most \d+ slots/],
+        [{ version: 2 }, /version/],
+        [{ labels: { gpu: true } }, /labels/],
+      ]) {
+        await assert.rejects(cluster.worker(t, options).start(), { code: 'VALIDATION_FAILED', message });
+      }
+    });
+
+    it('an action with too long a name does not stop the other actions', async (t) => {
+      const worker = cluster.worker(t).task('short', () => 'done');
+      await worker.start();
+      assert.throws(() => worker.task('é'.repeat(129), () => {}), { code: 'USAGE' });
+      assert.equal((await execute('short')).output, 'done');
+    });
+
     it('gives up if it is refused or replaced', async (t) => {
       await assert.rejects(new Worker(cluster.client, { id: 'Not Valid' }).start(), {
         name: 'OrcError',

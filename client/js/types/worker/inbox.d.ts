@@ -20,6 +20,7 @@ export declare class Inbox {
      */
     constructor(outlet: Outlet, signal: AbortSignal);
     get isIdle(): boolean;
+    refuseRequests(): void;
     /** @param {NodeMessage} request */
     answer(request: NodeMessage): Promise<void>;
     /** @param {NodeMessage} delivery */
