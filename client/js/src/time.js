@@ -1,5 +1,7 @@
 // Pauses and time limits that an AbortSignal can end.
 
+import { usage } from './errors.js';
+
 /** `setTimeout` fires at once for longer delays. */
 const DELAY_MAX = 2 ** 31 - 1;
 
@@ -65,6 +67,16 @@ export function within(delay, promise) {
 }
 
 /**
+ * The cluster also takes durations such as `5s`, so users try them here.
+ * @param {unknown} timeout
+ */
+export function checkTimeout(timeout) {
+  if (typeof timeout === 'number' && !Number.isNaN(timeout)) return;
+  const shown = typeof timeout === 'string' ? JSON.stringify(timeout) : timeout;
+  throw usage(`\`timeout\` is ${shown}, but must be a number of milliseconds`);
+}
+
+/**
  * Like `Promise.all`, but it rejects only after all promises have settled.
  * @param {unknown[]} promises
  */
@@ -84,19 +96,19 @@ export function backoff(failures, nodeCount = 1) {
   return Math.min(50 * 2 ** (failures / nodeCount - 1), 1000) * (0.5 + Math.random() / 2);
 }
 
-/** A signal that aborts after a delay, or together with another signal. */
+/** A signal that aborts after a delay, or together with other signals. */
 export class TimeLimit {
   #controller = new AbortController();
   #cancelTimer = () => {};
-  #unlink;
+  #unlinks;
 
   /**
    * @param {number} delay
-   * @param {AbortSignal} [parent]
+   * @param {(AbortSignal | undefined)[]} parents
    */
-  constructor(delay, parent) {
+  constructor(delay, ...parents) {
     this.restart(delay);
-    this.#unlink = onAbort(parent, () => this.#controller.abort(parent?.reason));
+    this.#unlinks = parents.map((parent) => onAbort(parent, () => this.#controller.abort(parent?.reason)));
   }
 
   get signal() {
@@ -111,7 +123,7 @@ export class TimeLimit {
 
   release() {
     this.#cancelTimer();
-    this.#unlink();
+    for (const unlink of this.#unlinks) unlink();
   }
 }
 

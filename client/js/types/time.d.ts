@@ -28,6 +28,11 @@ export declare function sleep(delay: number, signal?: AbortSignal): Promise<void
  */
 export declare function within(delay: number, promise: Promise<unknown>): Promise<boolean>;
 /**
+ * The cluster also takes durations such as `5s`, so users try them here.
+ * @param {unknown} timeout
+ */
+export declare function checkTimeout(timeout: unknown): void;
+/**
  * Like `Promise.all`, but it rejects only after all promises have settled.
  * @param {unknown[]} promises
  */
@@ -39,14 +44,14 @@ export declare function settleAll(promises: unknown[]): Promise<void>;
  * @param {number} [nodeCount]
  */
 export declare function backoff(failures: number, nodeCount?: number): number;
-/** A signal that aborts after a delay, or together with another signal. */
+/** A signal that aborts after a delay, or together with other signals. */
 export declare class TimeLimit {
     #private;
     /**
      * @param {number} delay
-     * @param {AbortSignal} [parent]
+     * @param {(AbortSignal | undefined)[]} parents
      */
-    constructor(delay: number, parent?: AbortSignal);
+    constructor(delay: number, ...parents: (AbortSignal | undefined)[]);
     get signal(): AbortSignal;
     /** @param {number} delay */
     restart(delay: number): void;

@@ -18,6 +18,8 @@ const transports = new WeakMap();
 export class Client {
   /** @param {ClientOptions} [options] */
   constructor(options = {}) {
+    if (typeof options === 'string' || Array.isArray(options) || options instanceof URL)
+      throw usage('a client takes options, as in `new Client({ url })`');
     const transport = options instanceof Transport ? options : new Transport(options);
     transports.set(this, transport);
     this.runs = new Runs(transport);
@@ -53,6 +55,7 @@ export class Client {
    * @param {string} token
    */
   withToken(token) {
+    if (token === undefined) throw usage('withToken needs a token');
     return new Client(transportOf(this).withToken(token));
   }
 }

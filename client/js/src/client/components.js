@@ -1,4 +1,5 @@
 import { OrcError } from '../errors.js';
+import { checkTimeout } from '../time.js';
 import { path } from './address.js';
 
 /** @import { ReadOptions } from './polling.js' */
@@ -86,6 +87,7 @@ export class Components {
    * @param {SendOptions} [options]
    */
   #ask(target, body, { timeout = 30_000, signal } = {}) {
+    checkTimeout(timeout);
     return this.#transport.call('POST', target, {
       body,
       query: { timeout },

@@ -1,7 +1,7 @@
 // Reads that take several requests: lists with pages, and waiting for a run or task to end.
 
 import { OrcError } from '../errors.js';
-import { backoff, sleep } from '../time.js';
+import { backoff, checkTimeout, sleep } from '../time.js';
 
 /** @import { Query } from './address.js' */
 /** @import { Transport } from './transport.js' */
@@ -36,6 +36,7 @@ export async function* listItems(transport, path, { signal, ...filter }) {
  * @param {WaitOptions} options
  */
 export async function waitForEnd(transport, path, { timeout = Number.POSITIVE_INFINITY, signal }) {
+  checkTimeout(timeout);
   const deadline = performance.now() + timeout;
   for (;;) {
     const wait = Math.ceil(Math.min(Math.max(deadline - performance.now(), 0), LONG_POLL_MAX));

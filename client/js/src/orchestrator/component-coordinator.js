@@ -76,6 +76,7 @@ export class ComponentCoordinator extends Emitter {
   #own = new Map();
   /** @type {Map<string, MessageHandler>} */
   #handlers = new Map();
+  #isStopping = false;
 
   /**
    * @param {Connection} connection
@@ -87,7 +88,13 @@ export class ComponentCoordinator extends Emitter {
     connection.join({
       load: () => this.#load(),
       apply: (event) => this.#apply(event),
-      stop: () => settleAll(Array.from(this.#own.values(), ({ stop }) => stop())),
+      start: async () => {
+        this.#isStopping = false;
+      },
+      stop: () => {
+        this.#isStopping = true;
+        return settleAll(Array.from(this.#own.values(), ({ stop }) => stop()));
+      },
     });
   }
 
@@ -98,6 +105,8 @@ export class ComponentCoordinator extends Emitter {
    */
   async registerComponent(id, { handlers = {}, type = 'component', ...info } = {}) {
     const { client, warn } = this.#connection;
+    if (this.#isStopping)
+      throw new OrcError('NOT_INITIALIZED', 'the orchestrator is shutting down', { executed: false });
     if (this.#own.has(id)) throw usage(`the component ${id} is already registered in this process`);
     for (const [name, handler] of Object.entries(handlers)) checkHandler(name, handler);
     const worker = new Worker(client, { ...info, id, type, slots: 0, onWarning: warn });

@@ -3,7 +3,7 @@
 import { Client } from '../client/client.js';
 import { messageOf, OrcError, printWarning } from '../errors.js';
 import { environment, loadPlatform } from '../platform/index.js';
-import { settleAll } from '../time.js';
+import { settleAll, TimeLimit } from '../time.js';
 import { clusterSettings, mergeConfig, overruledSettings } from './config.js';
 import { Feed } from './feed.js';
 
@@ -98,6 +98,17 @@ export class Connection {
       this.#client = undefined;
       await this.#devCluster?.stop();
     }
+  }
+
+  /**
+   * Runs a wait that ends with the caller's signal, and at the latest when the connection is closed.
+   * @template Result
+   * @param {AbortSignal | undefined} signal
+   * @param {(signal: AbortSignal) => Promise<Result>} wait
+   */
+  async whileOpen(signal, wait) {
+    const limit = new TimeLimit(Number.POSITIVE_INFINITY, signal, this.signal);
+    return wait(limit.signal).finally(() => limit.release());
   }
 
   /** Resolves when all earlier events are applied. */

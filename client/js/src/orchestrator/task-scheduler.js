@@ -173,8 +173,10 @@ export class TaskScheduler extends Emitter {
    * @returns {Promise<TaskStatus>}
    */
   async waitForTask(id, options) {
-    const { client, signal } = this.#connection;
-    return taskStatus(await client.tasks.wait(id, { signal, ...options }));
+    const { tasks } = this.#connection.client;
+    return this.#connection.whileOpen(options?.signal, (signal) =>
+      tasks.wait(id, { ...options, signal }).then(taskStatus),
+    );
   }
 
   /**
@@ -247,6 +249,7 @@ export class TaskScheduler extends Emitter {
  * @returns {TaskRequest}
  */
 export function toTaskRequest({ type, ...task }, options, { tasks = {}, ...given }) {
+  if (typeof (task.retry ?? {}) !== 'object') throw usage('`retry` is an object, as in { limit: 3 }');
   const attempts = given.enableErrorRecovery === false ? 1 : (tasks.maxRetryAttempts ?? given.retryAttempts);
   const limit = options.maxRetries === undefined ? attempts : options.maxRetries + 1;
   return {

@@ -129,8 +129,10 @@ export class WorkflowManager extends Emitter {
    * @returns {Promise<WorkflowStatus>}
    */
   async waitForWorkflow(id, options) {
-    const { client, signal } = this.#connection;
-    return workflowStatus(await client.runs.wait(id, { signal, ...options }));
+    const { runs } = this.#connection.client;
+    return this.#connection.whileOpen(options?.signal, (signal) =>
+      runs.wait(id, { ...options, signal }).then(workflowStatus),
+    );
   }
 
   /** @param {ClusterEvent} event */
@@ -197,7 +199,7 @@ function toSteps(steps) {
   return steps.map((original) => {
     if (original?.constructor !== Object) return original;
     const { dependencies, ...step } = original;
-    if (dependencies?.length > 0) step.needs = [...(step.needs ?? []), ...dependencies];
+    if (dependencies?.length > 0) step.needs = [step.needs ?? [], dependencies].flat();
     if (step.type === 'delay' && step.wait === undefined) step.delay ??= 1000;
     if (step.steps) step.steps = toSteps(step.steps);
     return step;

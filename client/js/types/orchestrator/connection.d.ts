@@ -44,6 +44,13 @@ export declare class Connection {
     open(): Promise<void>;
     /** Handlers can use the client until their workers have drained. */
     close(): Promise<void>;
+    /**
+     * Runs a wait that ends with the caller's signal, and at the latest when the connection is closed.
+     * @template Result
+     * @param {AbortSignal | undefined} signal
+     * @param {(signal: AbortSignal) => Promise<Result>} wait
+     */
+    whileOpen<Result>(signal: AbortSignal | undefined, wait: (signal: AbortSignal) => Promise<Result>): Promise<Result>;
     /** Resolves when all earlier events are applied. */
     catchUp(): Promise<void>;
     /** Resolves when the caches hold a write that has just succeeded. */

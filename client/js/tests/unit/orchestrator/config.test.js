@@ -93,4 +93,13 @@ describe('settings', () => {
       steps: [{ type: 'parallel', steps: [{ type: 'delay', delay: 1000, needs: ['a'] }] }],
     });
   });
+
+  it('a retry policy that is a number is not dropped', () => {
+    assert.throws(() => toTaskRequest({ retry: 3 }, {}, {}), { code: 'USAGE' });
+  });
+
+  it('a single dependency of a step is not split into letters', () => {
+    const { steps } = toWorkflowFile({ steps: [{ needs: 'one', dependencies: 'two' }] }, {});
+    assert.deepEqual(steps, [{ needs: ['one', 'two'] }]);
+  });
 });
