@@ -101,7 +101,7 @@ pub struct WithSetup<M> {
     /// Absent if the task needs no preparation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub setup: Option<Box<Setup>>,
-    /// The explanation of a `bye`, if the component's token does not allow its `hello`.
+    /// The explanation of a `bye`, if the component's `hello` is invalid or its token does not allow it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Box<Problem>>,
     /// The credential of a task, unless access is open. This must stay the last field.

@@ -195,9 +195,9 @@ async fn open(
     let held = held(&hello.held).map_err(|Broken| bye(ByeReason::Protocol))?;
     let info = registration_from_hello(id.clone(), hello).map_err(|refusal| {
         tracing::info!(component = %id, detail = refusal.detail(), "a session was refused");
-        bye(ByeReason::Protocol)
+        final_bye(ByeReason::Protocol, refusal)
     })?;
-    gateway.check_registration(caller, &info).map_err(forbidden)?;
+    gateway.check_registration(caller, &info).map_err(|refusal| final_bye(UNAUTHORIZED.into(), refusal))?;
     gateway.confirm(caller).map_err(|_| bye(UNAUTHORIZED.into()))?;
     let orders_max = 2 * info.slots as usize + ORDERS_SPARE;
     let coordinator = match gateway.actors() {
@@ -214,7 +214,7 @@ async fn open(
             ConnectError::Rejected(rejection @ Rejection::Access(_)) => {
                 let refusal = Refusal::from(rejection);
                 gateway.count_rejected(caller, &refusal);
-                forbidden(refusal)
+                final_bye(UNAUTHORIZED.into(), refusal)
             }
             ConnectError::Rejected(_) => bye(ByeReason::Protocol),
             ConnectError::Unavailable(Unavailable::ShuttingDown) => bye(ByeReason::Shutdown),
@@ -228,8 +228,8 @@ fn bye(reason: ByeReason) -> Outgoing {
 }
 
 /// A `bye` that tells the component why reconnecting is futile.
-fn forbidden(refusal: Refusal) -> Outgoing {
-    let mut bye = bye(UNAUTHORIZED.into());
+fn final_bye(reason: ByeReason, refusal: Refusal) -> Outgoing {
+    let mut bye = bye(reason);
     bye.problem = Some(Box::new(refusal.into_parts().0));
     bye
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use orc_client::{Client, TaskError, Worker};
+use orc_client::{Client, TaskError, Worker, WorkerError};
 use serde_json::json;
 
 use crate::{
     driver::{PollingWorker, ended, start_run},
-    node::{shared, until},
+    node::{WAIT_TIMEOUT, shared, until},
 };
 
 #[tokio::test]
@@ -144,4 +144,14 @@ async fn the_message_of_a_cancelled_step_stops_waiting_for_its_reply() {
     node.post(&format!("/runs/{run}/cancel"), "").await.ok(200);
     depth_is(0).await;
     node.call(reqwest::Method::DELETE, "/components/silent", "").await;
+}
+
+#[tokio::test]
+async fn a_worker_with_an_invalid_registration_gives_up_with_the_reason() {
+    let node = shared().await;
+    let client = Client::builder().nodes([node.base.clone()]).build().expect("a client");
+    let worker = Worker::new(client).task_fn("a".repeat(257), |_, ()| async { Ok::<_, TaskError>(()) });
+    let ended = tokio::time::timeout(WAIT_TIMEOUT, worker.run(std::future::pending())).await;
+    let Ok(Err(WorkerError::Refused(problem))) = ended else { panic!("the worker keeps trying: {ended:?}") };
+    assert_eq!(problem.detail, "an action has 1 to 256 bytes");
 }

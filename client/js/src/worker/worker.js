@@ -279,7 +279,7 @@ export class Worker {
    */
   #onBye({ reason, problem }) {
     if (problem) this.#end(problemError(problem));
-    // The node does not say why it refuses a `hello`, but it explains a refused request.
+    // The node does not say why it cannot read a `hello`, but it explains a refused request.
     else if (reason === 'protocol' && !this.#outlet.link) this.#register();
     if (reason === 'drained') this.#end();
     if (reason === 'superseded') {
