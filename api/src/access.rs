@@ -15,7 +15,7 @@ open_enum! {
         /// Only the administration of access requires a credential.
         #[default]
         Open => "open",
-        /// Like `Open`, but nodes count the calls that `On` would refuse.
+        /// Like `open`, but nodes count the calls that `on` would refuse.
         Observe => "observe",
         /// Calls require a credential with a suitable role.
         On => "on",
@@ -167,6 +167,7 @@ impl SetAccess {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
+#[cfg_attr(test, schemars(rename = "Status"))]
 pub struct StatusWithAccess {
     /// The status of the system.
     #[serde(flatten)]
@@ -387,7 +388,7 @@ impl fmt::Debug for InvitationCreated {
 pub struct KeyRotation {
     /// The id of the key that signs.
     pub key: String,
-    /// The fingerprint of that key's certificate.
+    /// The fingerprint of the signing key's certificate.
     pub fingerprint: String,
     /// The number of members.
     pub nodes: usize,

@@ -100,7 +100,7 @@ pub struct ClusterNode {
     pub lag: Option<u64>,
 }
 
-/// The body of `POST /cluster/nodes`, which adds a node as a learner.
+/// The body of `POST /cluster/nodes`, which checks that a node has joined. Only `id` is used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -175,7 +175,7 @@ pub struct SystemStatus {
     pub cluster: Value,
 }
 
-/// The sections of a [`SystemStatus`], named as in the JavaScript orchestrator API.
+/// The sections of the answer to `GET /status`, named as in the JavaScript orchestrator API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
@@ -190,7 +190,7 @@ pub struct StatusComponents {
     pub state_manager: StateManagerStatus,
 }
 
-/// The statistics about runs in a [`SystemStatus`].
+/// The statistics about runs in the answer to `GET /status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
@@ -204,7 +204,7 @@ pub struct WorkflowManagerStatus {
     pub waiting_workflows: u64,
 }
 
-/// The statistics about tasks in a [`SystemStatus`].
+/// The statistics about tasks in the answer to `GET /status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
@@ -224,7 +224,7 @@ pub struct TaskSchedulerStatus {
     pub deadlocks: Vec<String>,
 }
 
-/// The statistics about components in a [`SystemStatus`].
+/// The statistics about components in the answer to `GET /status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
@@ -240,7 +240,7 @@ pub struct ComponentCoordinatorStatus {
     pub messages_waiting: u64,
 }
 
-/// The statistics about state keys and events in a [`SystemStatus`].
+/// The statistics about state keys and events in the answer to `GET /status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]

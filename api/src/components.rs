@@ -120,7 +120,8 @@ pub struct Poll {
     /// has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max: Option<u32>,
-    /// How long the node may wait for work before it sends an empty answer. Defaults to 30 s.
+    /// How long the node may wait for work before it sends an empty answer. Defaults to 30 s, and is limited
+    /// to half of the cluster's `componentTimeout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<Millis>,
 }
@@ -150,6 +151,7 @@ pub struct Polled {
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
+#[cfg_attr(test, schemars(rename = "Polled"))]
 pub struct PolledWithSetup {
     /// The time of the cluster, which can differ from the clock of the component.
     pub time: u64,

@@ -35,8 +35,7 @@ impl Event {
     }
 }
 
-/// The answer to `GET /events`. It contains one page of events, oldest first. The page starts after the
-/// sequence number in the `since` query parameter.
+/// One page of events, in the order of the query's `sort`. All have a higher number than the query's `since`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]

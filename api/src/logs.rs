@@ -119,8 +119,8 @@ pub struct LogPage {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LogsQuery {
-    /// Selects the lines of this step (such as `evaluate`) or `foreach` item (such as `evaluate[7]`). This
-    /// filter applies only to the logs of runs.
+    /// Selects the lines of this step (such as `evaluate` or `tests.unit`) or `foreach` item (such as
+    /// `evaluate[7]`). This filter applies only to the logs of runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
     /// Selects the lines of steps that failed. This filter applies only to the logs of runs, and streams do

@@ -237,7 +237,7 @@ pub const RUN_EVENTS: &str = "/api/v1/runs/{id}/events";
 
 /// `GET` reads the status of the cluster as seen by the responding node.
 pub const CLUSTER: &str = "/api/v1/cluster";
-/// `POST` adds a node as a learner.
+/// `GET` lists the nodes. `POST` checks that a node has joined.
 pub const CLUSTER_NODES: &str = "/api/v1/cluster/nodes";
 /// `DELETE` removes a node.
 pub const CLUSTER_NODE: &str = "/api/v1/cluster/nodes/{id}";

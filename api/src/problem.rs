@@ -15,7 +15,7 @@ pub struct Problem {
     pub title: String,
     /// The HTTP status.
     pub status: u16,
-    /// A stable code that programs can match on, from [`super::codes`].
+    /// A stable code that programs can match on.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "crate::openapi::ProblemCode"))]
     pub code: String,

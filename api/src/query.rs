@@ -297,7 +297,8 @@ pub struct StartQuery {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WaitQuery {
-    /// The maximum time to wait for the answer, in milliseconds, at most 300,000. Defaults to 30,000.
+    /// The maximum time to wait for the answer, in milliseconds, at most 300,000. Defaults to 30,000, and for
+    /// messages to the cluster's `components.messageTimeout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<u64>,
 }

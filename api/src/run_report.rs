@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
 use super::{Raw, RunView, StepView, WorkspaceView};
 
-/// A run with the details of its pipeline. In JSON, `pipeline` is one more field of the run.
+/// A run with the details of its pipeline.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]

@@ -151,7 +151,7 @@ impl RunStarted {
     }
 }
 
-/// The body of `POST /runs/{id}/cancel|pause|resume` and `POST /tasks/{id}/cancel`. It may be empty.
+/// The body of calls such as `POST /runs/{id}/cancel`. It may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -161,7 +161,7 @@ pub struct Reason {
     pub reason: Option<String>,
 }
 
-/// The answer to `POST /runs/{id}/cancel|pause|resume`.
+/// The answer to calls that change a run, such as `POST /runs/{id}/cancel`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RunChanged {
@@ -257,7 +257,7 @@ pub struct RunView {
     pub dedupe: Option<String>,
 }
 
-/// A step of a [`RunView`].
+/// A step of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]

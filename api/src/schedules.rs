@@ -119,8 +119,7 @@ pub struct NextInstants {
     pub items: Vec<Timestamp>,
 }
 
-/// The answer to `POST /hooks/{workflow}/{hook}`. The HTTP status is 201 if a run was started, and 200 if the
-/// filter of the webhook excluded the request.
+/// The answer to `POST /hooks/{workflow}/{hook}`. The HTTP status is 201 if a run was started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]

@@ -81,12 +81,13 @@ pub struct ActionLimit {
     pub per: Option<Millis>,
 }
 
-/// A task to schedule, with its rate limit and fairness key. In JSON, all fields are in one object.
+/// A task to schedule, with its rate limit and fairness key.
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 #[cfg_attr(test, schemars(deny_unknown_fields, transform = crate::openapi::add_type_alias))]
+#[cfg_attr(test, schemars(rename = "NewTask"))]
 pub struct PacedTask {
     /// The other settings of the task.
     #[serde(flatten)]

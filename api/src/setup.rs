@@ -93,7 +93,7 @@ impl fmt::Debug for TaskCredential {
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
-#[cfg_attr(test, schemars(rename = "{M}WithSetup"))]
+#[cfg_attr(test, schemars(rename = "Assignment", description = "An attempt to start."))]
 pub struct WithSetup<M> {
     /// The other fields of the message.
     #[serde(flatten)]
@@ -103,8 +103,10 @@ pub struct WithSetup<M> {
     pub setup: Option<Box<Setup>>,
     /// The explanation of a `bye`, if the component's `hello` is invalid or its token does not allow it.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
     pub problem: Option<Box<Problem>>,
-    /// The credential of a task, unless access is open. This must stay the last field.
+    /// The credential of a task, unless access is open.
+    // This must stay the last field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credential: Option<TaskCredential>,
 }

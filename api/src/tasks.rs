@@ -310,6 +310,7 @@ pub struct CompleteAttempt {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
+#[cfg_attr(test, schemars(rename = "CompleteAttempt"))]
 pub struct CompleteAttemptWithVars {
     /// The fencing token of the attempt.
     pub token: u64,
@@ -334,10 +335,11 @@ pub struct FailAttempt {
     pub retry_after: Option<Millis>,
 }
 
-/// The body of `POST /tasks/{id}/fail` for a failed attempt that produced an output.
+/// The body of `POST /tasks/{id}/fail`, including the output of the failed attempt.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[cfg_attr(test, schemars(rename = "FailAttempt"))]
 pub struct FailAttemptLeaving {
     /// The fencing token of the attempt.
     pub token: u64,

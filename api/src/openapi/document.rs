@@ -209,7 +209,11 @@ fn response_headers(operation: &Operation, response: &Response) -> Value {
         ("Orc-Index", true),
         ("Location", matches!(response.status, 201 | 202 | 302)),
         ("Idempotent-Replayed", takes(|shared| matches!(shared, Shared::IdempotencyKey))),
-        ("ETag", takes(|shared| matches!(shared, Shared::IfAbsent | Shared::IfChanged | Shared::Range))),
+        (
+            "ETag",
+            operation.has_etag
+                || takes(|shared| matches!(shared, Shared::IfAbsent | Shared::IfChanged | Shared::Range)),
+        ),
     ];
     let names = present.into_iter().filter(|(_, is_present)| *is_present);
     names.map(|(name, _)| (name, reference("headers", name))).collect()

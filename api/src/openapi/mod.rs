@@ -116,7 +116,7 @@ fn json_names(struct_body: &str) -> BTreeSet<String> {
     let name = |field: &str| {
         let (attributes, rest) = field.split_once("    pub ")?;
         match attributes.split_once("rename = \"") {
-            _ if attributes.contains("#[serde(flatten)]") => None,
+            _ if attributes.contains("#[serde(flatten)]") || attributes.contains("schemars(skip)") => None,
             Some((_, renamed)) => renamed.split('"').next().map(str::to_owned),
             None => rest.split(':').next().map(camel_case),
         }

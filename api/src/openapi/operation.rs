@@ -25,6 +25,7 @@ pub struct Operation {
     pub responses: Vec<Response>,
     /// Error statuses beyond those that follow from the path, the parameters and the body.
     pub errors: Vec<u16>,
+    pub has_etag: bool,
     pub example: Example,
 }
 
@@ -156,6 +157,11 @@ impl Operation {
             .fails(&[426])
             .option("--include --no-buffer -H 'Connection: Upgrade' -H 'Upgrade: websocket'")
             .option("-H 'Sec-WebSocket-Version: 13' -H 'Sec-WebSocket-Key: b3JjIG9yYyBvcmMgb3JjIQ=='")
+    }
+
+    /// The response has an `ETag`, although the operation takes no condition.
+    pub fn etag(self) -> Self {
+        Self { has_etag: true, ..self }
     }
 
     pub fn fails(mut self, statuses: &[u16]) -> Self {

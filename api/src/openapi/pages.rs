@@ -90,7 +90,8 @@ fn content(content: &Value) -> String {
 
 fn types(document: &Value) -> String {
     let introduction = "The bodies of the [HTTP API](../reference/http-api.md). A field with `?` is optional in a \
-                        request, and may be absent in a response.";
+                        request, and may be absent in a response. A name such as `tasks.retention` stands for a field \
+                        inside an object.";
     let mut blocks = vec!["# API: Types".to_owned(), NOTICE.to_owned(), introduction.to_owned()];
     for (name, schema) in fields(&document["components"]["schemas"]) {
         blocks.extend([format!("## {name}"), text(&schema["description"]).to_owned()]);

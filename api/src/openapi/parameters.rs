@@ -89,7 +89,7 @@ impl Shared {
             Self::IdempotencyKey => (
                 "Idempotency-Key",
                 json!({"type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[ -~]+$"}),
-                "Requests with the same key and body take effect only once within 24 hours, on any node.",
+                "Requests with the same key, route and body take effect only once within 24 hours, on any node.",
             ),
             Self::IfMatch => (
                 "If-Match",
@@ -118,7 +118,7 @@ pub fn response_headers() -> Value {
     json!({
         "Orc-Index": header("integer", "The log index of the state that the response reflects."),
         "ETag": header("string", "The version of the resource in quotes, or the hash of a file."),
-        "Location": header("string", "The path of the resource."),
+        "Location": header("string", "The path of the resource, if the call has created one."),
         "Idempotent-Replayed": header("boolean", "`true` if an earlier request with the same key had the effect."),
         "Retry-After": header("integer", "The seconds to wait before the next try."),
     })

@@ -93,9 +93,10 @@ schemas! {
         Schema::try_from(schema).expect("an object is a schema")
     };
     TaskCredential: |_| json_schema!({"type": "string", "description": "A token that ends with its attempt."});
-    Object: |_| json_schema!({"type": "object", "description": "Any JSON object."});
+    Object: |_| json_schema!({"type": "object", "additionalProperties": true, "description": "Any JSON object."});
     WorkflowDefinition: |_| json_schema!({
         "type": "object",
+        "additionalProperties": true,
         "description": "A [workflow file](/docs/reference/workflow-file). \
                         `GET /api/v1/schemas/workflow.json` returns its JSON Schema.",
     });

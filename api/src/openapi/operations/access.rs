@@ -20,7 +20,8 @@ pub fn access() -> Area {
 fn credentials() -> Vec<Operation> {
     vec![
         post(ACCESS_TOKENS, "createToken", "Create a token")
-            .about("Each call creates a new token. The cluster stores only a hash, so it cannot repeat a response.")
+            .about("Each call creates a new token, even with the same `Idempotency-Key`. The cluster stores only a \
+                 hash, so it cannot repeat a response.")
             .body::<CreateToken>(r#"{"name": "ci", "roles": ["developer"], "workflows": ["release"], "ttl": "30d"}"#)
             .answers::<TokenCreated>(201, "The token with its secret.")
             .fails(&[409]),
@@ -35,7 +36,7 @@ fn credentials() -> Vec<Operation> {
             .ok::<Identity>("The caller. The response sets the cookie of the session."),
         delete(ACCESS_SESSION, "signOut", "End a browser session").empty(204, "The response removes the cookie."),
         post(ACCESS_INVITES, "createInvitation", "Invite a node")
-            .about("Each call creates a new invitation, with which one node can join.")
+            .about("An invitation lets one node join. Each call creates one, even with the same `Idempotency-Key`.")
             .optional_body::<CreateInvitation>(r#"{"ttl": "10m"}"#)
             .answers::<InvitationCreated>(201, "The invitation.")
             .fails(&[409]),

@@ -48,6 +48,7 @@ pub fn artifacts() -> Area {
             .ok::<Page<Artifact>>("One page of caches, oldest first."),
         delete(CACHE, "deleteCache", "Delete a cache").writes().empty(204, "The cache is deleted."),
         get(WORKSPACES, "listWorkspaces", "List workspaces")
+            .about("A worker must give `disk`.")
             .query::<WorkspacesQuery>()
             .ok::<WorkspacePage>("One page of workspaces."),
     ];

@@ -41,6 +41,7 @@ fn registry() -> Vec<Operation> {
             .ok::<PolledWithSetup>("The work, as soon as there is some or when `wait` is over.")
             .fails(&[409]),
         post(COMPONENT_HEARTBEAT, "sendComponentHeartbeat", "Keep a component connected")
+            .about("The response is 404 unless a poll has connected the component.")
             .empty(204, "The component stays connected."),
         post(COMPONENT_DRAIN, "drainComponent", "Drain a component")
             .about("The component finishes its attempts, but receives no further tasks.")
@@ -100,11 +101,14 @@ fn exchange() -> Vec<Operation> {
             .query::<WaitQuery>()
             .writes()
             .body::<SendMessage>(example)
-            .ok::<MessageReply>("The reply of the component.")
+            .ok::<MessageReply>("The reply of the component, which may be an error.")
             .answers::<MessageAccepted>(202, "The durable message is in the queue.")
             .fails(&[504]),
         post(COMPONENTS_BROADCAST, "broadcastMessage", "Send a message to all components")
-            .about("A durable message goes to all registered components, any other to all connected ones.")
+            .about(
+                "A durable message goes to all registered components, any other to all connected ones. The \
+                    idempotency key applies only to durable messages.",
+            )
             .query::<WaitQuery>()
             .writes()
             .body::<SendMessage>(example)

@@ -12,6 +12,7 @@ pub fn events() -> Area {
             .ok::<EventPage>("One page of events.")
             .fails(&[410]),
         get(RUN_EVENTS, "listRunEvents", "List the events of a run")
+            .about("An unknown run has no events.")
             .query::<EventsQuery>()
             .without(&["run"])
             .reads()

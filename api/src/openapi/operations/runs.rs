@@ -94,7 +94,7 @@ fn control() -> Vec<Operation> {
         let operation = operation.adds_data().example_ids(&["$ENDED_RUN"]);
         operation
             .answers::<RunStarted>(201, "The new run.")
-            .ok::<RunStarted>("An equal run is active already.")
+            .ok::<RunStarted>("A run with the same `dedupe` key is active already.")
     };
     vec![
         changed(post(RUN_CANCEL, "cancelRun", "Cancel a run"))
@@ -104,7 +104,7 @@ fn control() -> Vec<Operation> {
             .about("Ends the run without its handlers.")
             .optional_body::<Reason>(""),
         changed(post(RUN_PAUSE, "pauseRun", "Pause a run"))
-            .about("Active steps continue, but no further step starts.")
+            .about("Active steps continue, but no further step starts. The `reason` is not stored.")
             .optional_body::<Reason>(""),
         changed(post(RUN_RESUME, "resumeRun", "Resume a run")).optional_body::<Reason>(""),
         changed(post(RUN_SIGNAL, "signalRun", "Send a signal"))

@@ -83,7 +83,8 @@ fn snapshots() -> Vec<Operation> {
         post(SNAPSHOTS, "createSnapshot", "Create a snapshot")
             .adds_data()
             .optional_body::<CreateSnapshot>(r#"{"description": "before the update"}"#)
-            .answers::<SnapshotView>(201, "The new snapshot."),
+            .answers::<SnapshotView>(201, "The new snapshot.")
+            .fails(&[404]),
         get(SNAPSHOTS, "listSnapshots", "List snapshots")
             .reads()
             .ok::<Page<SnapshotView>>("All snapshots, newest first."),

@@ -16,7 +16,9 @@ pub fn system() -> Area {
         get(HEALTHZ, "checkLiveness", "Check that the node is alive")
             .text("text/plain", "The process is alive."),
         get(READYZ, "checkReadiness", "Check that the node is ready")
-            .about("A node that is not ready answers 503 with the reasons.")
+            .about(
+                "A node that is not ready answers 503. With access on, only a caller with a token sees why.",
+            )
             .text("text/plain", "A leader is known, and the node is up to date and takes new work."),
         get(METRICS, "getMetrics", "Get the metrics")
             .text("text/plain", "The [metrics](/docs/reference/metrics) of this node, for Prometheus.")

@@ -43,7 +43,10 @@ fn stored() -> Vec<Operation> {
             .query::<WorkflowsQuery>()
             .reads()
             .ok::<Page<WorkflowView>>("One page of workflows, by name."),
-        get(WORKFLOW, "getWorkflow", "Get a workflow").reads().ok::<WorkflowReport>("The latest version."),
+        get(WORKFLOW, "getWorkflow", "Get a workflow")
+            .etag()
+            .reads()
+            .ok::<WorkflowReport>("The latest version."),
         post(WORKFLOW_PAUSE, "pauseWorkflow", "Pause a workflow")
             .about("A paused workflow starts no runs.")
             .writes()
@@ -104,7 +107,7 @@ pub fn triggers() -> Area {
     let example = r#"{"workflow": "release", "cron": "0 3 * * *", "timezone": "Europe/Berlin"}"#;
     let changed = |operation: Operation| operation.writes().optional_body::<Reason>("");
     let operations = vec![
-        post(SCHEDULES, "createSchedule", "Create a schedule")
+        post(SCHEDULES, "createSchedule", "Create a schedule").etag()
             .adds_data()
             .body::<SetSchedule>(r#"{"id": "weekly", "workflow": "release", "cron": "0 6 * * 1"}"#)
             .answers::<ScheduleView>(201, "The new schedule.")
@@ -119,26 +122,27 @@ pub fn triggers() -> Area {
             .query::<SchedulesQuery>()
             .reads()
             .ok::<Page<ScheduleView>>("One page of schedules, by name."),
-        get(SCHEDULE, "getSchedule", "Get a schedule").reads().ok::<ScheduleView>("The schedule."),
+        get(SCHEDULE, "getSchedule", "Get a schedule").etag().reads().ok::<ScheduleView>("The schedule."),
         get(SCHEDULE_NEXT, "getNextTimes", "Get the next times")
             .query::<NextQuery>()
             .reads()
             .example_query("n=3")
             .ok::<NextInstants>("The times of the next runs."),
-        changed(post(SCHEDULE_PAUSE, "pauseSchedule", "Pause a schedule"))
+        changed(post(SCHEDULE_PAUSE, "pauseSchedule", "Pause a schedule")).etag()
             .ok::<ScheduleView>("The schedule."),
-        changed(post(SCHEDULE_RESUME, "resumeSchedule", "Resume a schedule"))
+        changed(post(SCHEDULE_RESUME, "resumeSchedule", "Resume a schedule")).etag()
             .ok::<ScheduleView>("The schedule."),
         changed(post(SCHEDULE_TRIGGER, "triggerSchedule", "Start a scheduled run now"))
             .fails(&[507])
             .answers::<RunStarted>(201, "The new run."),
-        delete(SCHEDULE, "deleteSchedule", "Delete a schedule")
+        delete(SCHEDULE, "deleteSchedule", "Delete a schedule").about("This call ignores `If-Match`.")
             .writes()
             .empty(204, "The schedule is deleted."),
         post(HOOK, "deliverHook", "Deliver a hook")
             .about(
                 "The sender proves with a signature or token that it knows the hook's secret. \
-                 [Hooks](/docs/guides/hooks) lists the headers and body formats of each service.",
+                 [Hooks](/docs/guides/hooks) lists the headers and body formats of each service. Some services \
+                 send the id of a delivery as `Idempotency-Key`.",
             )
             .option("-H \"X-Gitlab-Token: $HOOK_SECRET\"")
             .optional_body::<Raw>(r#"{"object_kind": "push", "ref": "refs/heads/main"}"#)
