@@ -13,13 +13,15 @@ from schemathesis.openapi.checks import RejectedPositiveData
 
 # Patterns for the `detail` of a 400 whose request matches the schema.
 BAD_REQUESTS = {
-    "a cursor must come from an earlier response": r"`cursor`|`from` is not|Last-Event-ID must be",
+    "a cursor must come from an earlier response": r"`cursor` (is not|belongs)|`from` is not|Last-Event-ID must be",
     "a filter has its own syntax": r"no status|no field|`label` is|neither a time nor|has more than|is not a pattern",
     "two parameters exclude each other": r"not both|both say where|`tail` excludes|`to` is older",
     "a name must fit the resource, or a length in bytes": r"the run has no step|(at most|1 to) \d+ bytes",
     "a version must fit into 64 bits": r"If-Match must be one version .* `\"?[0-9]{20}",
     "a time must not be before 1970": r"expected a time like",
 }
+# Plain messages, dry runs, and a mode that needs no change.
+MAY_WRITE_NOTHING = ("/messages", "/broadcast", "/snapshots/{id}/restore", "/access")
 
 
 def reason(failure: Failure, case: Case[Any], response: Response) -> str | None:
@@ -56,11 +58,12 @@ def reason_for_refusal(response: Response) -> str | None:
 
 def is_type_error(detail: str) -> bool:
     """These messages come from the JSON parser. They show that the schema and the Rust type disagree."""
-    return re.match(r"invalid (type|value|length)|(missing|duplicate) field|unknown variant", detail) is not None
+    pattern = r"invalid (type|value|length)|(missing|duplicate) field|unknown variant|expected LOW|data did not match"
+    return re.match(pattern, detail) is not None
 
 
 def reason_for_acceptance(failure: AcceptedNegativeData, case: Case[Any]) -> str | None:
-    if "`Idempotency-Key` in header" in failure.message:
+    if "`Idempotency-Key` in header" in failure.message and case.path.endswith(MAY_WRITE_NOTHING):
         return "2xx: a call that writes nothing does not read its idempotency key"
     if "in header - object with unexpected properties" in failure.message:
         return "2xx: unknown headers are ignored"

@@ -5,11 +5,11 @@ test_generated_requests.py sets the variables that this module reads.
 
 import atexit
 import io
-import itertools
 import json
 import os
 import re
 import uuid
+import zlib
 from collections import Counter
 from typing import Any
 
@@ -28,7 +28,6 @@ own_token_id = resources.call("GET", "/access/me")["id"]
 settings = resources.call("GET", "/cluster/config")
 operations: dict[str, document.Operation] = {}
 real_paths: dict[str, dict[str, str]] = {}
-is_improved = itertools.cycle([True, True, True, False])
 expected_counts: Counter[str] = Counter()
 
 
@@ -41,7 +40,8 @@ def before_load_schema(_: HookContext, raw_schema: document.Json) -> None:
 @schemathesis.hook
 def before_call(_: HookContext, case: Case[Any], kwargs: dict[str, Any]) -> None:
     kwargs["hooks"] = {"response": end_stream}
-    if next(is_improved):
+    # Three of four cases are improved. The choice depends only on the case, so that a replay sends the same request.
+    if zlib.crc32(ascii((case.path_parameters, case.query, case.body)).encode()) % 4:
         improve(case)
     shorten_waits(case)
     if case.path_parameters.get("id") == own_token_id:
@@ -86,7 +86,10 @@ def improve(case: Case[Any]) -> None:
     if is_valid(case, "PATH") and case.path_parameters and case.meta and case.meta.phase.name.name != "STATEFUL":
         operation = operations[case.operation.label]
         if operation.id not in real_paths:
+            # With the short timeouts of this test, a stall could disconnect the workers that make the resources.
+            resources.call("PUT", "/cluster/config", {"componentTimeout": "1m", "components": {"messageTimeout": "1m"}})
             real_paths[operation.id] = operation.example_path_parameters(resources.prepare(operation))
+            resources.call("PUT", "/cluster/config", settings)
         case.path_parameters.update(real_paths[operation.id])
 
 
