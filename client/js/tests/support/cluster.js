@@ -14,7 +14,8 @@ export class Cluster {
   async start(nodeCount, flags) {
     // Below the ports of outgoing connections. `orc dev` skips ports that are busy.
     const port = 10_000 + Math.floor(Math.random() * 20_000);
-    const options = ['--ephemeral', '--nodes', nodeCount, '--port', port, '--restart-delay', '1s', ...flags];
+    const delay = flags.includes('--restart-delay') ? [] : ['--restart-delay', '1s'];
+    const options = ['--ephemeral', '--nodes', nodeCount, '--port', port, ...delay, ...flags];
     this.#child = spawn(process.env.ORC_BIN ?? 'orc', ['dev', ...options], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });

@@ -1,0 +1,124 @@
+// Calls the API on one node after another. All tries carry the same idempotency key, so a call takes effect once.
+
+import { signal } from '@preact/signals';
+import { isObject, parseJson } from './json';
+import { backOff, currentNode, leaveNode, NODES, nodeAnswered, nodeIsSilent } from './nodes';
+import type { Answer, Api, Method, Options, Route } from './types';
+
+/** How long a node may take to begin its answer. */
+const SILENCE_MAX_MS = 10_000;
+const CALL_MAX_MS = 30_000;
+/** These calls ignore idempotency keys, so they are repeated only if they certainly had no effect. */
+const NOT_REPEATABLE = /^\/(access\/tokens$|components\/broadcast|components\/\{id\}\/messages)/;
+
+/** Counts the writes of this page. Queries load again when it changes. */
+export const writeCount = signal(0);
+/** Whether the last answer asked for a credential. */
+export const isSignedOut = signal(false);
+
+export class ApiError extends Error {
+  constructor(readonly problem: Omit<Partial<Api<'Problem'>>, 'code'> & { code: string; detail: string }) {
+    super(problem.detail);
+  }
+}
+
+export const api = {
+  get: caller('get'),
+  post: caller('post'),
+  put: caller('put'),
+  patch: caller('patch'),
+  delete: caller('delete'),
+};
+
+type Target = { path?: object; query?: object };
+type Request = Target & Pick<Options<Method, string>, 'text' | 'headers' | 'signal'> & { body?: unknown };
+
+function caller<M extends Method>(method: M) {
+  return async <R extends Route<M>>(route: R, options: Options<M, R> = {}) =>
+    (await call(method, route, options)) as Answer<M, R>;
+}
+
+/** The address of a route on the current node, for downloads and for commands to copy. */
+export function apiUrl(route: string, { path = {}, query = {} }: Target = {}): string {
+  const values: Record<string, unknown> = { ...path };
+  const filled = route.slice(1).replace(/\{(\w+)\}/g, (_, name) => encodeURIComponent(String(values[name])));
+  const search = new URLSearchParams(
+    Object.entries(query).filter(([, value]) => value !== undefined && value !== null && value !== ''),
+  ).toString();
+  return `${currentNode.peek()}${filled}${search && `?${search}`}`;
+}
+
+/** Like the methods of `api`, but without types. */
+export async function call(method: Method, route: string, request: Request): Promise<unknown> {
+  const body = request.text ?? JSON.stringify(request.body);
+  const headers = {
+    ...(body !== undefined && { 'content-type': 'application/json' }),
+    ...(method !== 'get' && { 'idempotency-key': crypto.getRandomValues(new Uint32Array(4)).join('-') }),
+    ...request.headers,
+  };
+  const isRepeatable = method === 'get' || !NOT_REPEATABLE.test(route);
+  const deadline = Date.now() + CALL_MAX_MS;
+  for (let failures = 1; ; failures++) {
+    const node = currentNode.peek();
+    try {
+      const init = { method: method.toUpperCase(), headers, body, signal: request.signal };
+      const answer = await read(await send(node, apiUrl(route, request), init));
+      if (method !== 'get' && route !== '/workflows/validate') writeCount.value++;
+      return answer;
+    } catch (error) {
+      request.signal?.throwIfAborted();
+      const failure = error instanceof ApiError ? error : unreachable(method);
+      const { status, retryable, executed } = failure.problem;
+      // A node on another host may lack the cookie that the other nodes accept.
+      const triesNextNode = status === 401 && failures < NODES.length;
+      const canRepeat = retryable && status !== 504 && (isRepeatable || executed === false);
+      if (status === 401 && !triesNextNode) isSignedOut.value = true;
+      if (!(canRepeat || triesNextNode) || Date.now() > deadline) throw failure;
+      leaveNode(node);
+    }
+    await backOff(failures);
+  }
+}
+
+/** Sends one request. Returns a successful response before its body has arrived. */
+export async function send(node: string, url: string, init: RequestInit): Promise<Response> {
+  const silence = new AbortController();
+  const timer = setTimeout(() => silence.abort(), SILENCE_MAX_MS);
+  const signal = init.signal ? AbortSignal.any([init.signal, silence.signal]) : silence.signal;
+  try {
+    // Without `no-store`, a browser holds a request back while an equal one is open in another tab.
+    const response = await fetch(url, { ...init, signal, credentials: 'include', cache: 'no-store' });
+    if (!response.ok) throw await refusal(response);
+    nodeAnswered(node);
+    return response;
+  } catch (error) {
+    if (error instanceof ApiError) nodeAnswered(node);
+    else if (!init.signal?.aborted) nodeIsSilent(node);
+    throw error;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+async function read(response: Response): Promise<unknown> {
+  const text = await response.text();
+  if (text === '') return undefined;
+  return /[/+]json\b/.test(response.headers.get('content-type') ?? '') ? parseJson(text) : text;
+}
+
+async function refusal(response: Response): Promise<Error> {
+  const { status } = response;
+  const body = await read(response);
+  if (isObject(body) && 'code' in body) return new ApiError(body as Api<'Problem'>);
+  // A proxy answers with one of these statuses while its node is down.
+  if (status >= 502) return new Error(`status ${status}`);
+  return new ApiError({ code: 'UNEXPECTED', status, detail: `the server answered with status ${status}` });
+}
+
+function unreachable(method: Method): ApiError {
+  const hint =
+    method === 'get'
+      ? 'check the connection; this page keeps trying'
+      : 'the change may have taken effect: check that before you repeat it';
+  return new ApiError({ code: 'UNREACHABLE', detail: 'no node answers', hint, retryable: true });
+}

@@ -1,0 +1,45 @@
+// The nodes that this page may call: the one that served it, and the members that this node named.
+
+import { signal } from '@preact/signals';
+
+const named = document.querySelector<HTMLMetaElement>('meta[name=orc-nodes]')?.content ?? '';
+
+/** The address of the API on each node, with a slash at the end. */
+export const NODES = [
+  new URL('../api/v1/', document.baseURI).href,
+  ...(named.match(/\S+/g) ?? []).map((origin) => `${origin}/api/v1/`),
+];
+
+/** The node that calls and the event stream use. */
+export const currentNode = signal(NODES[0] as string);
+
+/** When a node last answered, if no node answers now. */
+export const offlineSince = signal<number | undefined>(undefined);
+
+let lastAnswerAt = Date.now();
+const silent = new Set<string>();
+
+export function nodeAnswered(node: string): void {
+  if (silent.has(currentNode.peek())) currentNode.value = node;
+  silent.clear();
+  lastAnswerAt = Date.now();
+  offlineSince.value = undefined;
+}
+
+export function nodeIsSilent(node: string): void {
+  silent.add(node);
+  if (silent.size === NODES.length) offlineSince.value = lastAnswerAt;
+  leaveNode(node);
+}
+
+/** Moves on to the next node, unless a concurrent call has already done so. */
+export function leaveNode(node: string): void {
+  if (currentNode.peek() === node)
+    currentNode.value = NODES[(NODES.indexOf(node) + 1) % NODES.length] ?? node;
+}
+
+/** Waits before the next try. Every node is tried once without delay. */
+export function backOff(failures: number): Promise<void> {
+  const delay = failures < NODES.length ? 0 : Math.min(100 * failures, 1500) * (0.5 + Math.random());
+  return new Promise((resolve) => setTimeout(resolve, delay));
+}

@@ -1,0 +1,72 @@
+// Who uses the page, and what their token allows. The token is exchanged for a cookie and never stored.
+
+import { signal } from '@preact/signals';
+import { api, isSignedOut, send } from './client';
+import { NODES } from './nodes';
+import type { Api } from './types';
+
+export type Need = 'read' | 'write' | 'approve' | 'operate' | 'admin';
+
+/** The stored workflow or the state key that a call is about. A limited token can make no other calls. */
+export interface Scope {
+  workflow?: string;
+  key?: string;
+}
+
+export const identity = signal<Api<'Identity'> | undefined>(undefined);
+
+export async function loadIdentity(): Promise<void> {
+  const loaded = await api.get('/access/me');
+  if (JSON.stringify(loaded) !== JSON.stringify(identity.peek())) identity.value = loaded;
+  isSignedOut.value = false;
+}
+
+/** Whether the cluster would accept a call. Pages hide what it would refuse. */
+export function may(need: Need, scope: Scope = {}): boolean {
+  const caller = identity.value;
+  if (!caller?.permissions?.includes(need)) return false;
+  if (caller.mode !== 'on' || !(caller.workflows?.length || caller.keys?.length)) return true;
+  return matchesAny(caller.workflows, scope.workflow) || matchesAny(caller.keys, scope.key);
+}
+
+/** `*` matches within one segment of a dotted name, and `**` matches any number of segments. */
+export function matchesAny(
+  patterns: readonly string[] | null | undefined,
+  name: string | undefined,
+): boolean {
+  const escaped = (segment: string) => segment.replace(/[^\w*]/g, '\\$&').replaceAll('*', '[^.]*');
+  const source = (segment: string) => (segment === '**' ? '(?:[^.]*\\.)*' : `${escaped(segment)}\\.`);
+  const matches = (pattern: string) =>
+    new RegExp(`^${pattern.split('.').map(source).join('')}$`).test(`${name}.`);
+  return name !== undefined && (patterns ?? []).some(matches);
+}
+
+export async function signIn(token: string): Promise<void> {
+  if (!/^[!-~]+$/.test(token)) throw new Error('a token has only letters, digits and `_`: paste it again');
+  await onEachHost({ method: 'POST', headers: { authorization: `Bearer ${token}` } });
+  await loadIdentity();
+}
+
+export async function signOut(): Promise<void> {
+  await onEachHost({ method: 'DELETE' });
+  location.reload();
+}
+
+/** A cookie belongs to a host name, so failover needs one for each. Fails only if no host accepts the call. */
+async function onEachHost(init: RequestInit): Promise<void> {
+  const hosts = new Set(NODES.map((node) => new URL(node).hostname));
+  const results = await Promise.allSettled(
+    [...hosts].map(async (host) => {
+      let failure: unknown;
+      for (const node of NODES.filter((node) => new URL(node).hostname === host)) {
+        try {
+          return await send(node, `${node}access/session`, init);
+        } catch (error) {
+          failure = failure instanceof Error && 'problem' in failure ? failure : error;
+        }
+      }
+      throw failure;
+    }),
+  );
+  if (results.every((result) => result.status === 'rejected')) throw results[0]?.reason;
+}

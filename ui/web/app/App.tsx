@@ -1,0 +1,71 @@
+import { useEffect, useErrorBoundary, useRef } from 'preact/hooks';
+import { isSignedOut } from '../api/client';
+import { offlineSince } from '../api/nodes';
+import { useLoad } from '../api/query';
+import { identity, loadIdentity } from '../api/session';
+import { closeDialog, DialogHost } from '../kit/Dialog';
+import { PageHeader } from '../kit/Layout';
+import { ErrorNotice, Loaded, Notice } from '../kit/Notice';
+import { Time } from '../kit/Time';
+import { Toasts } from '../kit/Toasts';
+import { address, link, segments } from './location';
+import { Navigation } from './Navigation';
+import { allowedSections, SECTIONS } from './routes';
+import { SignIn } from './SignIn';
+
+export function App() {
+  const caller = useLoad([], loadIdentity, { everyMs: 30_000, live: false });
+  const main = useRef<HTMLElement>(null);
+  const { pathname } = address.value;
+  const firstPath = useRef<string | undefined>(pathname);
+  useEffect(() => {
+    // As after loading a page, the keyboard continues at the top of the new view.
+    if (pathname === firstPath.current) return;
+    firstPath.current = undefined;
+    closeDialog();
+    main.current?.focus({ preventScroll: true });
+  }, [pathname]);
+  if (isSignedOut.value) return <SignIn />;
+  return (
+    <div class="shell">
+      <Navigation onSkip={() => main.current?.focus()} />
+      <main ref={main} class="stack" tabIndex={-1}>
+        {offlineSince.value && (
+          <Notice tone="warn">
+            No node answers. The last answer came <Time at={offlineSince.value} />. This page continues by
+            itself.
+          </Notice>
+        )}
+        {identity.value ? <View key={pathname} /> : <Loaded query={caller}>{() => null}</Loaded>}
+      </main>
+      <DialogHost />
+      <Toasts />
+    </div>
+  );
+}
+
+function View() {
+  const [error] = useErrorBoundary();
+  const [path = '', id, ...rest] = segments();
+  const allowed = allowedSections();
+  // The start page of a limited token is its first section.
+  const section = path === '' ? allowed[0] : SECTIONS.find((section) => section.path === path);
+  if (error) return <Unavailable title="This view failed" reason={`${error}. Load the page again`} />;
+  if (!section || rest.length > 0 || (id && !section.Detail)) {
+    return <Unavailable title="Page not found" reason="the dashboard has no view with this address" />;
+  }
+  if (!allowed.includes(section)) {
+    return <Unavailable title={section.title} reason="your token does not allow this view" />;
+  }
+  return id && section.Detail ? <section.Detail id={id} /> : <section.List />;
+}
+
+function Unavailable({ title, reason }: { title: string; reason: string }) {
+  return (
+    <>
+      <PageHeader title={title} />
+      <ErrorNotice error={reason} />
+      <a href={link([])}>Go to the start page</a>
+    </>
+  );
+}

@@ -1,0 +1,58 @@
+import { isLive } from '../api/live';
+import { useQuery } from '../api/query';
+import { identity, may } from '../api/session';
+import type { Api } from '../api/types';
+import { count } from '../format/text';
+import { openDialog } from '../kit/Dialog';
+import { link, segments } from './location';
+import { Palette } from './Palette';
+import { allowedSections } from './routes';
+
+export function Navigation({ onSkip }: { onSkip: () => void }) {
+  // This call also notices a node that has fallen silent, long before the stream would.
+  const status = useQuery('/status', may('read') && { query: { consistency: 'stale' } }, {
+    everyMs: 5000,
+  }).data;
+  const counts = status ? countsOf(status) : {};
+  const [current = ''] = segments();
+  const caller = identity.value;
+  return (
+    <header class="sidebar">
+      <button type="button" class="skip button" onClick={onSkip}>
+        Skip to the content
+      </button>
+      <a class="brand" href={link([])}>
+        <img src="icon.svg" alt="" width="18" height="18" />
+        orc
+      </a>
+      <button type="button" class="search" data-testid="palette" onClick={() => openDialog(<Palette />)}>
+        Go to… <kbd class="wide-only">Ctrl K</kbd>
+      </button>
+      <nav aria-label="Views">
+        {allowedSections().map(({ path, title }) => (
+          <a key={path} href={link([path])} aria-current={path === current ? 'page' : undefined}>
+            {title} <span class="number">{counts[path]}</span>
+          </a>
+        ))}
+      </nav>
+      <div class="connection wide-only" data-testid="connection" data-live={isLive.value}>
+        {status && <p>{`${isLive.value ? 'Live from' : 'Connected to'} ${status.cluster.seenBy}`}</p>}
+        {caller && caller.kind !== 'anonymous' && <p>Signed in as {caller.name}</p>}
+        {caller && caller.mode !== 'on' && <p>Access is open</p>}
+      </div>
+    </header>
+  );
+}
+
+/** The amount of current work in each section. */
+function countsOf({ components, cluster }: Api<'Status'>): Record<string, string> {
+  const { workflowManager: runs, taskScheduler: tasks } = components;
+  const unlessZero = (number: number) => (number > 0 ? count(number) : '');
+  return {
+    runs: unlessZero(runs.activeWorkflows + runs.queuedWorkflows + runs.waitingWorkflows),
+    tasks: unlessZero(tasks.queuedTasks + tasks.runningTasks),
+    components: unlessZero(components.componentCoordinator.connectedComponents),
+    state: unlessZero(components.stateManager.keys),
+    cluster: `${cluster.nodes.filter((node) => node.role !== 'down').length}/${cluster.nodes.length}`,
+  };
+}

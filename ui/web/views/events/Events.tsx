@@ -1,0 +1,5 @@
+import { PageHeader } from '../../kit/Layout';
+
+export function Events() {
+  return <PageHeader title="Events" />;
+}

@@ -1,0 +1,5 @@
+import { PageHeader } from '../../kit/Layout';
+
+export function Runs() {
+  return <PageHeader title="Runs" />;
+}

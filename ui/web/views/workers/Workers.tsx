@@ -1,0 +1,5 @@
+import { PageHeader } from '../../kit/Layout';
+
+export function Workers() {
+  return <PageHeader title="Workers" />;
+}

@@ -1,0 +1,5 @@
+import { PageHeader } from '../../kit/Layout';
+
+export function Workflows() {
+  return <PageHeader title="Workflows" />;
+}
