@@ -1,0 +1,62 @@
+// Says in words why a run or a task waits or how it ended, with the causes and what would help.
+
+import type { Api } from '../../api/types';
+import { capitalized, count } from '../../format/text';
+import { Notice, Prose } from '../../kit/Notice';
+import { lookOf } from '../../kit/Status';
+import './explain.css';
+
+type Explained = Api<'Explanation'>;
+
+const CAUSES_AT_FIRST = 3;
+
+interface Props {
+  explanation: Explained;
+  /** The link to the step or task with this id. */
+  hrefOf?: (id: string) => string;
+}
+
+export function Explanation({ explanation, hrefOf }: Props) {
+  const { tone } = lookOf(explanation.status);
+  const causes = rootCauses(explanation);
+  const hints = new Set([explanation, ...causes].flatMap(({ unblock }) => unblock ?? []));
+  const lines = [
+    ...causes.map(({ id, name, summary }) => (
+      <p key={id}>
+        {hrefOf ? <a href={hrefOf(id)}>{name}</a> : <strong>{name}</strong>}
+        {/* A single cause usually has the very words of the summary. */}
+        {summary === explanation.summary ? ' is the cause.' : <Prose text={`: ${summary}`} />}
+      </p>
+    )),
+    ...[...hints].map((hint) => (
+      <p key={hint} class="muted">
+        <Prose text={capitalized(hint)} />
+      </p>
+    )),
+  ];
+  // One more line takes no more room than the offer to show it.
+  const shown = lines.length > CAUSES_AT_FIRST + 1 ? CAUSES_AT_FIRST : lines.length;
+  return (
+    <Notice tone={tone === 'run' ? 'wait' : tone}>
+      <div class="explain" data-testid="explanation">
+        <p>
+          <strong>
+            <Prose text={capitalized(explanation.summary)} />
+          </strong>
+        </p>
+        {lines.slice(0, shown)}
+        {shown < lines.length && (
+          <details>
+            <summary>{count(lines.length - shown)} more</summary>
+            {lines.slice(shown)}
+          </details>
+        )}
+      </div>
+    </Notice>
+  );
+}
+
+/** The ends of the chains of causes. The links between them only repeat their words. */
+function rootCauses({ because = [] }: Explained): Explained[] {
+  return because.flatMap((cause) => (cause.because?.length ? rootCauses(cause) : [cause]));
+}
