@@ -1,5 +1,85 @@
-import { PageHeader } from '../../kit/Layout';
+// The view of all runs.
+
+import { signal } from '@preact/signals';
+import { useMemo } from 'preact/hooks';
+import { useLive } from '../../api/live';
+import { useLoad } from '../../api/query';
+import { identity, may } from '../../api/session';
+import { Button } from '../../kit/Button';
+import { Command } from '../../kit/Copy';
+import { Card, PageHeader } from '../../kit/Layout';
+import { openStartRun } from '../workflows/StartRun';
+import { loadWorkflows, unlistedPatterns } from '../workflows/stored';
+import { COLUMNS } from './columns';
+import { exportMatching, exportRuns } from './export';
+import { Filters, filterInAddress, isFiltered } from './Filters';
+import { RunRows } from './RunsTable';
+import { type RunFilter, RunList } from './run-list';
+import { openSaveView, SavedViews } from './SavedViews';
+import { type Selection, SelectionBar, selectedRuns, selectionColumn } from './selection';
 
 export function Runs() {
-  return <PageHeader title="Runs" />;
+  useLive(may('read') ? { types: 'workflow.*,step.completed' } : undefined);
+  const stored = useLoad([], loadWorkflows, { everyMs: 60_000, live: false });
+  const workflows = unlistedPatterns().length > 0 ? [] : (stored.data ?? []).map(({ name }) => name);
+  const filter = filterInAddress();
+  // A limited token must name the workflows whose runs it lists.
+  if (!may('read')) filter.workflow ??= stored.data?.map(({ name }) => name).join();
+  const key = JSON.stringify(filter);
+  const table = useMemo(() => newTable(filter), [key]);
+  const { list, selection } = table;
+  const exportList = () => {
+    const runs = selection.value === 'all' ? [] : selectedRuns(table);
+    return runs.length > 0 ? exportRuns(runs) : exportMatching(filter);
+  };
+  const canList = may('read') || Boolean(filter.workflow);
+  return (
+    <div class="runs-page stack">
+      <PageHeader title="Runs" details={<SavedViews />}>
+        <Button id="save-view" onClick={openSaveView}>
+          Save view
+        </Button>
+        <Button id="export-runs" unavailable={!canList && 'Enter a workflow first'} onClick={exportList}>
+          Export CSV
+        </Button>
+        {identity.value?.permissions?.includes('write') && (
+          <Button id="start-run" kind="primary" onClick={() => openStartRun(onlyWorkflow(filter, workflows))}>
+            Start a run
+          </Button>
+        )}
+      </PageHeader>
+      <Filters workflows={workflows} />
+      <SelectionBar list={list} selection={selection} />
+      <Card flush>
+        {canList ? (
+          <RunRows key={key} label="Runs" list={list} columns={table.columns} empty={<Empty />} holdsRows />
+        ) : (
+          <p class="empty loading">
+            Enter a workflow to see its runs. Your token covers {identity.value?.workflows?.join(', ')}.
+          </p>
+        )}
+      </Card>
+    </div>
+  );
+}
+
+/** A selection belongs to one filter, so that an action never reaches runs that another filter has hidden. */
+function newTable(filter: RunFilter) {
+  const list = new RunList(filter);
+  const selection: Selection = signal(new Set());
+  return { list, selection, columns: [selectionColumn({ list, selection }), ...COLUMNS] };
+}
+
+function onlyWorkflow(filter: RunFilter, workflows: string[]): string | undefined {
+  return workflows.find((name) => name === filter.workflow);
+}
+
+function Empty() {
+  if (isFiltered()) return <p>No run matches these filters. Change or reset them.</p>;
+  return (
+    <div class="stack">
+      <p>There are no runs yet. Start a stored workflow, or run a file from a terminal:</p>
+      <Command text="orc run workflow.yaml" />
+    </div>
+  );
 }

@@ -1,0 +1,108 @@
+// Events as a table, with the details of the one that the address selects.
+
+import type { RefObject } from 'preact';
+import { useRef } from 'preact/hooks';
+import { useQuery } from '../../api/query';
+import { may } from '../../api/session';
+import type { Api } from '../../api/types';
+import { linkHere, param } from '../../app/location';
+import { Json } from '../../kit/Code';
+import { Card, Facts } from '../../kit/Layout';
+import { Loaded } from '../../kit/Notice';
+import { absoluteTime, clockTime } from '../../kit/Time';
+import { type Column, VirtualTable } from '../runs/VirtualTable';
+import { subjectLink } from './subject';
+import './events.css';
+
+type Event = Api<'Event'>;
+
+const PREVIEW_CHARACTERS = 200;
+
+const COLUMNS: Column<Event>[] = [
+  { class: 'events-seq number', title: 'Seq', cell: (event) => event.seq },
+  { class: 'events-time', title: 'Time', cell: (event) => <ClockTime at={event.at} /> },
+  { class: 'events-type', title: 'Type', cell: (event) => <DetailsLink event={event} /> },
+  { class: 'events-subject', title: 'Subject', cell: (event) => <Subject event={event} /> },
+  {
+    class: 'events-data',
+    title: 'Data',
+    cell: (event) => <code class="muted">{JSON.stringify(event.data)?.slice(0, PREVIEW_CHARACTERS)}</code>,
+  },
+];
+
+interface Props {
+  label: string;
+  events: readonly Event[];
+  /** Receives the scrolling box. */
+  box?: RefObject<HTMLDivElement | null>;
+}
+
+export function EventList({ label, events, box }: Props) {
+  const ownBox = useRef<HTMLDivElement>(null);
+  const seq = Number(param('event'));
+  return (
+    <div class="split">
+      <div class="card">
+        {events.length === 0 ? (
+          <p class="empty">No events match. Every change in the cluster is recorded as an event.</p>
+        ) : (
+          <VirtualTable
+            label={label}
+            box={box ?? ownBox}
+            columns={COLUMNS}
+            rows={events}
+            rowKey={(event) => event.seq}
+            total={events.length}
+            selected={seq}
+          />
+        )}
+      </div>
+      {seq > 0 && <Details seq={seq} listed={events.find((event) => event.seq === seq)} />}
+    </div>
+  );
+}
+
+function Details({ seq, listed }: { seq: number; listed?: Event }) {
+  const stored = useQuery('/events/{seq}', !listed && may('read') && { path: { seq } }, {
+    everyMs: Infinity,
+  });
+  const close = (
+    <a href={linkHere({ event: '' })} data-close>
+      Close
+    </a>
+  );
+  if (!listed && !may('read')) return null;
+  return (
+    <Card title={`Event ${seq}`} actions={close}>
+      <Loaded query={listed ? { data: listed } : stored}>
+        {(event) => (
+          <>
+            <Facts
+              facts={{ Type: event.type, Time: absoluteTime(event.at), Subject: <Subject event={event} /> }}
+            />
+            <Json label="event" value={event} />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+// Cells are rendered once. These components follow the time zone and the address by themselves.
+
+function ClockTime({ at }: { at: string }) {
+  return (
+    <time class="number muted" dateTime={at} title={absoluteTime(at)}>
+      {clockTime(at).slice(11)}
+    </time>
+  );
+}
+
+function DetailsLink({ event }: { event: Event }) {
+  return <a href={linkHere({ event: event.seq })}>{event.type}</a>;
+}
+
+function Subject({ event }: { event: Event }) {
+  const href = subjectLink(event);
+  return <code>{href ? <a href={href}>{event.subject}</a> : event.subject}</code>;
+}

@@ -1,0 +1,64 @@
+// The columns of a list of runs.
+
+import { link } from '../../app/location';
+import { CopyId } from '../../kit/Copy';
+import { Labels } from '../../kit/Layout';
+import { Status } from '../../kit/Status';
+import { Elapsed, Time } from '../../kit/Time';
+import type { Run } from './run-list';
+import type { Column } from './VirtualTable';
+
+export const TRIGGERS: Record<string, string> = {
+  api: 'API',
+  cli: 'Command line',
+  cron: 'Schedule',
+  webhook: 'Hook',
+  workflow: 'Workflow',
+  event: 'Event',
+  after: 'After a run',
+};
+
+export const COLUMNS: Column<Run>[] = [
+  {
+    class: 'runs-status',
+    title: 'Status',
+    cell: (run) =>
+      run.awaitsWorker ? <Status status="warning" label="No worker" /> : <Status status={run.status} />,
+  },
+  { class: 'runs-name', title: 'Run', cell: runLink },
+  { class: 'runs-id', title: 'Id', cell: (run) => <CopyId id={run.id} /> },
+  { class: 'runs-trigger', title: 'Trigger', cell: (run) => TRIGGERS[run.startedBy] ?? run.startedBy },
+  { class: 'runs-steps', title: 'Steps', cell: progress },
+  { class: 'runs-started', title: 'Started', cell: (run) => <Time at={run.startedAt ?? run.createdAt} /> },
+  {
+    class: 'runs-duration number',
+    title: 'Duration',
+    cell: (run) => <Elapsed from={run.startedAt} to={run.endedAt} />,
+  },
+  { class: 'runs-labels', title: 'Labels', cell: (run) => <Labels labels={ownLabels(run)} /> },
+];
+
+function runLink({ id, workflow, title }: Run) {
+  const name = title ? `${workflow} · ${title}` : workflow;
+  return (
+    <a href={link(['runs', id])} title={name} aria-label={`${name} ${id}`}>
+      {name}
+    </a>
+  );
+}
+
+function progress({ stepsDone, stepsTotal }: Run) {
+  return (
+    <>
+      <span class="runs-bar">
+        <span style={{ width: `${(100 * stepsDone) / (stepsTotal || 1)}%` }} />
+      </span>
+      <span class="muted number">{`${stepsDone}/${stepsTotal}`}</span>
+    </>
+  );
+}
+
+/** Labels that the cluster adds repeat other columns, and would crowd out the user's. */
+function ownLabels({ labels }: Run) {
+  return Object.fromEntries(Object.entries(labels).filter(([name]) => !name.startsWith('orc.')));
+}
