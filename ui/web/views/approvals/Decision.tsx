@@ -1,0 +1,71 @@
+// The dialog that approves or rejects.
+
+import { api } from '../../api/client';
+import { identity } from '../../api/session';
+import type { Api } from '../../api/types';
+import { remembered } from '../../app/preferences';
+import { words } from '../../format/text';
+import { Json } from '../../kit/Code';
+import { FormDialog } from '../../kit/Dialog';
+import { Field } from '../../kit/Field';
+import { toast } from '../../kit/Toasts';
+import { InputFields, readForm, schemaForm } from '../forms/InputFields';
+
+const lastName = remembered('approver', '');
+
+interface Props {
+  approval: Api<'ApprovalView'>;
+  verdict: 'approve' | 'reject';
+  prompt: string;
+  /** The JSON Schema of the data that an approval must contain. */
+  schema: unknown;
+}
+
+export function Decision({ approval, verdict, prompt, schema }: Props) {
+  const form = verdict === 'approve' && schema !== undefined ? schemaForm(schema) : undefined;
+  const decide = async (value: (name: string) => string, data: FormData) => {
+    const by = value('by').trim() || undefined;
+    const decided = await api.post(`/approvals/{id}/${verdict}`, {
+      path: { id: approval.id },
+      body: { by, comment: value('comment').trim() || undefined, data: form && readForm(form, data) },
+    });
+    lastName.value = by ?? '';
+    toast(`${decided.approved ? 'Approved' : 'Rejected'} by ${decided.by}`);
+  };
+  return (
+    <FormDialog
+      title={`${words(verdict)} ${approval.stepName} of ${approval.workflow}`}
+      submit={words(verdict)}
+      danger={verdict === 'reject'}
+      onSubmit={decide}
+    >
+      <p class="approval-prompt">{prompt}</p>
+      {form && <InputFields form={form} label="Data" />}
+      {form && !form.fields && <Json label="the schema of the data" value={schema} />}
+      {identity.value?.mode !== 'on' && <NameField approvers={approval.approvers} />}
+      <Field label="Comment">
+        <textarea name="comment" rows={2} />
+      </Field>
+    </FormDialog>
+  );
+}
+
+function NameField({ approvers }: { approvers: string[] }) {
+  const name = identity.value?.name ?? lastName.peek();
+  return (
+    <Field label="Your name" hint="Access is not on, so the cluster records this name without proof.">
+      {approvers.length === 0 ? (
+        <input name="by" defaultValue={name} placeholder="anonymous" />
+      ) : (
+        <select name="by" required>
+          <option value="">Choose…</option>
+          {approvers.map((approver) => (
+            <option key={approver} value={approver} selected={approver === name}>
+              {approver}
+            </option>
+          ))}
+        </select>
+      )}
+    </Field>
+  );
+}
