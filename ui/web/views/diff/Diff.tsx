@@ -1,0 +1,53 @@
+import './diff.css';
+
+import { useMemo, useState } from 'preact/hooks';
+import { count } from '../../format/text';
+import { Scrollable } from '../../kit/Table';
+import { blocksOf, type Line } from './blocks';
+
+const LINES_AT_ONCE = 1000;
+
+/** Shows a unified diff side by side, or in one column where there is little room. */
+export function Diff({ label, diff }: { label: string; diff: string }) {
+  const [shown, setShown] = useState(LINES_AT_ONCE);
+  const lines = useMemo(() => diff.trimEnd().split('\n'), [diff]);
+  const blocks = blocksOf(lines.slice(0, shown));
+  if (blocks.length === 0) return <p class="empty">No differences.</p>;
+  return (
+    <Scrollable label={label} class="diff mono">
+      {blocks.map(({ isChange, followsGap, before, after }, index) => (
+        <div key={index} class="diff-block">
+          {followsGap && <div class="diff-gap">Unchanged lines are left out</div>}
+          {isChange ? (
+            <>
+              <del class="tone-fail">{numbered(before, '−')}</del>
+              <ins class="tone-ok">{numbered(after, '+')}</ins>
+            </>
+          ) : (
+            <>
+              <div class="diff-copy" aria-hidden="true">
+                {numbered(before, '')}
+              </div>
+              <div>{numbered(after, '')}</div>
+            </>
+          )}
+        </div>
+      ))}
+      {lines.length > shown && (
+        <button type="button" class="link" onClick={() => setShown(shown + LINES_AT_ONCE)}>
+          Show more of the remaining {count(lines.length - shown)} lines
+        </button>
+      )}
+    </Scrollable>
+  );
+}
+
+function numbered(lines: Line[], sign: string) {
+  return lines.map(({ number, text }) => (
+    <span key={number} class="diff-line">
+      <span class="diff-number">{number}</span>
+      <span class="diff-sign">{sign}</span>
+      <span>{text}</span>
+    </span>
+  ));
+}
