@@ -8,7 +8,7 @@ import './explain.css';
 
 type Explained = Api<'Explanation'>;
 
-const CAUSES_AT_FIRST = 3;
+const LINES_AT_FIRST = 3;
 
 interface Props {
   explanation: Explained;
@@ -24,8 +24,7 @@ export function Explanation({ explanation, hrefOf }: Props) {
     ...causes.map(({ id, name, summary }) => (
       <p key={id}>
         {hrefOf ? <a href={hrefOf(id)}>{name}</a> : <strong>{name}</strong>}
-        {/* A single cause usually has the very words of the summary. */}
-        {summary === explanation.summary ? ' is the cause.' : <Prose text={`: ${summary}`} />}
+        <Prose text={afterName(summary, explanation)} />
       </p>
     )),
     ...[...hints].map((hint) => (
@@ -35,7 +34,7 @@ export function Explanation({ explanation, hrefOf }: Props) {
     )),
   ];
   // One more line takes no more room than the offer to show it.
-  const shown = lines.length > CAUSES_AT_FIRST + 1 ? CAUSES_AT_FIRST : lines.length;
+  const shown = lines.length > LINES_AT_FIRST + 1 ? LINES_AT_FIRST : lines.length;
   return (
     <Notice tone={tone === 'run' ? 'wait' : tone}>
       <div class="explain" data-testid="explanation">
@@ -54,6 +53,13 @@ export function Explanation({ explanation, hrefOf }: Props) {
       </div>
     </Notice>
   );
+}
+
+/** A summary as the rest of a sentence that starts with a name, without the words that the heading has. */
+function afterName(summary: string, { summary: heading, error }: Explained): string {
+  const repeated = error ? `: ${error.code}: ${error.message}` : heading.replace(/^[^:]*/, '');
+  const own = repeated && summary.endsWith(repeated) ? summary.slice(0, -repeated.length) : summary;
+  return own.startsWith('it ') ? own.slice('it'.length) : `: ${own}`;
 }
 
 /** The ends of the chains of causes. The links between them only repeat their words. */

@@ -134,7 +134,7 @@ function Node(props: {
       {...(href ? { href } : { role: 'img' })}
       // The graph is one stop of the tab key, however many nodes it has.
       tabIndex={props.isEntry ? 0 : -1}
-      aria-label={status ? `${node.name}, ${status}` : node.name}
+      aria-label={details ? `${node.name}, ${details}` : node.name}
       aria-current={props.isSelected || undefined}
       title={`${node.name}\n${details}`}
       data-node={node.id}
@@ -142,8 +142,7 @@ function Node(props: {
     >
       {node.status && <StatusIcon status={node.status} />}
       <span class="grow">
-        <span class="graph-name clip">{node.name}</span>
-        <span class="hint clip">{details}</span>
+        <span class="graph-name clip">{node.name}</span> <span class="hint clip">{details}</span>
       </span>
     </a>
   );

@@ -1,6 +1,6 @@
 // Places the nodes of a graph in columns from left to right, and draws the edges between them.
 
-export const NODE = { width: 168, height: 48, gapX: 36, gapY: 16, margin: 16 };
+export const NODE = { width: 176, height: 48, gapX: 36, gapY: 16, margin: 16 };
 
 export interface Edge {
   from: string;

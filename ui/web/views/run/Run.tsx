@@ -1,5 +1,90 @@
-import { PageHeader } from '../../kit/Layout';
+// The view of one run: what it is, what it needs from a person, and its tabs.
 
-export function Run(_: { id: string }) {
-  return <PageHeader title="Run" />;
+import { useEffect, useState } from 'preact/hooks';
+import { useLive } from '../../api/live';
+import { useLoad } from '../../api/query';
+import { linkHere, param, setParams } from '../../app/location';
+import { CopyId } from '../../kit/Copy';
+import { Card, currentTab, PageHeader, Tabs } from '../../kit/Layout';
+import { Loaded } from '../../kit/Notice';
+import { Approval } from '../approvals/Approval';
+import { Explanation } from '../explain/Explanation';
+import { LogViewer } from '../logs/LogViewer';
+import { ChildrenTab } from './ChildrenTab';
+import { DataTab } from './DataTab';
+import { DefinitionTab } from './DefinitionTab';
+import { EventsTab } from './EventsTab';
+import { type LoadedRun, loadRun } from './load';
+import { isNarrow } from './narrow';
+import { RunActions } from './RunActions';
+import { RunFacts } from './RunFacts';
+import { StepsTab } from './StepsTab';
+import { firstFailedStep } from './steps';
+import './run.css';
+
+/** The events of blocks and items belong to child runs, so they are not on the stream of this run. */
+const ACTIVE_EVERY_MS = 2000;
+
+export function Run({ id }: { id: string }) {
+  useLive({ run: id });
+  const [hasEnded, setEnded] = useState(false);
+  const query = useLoad([id], (signal) => loadRun(id, signal), hasEnded ? {} : { everyMs: ACTIVE_EVERY_MS });
+  const run = query.data?.run;
+  useEffect(() => setEnded(Boolean(run?.endedAt)), [run?.endedAt]);
+  return (
+    <>
+      <PageHeader
+        title={run?.title ?? run?.workflow ?? 'Run'}
+        parent="runs"
+        status={run?.status}
+        details={<CopyId id={id} />}
+      >
+        {query.data && <RunActions {...query.data} />}
+      </PageHeader>
+      <Loaded query={query}>{(loaded) => <Body {...loaded} />}</Loaded>
+    </>
+  );
+}
+
+function Body({ run, steps, explanation, approvals }: LoadedRun) {
+  const failed = firstFailedStep(run, steps)?.id;
+  useEffect(() => {
+    // On a phone, the panel would push the list of steps off the screen.
+    if (failed && !param('step') && !isNarrow.value) setParams({ step: failed });
+  }, [failed]);
+  const tabs = {
+    steps: isNarrow.value ? 'Steps' : 'Graph and time line',
+    logs: 'Logs',
+    events: 'Events',
+    data: 'Input and output',
+    definition: 'Definition',
+    children: 'Children',
+  };
+  const content = {
+    steps: <StepsTab run={run} steps={steps} />,
+    logs: (
+      <div class="run-whole-tab">
+        <LogViewer source={{ run: run.id }} />
+      </div>
+    ),
+    events: <EventsTab id={run.id} />,
+    data: <DataTab run={run} />,
+    definition: <DefinitionTab run={run} />,
+    children: <ChildrenTab id={run.id} />,
+  };
+  // The explanation names an item as `evaluate[7]`. The panel of its step lists it.
+  const hrefOf = (path: string) => linkHere({ tab: '', step: path.replace(/\[\d+\]$/, ''), items: '' });
+  return (
+    <>
+      <RunFacts run={run} />
+      {explanation && <Explanation explanation={explanation} hrefOf={hrefOf} />}
+      {approvals.map((approval) => (
+        <Card key={approval.id}>
+          <Approval approval={approval} />
+        </Card>
+      ))}
+      <Tabs label="Parts of the run" tabs={tabs} />
+      {content[currentTab(tabs)]}
+    </>
+  );
 }

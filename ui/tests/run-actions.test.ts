@@ -1,0 +1,225 @@
+// What a person can do in the view of a run.
+
+import { exec } from 'node:child_process';
+import { promisify } from 'node:util';
+import type { Page } from 'playwright-core';
+import { beforeAll, expect, test } from 'vitest';
+import { expectAccessible } from './support/checks';
+import { PHONE, useDashboard } from './support/dashboard';
+
+const dashboard = useDashboard();
+
+const RELEASE = `
+name: Release
+id: release
+steps:
+  - { id: build, name: Build, action: echo }
+  - { id: preview, name: Preview, manual: true, action: echo }
+  - { id: tests, name: Wait for tests, wait: { signal: tested } }
+  - { id: publish, name: Publish, action: echo }
+finally: [{ id: tidy, action: echo }]
+`;
+
+const IMPORT = `
+name: Import orders
+id: import
+inputs:
+  region: { type: string, enum: [eu, us], default: eu }
+  limit: { type: integer, default: 100, description: The largest number of rows }
+steps:
+  - { id: fetch, name: Fetch, foreach: { items: [orders, refunds] }, action: echo }
+  - { id: convert, name: Convert, action: echo, with: { limit: "\${{ inputs.limit }}" } }
+  - { id: load, name: Load, retry: 1, env: { LIMIT: "\${{ inputs.limit }}" }, run: '[ "$LIMIT" -gt 100 ]' }
+`;
+
+const ASK = {
+  prompt: 'Deploy version 1.4 to production?',
+  form: { type: 'object', required: ['ticket'], properties: { ticket: { type: 'string' } } },
+};
+
+beforeAll(async () => {
+  await dashboard.apply(RELEASE);
+  await dashboard.apply(IMPORT);
+});
+
+const report = (id: string) => dashboard.call('GET', `/runs/${id}`);
+const step = (id: string, path: string) => dashboard.call('GET', `/runs/${id}/steps/${path}`);
+const shows = (page: Page, status: string) => page.getByTestId('page-status').getByText(status).waitFor();
+const submit = (page: Page) => page.getByTestId('submit').click();
+
+async function open(workflow: string, status: string, query = ''): Promise<[Page, string]> {
+  const id = await dashboard.run({ workflow }, status);
+  return [await dashboard.open(`runs/${id}${query}`), id];
+}
+
+/** Waits until the page has left the run `old` for another one. */
+async function nextRun(page: Page, old: string): Promise<string> {
+  await page.waitForURL((url) => !url.pathname.endsWith(old));
+  return new URL(page.url()).pathname.replace(/.*\//, '');
+}
+
+test('a run is paused, resumed, played and signalled', async () => {
+  const [page, id] = await open('release', 'waiting');
+  expect(await page.getByTestId('explanation').textContent()).toContain('tested');
+  expect(await page.getByTestId('rerun-from-step').getAttribute('title')).toContain('only an ended run');
+  await expectAccessible(page, 'run-waiting');
+  await page.getByTestId('pause').click();
+  await shows(page, 'Paused');
+  expect(await dashboard.statusOf(id)).toBe('paused');
+  await page.getByTestId('resume').click();
+  await shows(page, 'Waiting');
+
+  await page.getByTestId('play').click();
+  await page.getByRole('link', { name: 'Preview, completed' }).waitFor();
+  expect((await step(id, 'preview')).status).toBe('completed');
+
+  await page.getByTestId('signal').click();
+  await page.getByLabel('Data').fill('passed');
+  await submit(page);
+  await page.getByRole('dialog').getByText('Data is not JSON').waitFor();
+  await page.getByLabel('Data').fill('{"passed": 41}');
+  await submit(page);
+  await shows(page, 'Completed');
+  expect((await step(id, 'tests')).output).toEqual({ passed: 41 });
+  expect(await page.getByTestId('retry').getAttribute('title')).toContain('nothing failed');
+});
+
+test('a manual step of an ended run is played in a new run', async () => {
+  const [page, id] = await open('release', 'waiting', '?step=tests');
+  await page.getByTestId('step-signal').click();
+  await submit(page);
+  await shows(page, 'Completed');
+  await page.getByRole('link', { name: 'Preview, skipped' }).click();
+  await page.getByTestId('step-play').click();
+  const played = await nextRun(page, id);
+  await expect.poll(async () => (await step(played, 'preview')).status).toBe('completed');
+});
+
+test.each([
+  ['cancel', ['finally']],
+  ['terminate', []],
+])('%s ends a run with the cleanup %j', async (action, cleanup) => {
+  const [page, id] = await open('release', 'waiting');
+  await page.getByTestId(action).click();
+  await page.getByLabel('Reason').fill('wrong branch');
+  await submit(page);
+  await shows(page, 'Cancelled');
+  const { error, handlers = [] } = await report(id);
+  expect(error.message).toContain('wrong branch');
+  expect(handlers.map(({ kind }: { kind: string }) => kind)).toEqual(cleanup);
+});
+
+test('a retry reuses results, and the two runs link to each other', async () => {
+  const [page, id] = await open('import', 'failed');
+  await page.getByTestId('retry').click();
+  const retry = await nextRun(page, id);
+  await shows(page, 'Failed');
+  expect((await report(retry)).origin).toEqual({ runId: id, how: 'retry' });
+  expect(await page.getByRole('link', { name: 'Convert, completed' }).textContent()).toContain('reused');
+  await page.getByTitle(id).click();
+  await page.getByTitle(retry).waitFor();
+});
+
+test('a rerun starts from the beginning with other inputs', async () => {
+  const [page, id] = await open('import', 'failed');
+  await page.getByTestId('rerun').click();
+  await page.getByRole('dialog').getByLabel('limit').fill('many');
+  await submit(page);
+  await page.getByRole('dialog').getByRole('alert').waitFor();
+  await page.getByRole('dialog').getByLabel('limit').fill('500');
+  await submit(page);
+  const rerun = await nextRun(page, id);
+  await shows(page, 'Completed');
+  expect((await report(rerun)).inputs).toEqual({ region: 'eu', limit: 500 });
+  expect((await step(rerun, 'convert')).output).toEqual({ limit: 500 });
+});
+
+test('a rerun starts from the failed step with other inputs, or from any step with another input', async () => {
+  const [page, id] = await open('import', 'failed');
+  await page.getByTestId('rerun-from-step').click();
+  expect(await page.getByLabel('Start from').inputValue()).toBe('load');
+  await page.getByRole('dialog').getByLabel('limit').first().fill('500');
+  await page.getByText('Change the input of this step').waitFor();
+  await submit(page);
+  const second = await nextRun(page, id);
+  await shows(page, 'Completed');
+  expect((await step(second, 'convert')).output).toEqual({ limit: 100 });
+
+  await page.getByRole('link', { name: 'Convert, completed' }).click();
+  await page.getByTestId('step-rerun').click();
+  await page.getByText('Change the input of this step').click();
+  await page.getByRole('dialog').getByLabel('Input of the step').fill('{"limit": 7}');
+  await expectAccessible(page, 'run-rerun');
+  await submit(page);
+  const third = await nextRun(page, second);
+  await expect.poll(async () => (await step(third, 'convert')).output).toEqual({ limit: 7 });
+  expect(await dashboard.statusOf(id)).toBe('failed');
+});
+
+test('a rerun repeats one item', async () => {
+  const [page, id] = await open('import', 'failed', '?step=fetch');
+  await page.getByTestId('step-rerun').click();
+  await page.getByLabel('Only this item').fill('1');
+  await submit(page);
+  const rerun = await nextRun(page, id);
+  await shows(page, 'Failed');
+  expect((await dashboard.call('GET', `/runs/${rerun}/children`)).items).toMatchObject([{ index: 1 }]);
+});
+
+test('the copied commands work, and a run is deleted', async () => {
+  const [page, id] = await open('import', 'failed');
+  await page.getByTestId('copy-command').click();
+  await page.getByRole('dialog').getByLabel('Action').selectOption('Explain the status');
+  const commands = await page.getByRole('dialog').locator('code').allTextContents();
+  expect(commands.map((command) => command.split(' ')[0])).toEqual(['orc', 'curl']);
+  for (const command of commands) {
+    const { stdout } = await promisify(exec)(command.replace(/^orc/, process.env.ORC_BIN ?? 'orc'));
+    expect(stdout).toContain('EXIT_1');
+  }
+  await page.keyboard.press('Escape');
+
+  await page.getByTestId('delete').click();
+  await submit(page);
+  await page.waitForURL('**/ui/runs');
+  await expect(report(id)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+});
+
+test('the link of an approval leads to its form on a phone', async () => {
+  const steps = [
+    { id: 'build', name: 'Build', action: 'echo' },
+    { id: 'ask', name: 'Release approval', approval: ASK },
+    { id: 'deploy', name: 'Deploy', action: 'echo' },
+  ];
+  const id = await dashboard.run({ definition: { name: 'Deploy the shop', steps } }, 'waiting');
+  const [{ url }] = (await dashboard.call('GET', '/approvals')).items;
+  const { pathname, search } = new URL(url);
+  expect(pathname + search).toBe(`/ui/runs/${id}?step=ask`);
+  const page = await dashboard.open(pathname + search, PHONE);
+  expect((await page.getByTestId('approve').boundingBox())?.y).toBeLessThan(600);
+  await expectAccessible(page, 'run-approval-phone');
+  await page.getByTestId('approve').tap();
+  await page.getByRole('dialog').getByLabel('ticket').fill('OPS-7');
+  await page.getByRole('dialog').getByLabel('Comment').fill('go ahead');
+  await submit(page);
+  await shows(page, 'Completed');
+  expect((await step(id, 'ask')).output).toMatchObject({ comment: 'go ahead', data: { ticket: 'OPS-7' } });
+});
+
+test('approvals inside blocks and items appear on the top-level run', async () => {
+  const steps = [
+    { id: 'review', needs: [], steps: [{ id: 'ask', approval: { prompt: 'Is the plan right?' } }] },
+    { id: 'regions', needs: [], foreach: { items: ['eu'] }, approval: { prompt: 'Deploy this region?' } },
+  ];
+  const id = await dashboard.run({ definition: { name: 'Roll out', steps } }, 'waiting');
+  const page = await dashboard.open(`runs/${id}`);
+  for (const [hasText, verdict] of [
+    ['Is the plan right?', 'approve'],
+    ['Deploy this region?', 'reject'],
+  ]) {
+    await page.getByTestId('approval').filter({ hasText }).getByTestId(verdict).click();
+    await submit(page);
+    await page.getByTestId('approval').filter({ hasText }).waitFor({ state: 'detached' });
+  }
+  await shows(page, 'Failed');
+  expect((await report(id)).steps).toMatchObject([{ status: 'completed' }, { status: 'failed' }]);
+});

@@ -1,0 +1,46 @@
+import { useQuery } from '../../api/query';
+import type { Api } from '../../api/types';
+import { param } from '../../app/location';
+import { Card } from '../../kit/Layout';
+import { Loaded } from '../../kit/Notice';
+import { Status } from '../../kit/Status';
+import { type Column, Pager, Table } from '../../kit/Table';
+import { Elapsed, Time } from '../../kit/Time';
+import { roleOf } from './RunFacts';
+import { RunLink } from './RunLink';
+
+const COLUMNS: Column<Api<'ChildView'>>[] = [
+  { title: 'Started for', cell: (child) => <RunLink id={child.id}>{roleOf(child) || child.id}</RunLink> },
+  { title: 'Status', cell: ({ status }) => <Status status={status} /> },
+  { title: 'Workflow', class: 'wide-only', cell: ({ title, workflow }) => title ?? workflow },
+  { title: 'Steps', class: 'number wide-only', cell: (child) => `${child.stepsDone} of ${child.stepsTotal}` },
+  { title: 'Started', class: 'wide-only', cell: ({ startedAt }) => <Time at={startedAt} /> },
+  {
+    title: 'Duration',
+    class: 'number',
+    cell: (child) => <Elapsed from={child.startedAt} to={child.endedAt} />,
+  },
+];
+
+export function ChildrenTab({ id }: { id: string }) {
+  const children = useQuery('/runs/{id}/children', { path: { id }, query: { cursor: param('children') } });
+  return (
+    <Card flush>
+      <Loaded query={children}>
+        {({ items, nextCursor }) => (
+          <>
+            <Table
+              label="Child runs"
+              columns={COLUMNS}
+              // The API lists the newest first, which would move all rows whenever a child starts.
+              rows={items.toReversed()}
+              rowKey={(child) => child.id}
+              empty="No child runs. Blocks, items, called workflows and cleanup steps run as children."
+            />
+            <Pager name="children" next={nextCursor} />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,125 @@
+// Repeats a run, from its beginning or from a step, with the same or other inputs.
+
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { api } from '../../api/client';
+import { isObject, prettyJson } from '../../api/json';
+import { useQuery } from '../../api/query';
+import { may } from '../../api/session';
+import type { Api } from '../../api/types';
+import { link, navigate } from '../../app/location';
+import { Button } from '../../kit/Button';
+import { FormDialog, openDialog } from '../../kit/Dialog';
+import { Field, JsonField, jsonValue } from '../../kit/Field';
+import { Loaded } from '../../kit/Notice';
+import { toast } from '../../kit/Toasts';
+import { InputFields, inputsForm, readForm } from '../forms/InputFields';
+import { scopeOf } from '../runs/permissions';
+import { firstFailedStep, outermost, type Report, type Step } from './steps';
+
+interface Props {
+  run: Report;
+  steps: Step[];
+  /** The top-level step that the dialog suggests. */
+  from?: string;
+}
+
+const ONCE = { everyMs: Infinity };
+
+/** Without `from`, the dialog suggests the failed step, or else the first one. */
+export function RerunButton({ id, children, ...props }: Props & { id: string; children: ComponentChildren }) {
+  const { run, steps } = props;
+  const open = () => {
+    const from = props.from ?? outermost((firstFailedStep(run, steps) ?? steps[0])?.id ?? '');
+    openDialog(<RerunDialog {...props} from={from} />);
+  };
+  return (
+    <Button id={id} need="write" scope={scopeOf(run)} unavailable={whyNotRepeatable(run)} onClick={open}>
+      {children}
+    </Button>
+  );
+}
+
+export function whyNotRepeatable(run: Report): string | false {
+  if (run.parent) return 'this run is a part of another one: repeat its parent';
+  return !run.endedAt && 'only an ended run can be repeated: wait for its end, or cancel it';
+}
+
+export function showStarted({ runId, deduplicated }: Api<'RunStarted'>): void {
+  navigate(link(['runs', runId]));
+  toast(deduplicated ? 'This equal run was already active, so none was started' : 'Started a new run');
+}
+
+export function RerunDialog({ run, steps, from: suggested = '' }: Props) {
+  const path = { id: run.id };
+  const [from, setFrom] = useState(suggested);
+  const step = steps.find(({ id }) => id === from);
+  // A limited token may not combine reused results with other inputs.
+  const mayEdit = !step || may('write');
+  const definition = useQuery('/runs/{id}/definition', { path }, ONCE);
+  const hasConfig = mayEdit && step?.type === 'task';
+  const report = useQuery('/runs/{id}/steps/{step}', hasConfig && { path: { ...path, step: from } }, ONCE);
+  const form = mayEdit && definition.data && inputsForm(definition.data, run.inputs);
+
+  const start = async (value: (name: string) => string, data: FormData) => {
+    const stepInput = jsonValue('The input of the step', value('stepInput'));
+    const body = {
+      fromStep: value('item') ? `${from}[${value('item')}]` : from || undefined,
+      inputs: form ? changesOf(run.inputs, readForm(form, data)) : undefined,
+      // Sending it back unchanged would freeze its expressions, and drop its secrets.
+      stepInput: isSame(stepInput, report.data?.input) ? undefined : stepInput,
+    };
+    showStarted(await api.post('/runs/{id}/rerun', { path, body }));
+  };
+  return (
+    <FormDialog title="Rerun" submit="Start new run" onSubmit={start}>
+      <Field
+        label="Start from"
+        hint="The new run reuses the results before this point. This run stays as it is."
+      >
+        <select value={from} onChange={(event) => setFrom(event.currentTarget.value)}>
+          <option value="">The beginning</option>
+          {run.steps.map(({ id, name }) => (
+            <option key={id} value={id}>
+              {name}
+            </option>
+          ))}
+        </select>
+      </Field>
+      {step?.items && (
+        <Field label="Only this item (optional)" hint="Its position, counted from 0.">
+          <input name="item" type="number" min={0} max={step.items.total - 1} />
+        </Field>
+      )}
+      <Loaded query={definition}>{() => form && <InputFields form={form} />}</Loaded>
+      {hasConfig && (
+        <Loaded key={from} query={report}>
+          {({ input }) => (
+            <details>
+              <summary>Change the input of this step</summary>
+              <JsonField
+                label="Input of the step"
+                name="stepInput"
+                value={input}
+                hint="If you change it, the worker receives exactly this. Secrets appear as null: write their expressions again."
+              />
+            </details>
+          )}
+        </Loaded>
+      )}
+    </FormDialog>
+  );
+}
+
+/** The inputs that differ. Sending none keeps a rerun possible where the cluster refuses changed inputs. */
+function changesOf(before: unknown, after: unknown): Record<string, unknown> | undefined {
+  if (after === undefined) return undefined;
+  if (!isObject(after)) throw new Error('the inputs must be a JSON object, such as `{"epochs": 5}`');
+  const old = new Map(Object.entries(isObject(before) ? before : {}));
+  const changes = Object.entries(after).filter(([name, value]) => !isSame(value, old.get(name)));
+  return changes.length > 0 ? Object.fromEntries(changes) : undefined;
+}
+
+function isSame(one: unknown, other: unknown): boolean {
+  return prettyJson(one) === prettyJson(other);
+}

@@ -1,0 +1,159 @@
+// The actions in the header of a run.
+
+import { api } from '../../api/client';
+import { link, navigate } from '../../app/location';
+import { Button } from '../../kit/Button';
+import { FormDialog, openDialog } from '../../kit/Dialog';
+import { Field } from '../../kit/Field';
+import { toast } from '../../kit/Toasts';
+import { scopeOf } from '../runs/permissions';
+import { CommandsDialog } from './CommandsDialog';
+import { isNarrow } from './narrow';
+import { RerunButton, RerunDialog, showStarted, whyNotRepeatable } from './Rerun';
+import { SignalButton } from './Signal';
+import type { Report, Step } from './steps';
+
+interface Props {
+  run: Report;
+  steps: Step[];
+}
+
+/** A step that can be played has a button in its panel too, so the header need not list them all. */
+const PLAY_BUTTONS_MAX = 2;
+
+export function RunActions({ run, steps }: Props) {
+  const playable = steps.filter((step) => step.details.playable).slice(0, PLAY_BUTTONS_MAX);
+  return (
+    <>
+      {playable.map((step) => (
+        <PlayButton key={step.id} id="play" run={run} step={step} />
+      ))}
+      {run.endedAt ? <EndedActions run={run} steps={steps} /> : <ActiveActions run={run} steps={steps} />}
+    </>
+  );
+}
+
+export function PlayButton({ id, run, step }: { id: string; run: Report; step: Step }) {
+  const play = async () => {
+    const started = await api.post('/runs/{id}/steps/{step}/play', { path: { id: run.id, step: step.id } });
+    if (started.runId === run.id) toast(`Started ${step.name}`);
+    else showStarted(started);
+  };
+  return (
+    <Button id={id} need="write" scope={scopeOf(run)} onClick={play}>
+      <span class="clip run-play">Play {step.name}</span>
+    </Button>
+  );
+}
+
+function ActiveActions({ run, steps }: Props) {
+  const path = { id: run.id };
+  const write = { need: 'write', scope: scopeOf(run) } as const;
+  const cancelling = run.status === 'cancelling' && 'the run is already being cancelled';
+  const isPaused = run.status === 'paused';
+  const resume = () => api.post('/runs/{id}/resume', { path });
+  const toggle = async () => {
+    const { status } = await (isPaused ? resume() : api.post('/runs/{id}/pause', { path }));
+    toast(`The run is ${status}`, status === 'paused' ? resume : undefined);
+  };
+  const stop = (how: keyof typeof STOPS) => () => openDialog(<StopDialog id={run.id} how={how} />);
+  return (
+    <>
+      <Button id={isPaused ? 'resume' : 'pause'} {...write} unavailable={cancelling} onClick={toggle}>
+        {isPaused ? 'Resume' : 'Pause'}
+      </Button>
+      <SignalButton id="signal" run={run} steps={steps} />
+      <RerunButton id="rerun-from-step" run={run} steps={steps}>
+        Rerun from step
+      </RerunButton>
+      <CommandsButton run={run} />
+      <Button id="cancel" {...write} kind="danger" unavailable={cancelling} onClick={stop('cancel')}>
+        Cancel
+      </Button>
+      <Button id="terminate" {...write} kind="danger" onClick={stop('terminate')}>
+        Terminate
+      </Button>
+    </>
+  );
+}
+
+function EndedActions({ run, steps }: Props) {
+  const write = { need: 'write', scope: scopeOf(run) } as const;
+  const unrepeatable = whyNotRepeatable(run);
+  const noRetry = unrepeatable || (run.status === 'completed' && 'nothing failed: rerun the run instead');
+  const retry = async () => showStarted(await api.post('/runs/{id}/retry', { path: { id: run.id } }));
+  const rerun = () => openDialog(<RerunDialog run={run} steps={steps} />);
+  return (
+    <>
+      <Button
+        id="retry"
+        {...write}
+        kind={noRetry ? undefined : 'primary'}
+        unavailable={noRetry}
+        onClick={retry}
+      >
+        Retry
+      </Button>
+      <Button id="rerun" {...write} unavailable={unrepeatable} onClick={rerun}>
+        Rerun
+      </Button>
+      <RerunButton id="rerun-from-step" run={run} steps={steps}>
+        Rerun from step
+      </RerunButton>
+      <CommandsButton run={run} />
+      <Button
+        id="delete"
+        need="operate"
+        kind="danger"
+        unavailable={Boolean(run.parent) && 'a child run is deleted with its parent'}
+        onClick={() => openDialog(<DeleteDialog id={run.id} />)}
+      >
+        Delete
+      </Button>
+    </>
+  );
+}
+
+function CommandsButton({ run }: { run: Report }) {
+  if (isNarrow.value) return null;
+  return (
+    <Button id="copy-command" onClick={() => openDialog(<CommandsDialog run={run} />)}>
+      Copy command
+    </Button>
+  );
+}
+
+const STOPS = {
+  cancel: ['Cancel', 'The active steps get a short time to stop. Then the cleanup steps run.'],
+  terminate: ['Terminate', 'The run and its child runs end at once. Their cleanup steps do not run.'],
+};
+
+function StopDialog({ id, how }: { id: string; how: keyof typeof STOPS }) {
+  const [verb, effect] = STOPS[how];
+  const stop = async (value: (name: string) => string) => {
+    const body = { reason: value('reason').trim() || undefined };
+    const { status } = await api.post(`/runs/{id}/${how}`, { path: { id }, body });
+    toast(`The run is ${status}`);
+  };
+  return (
+    <FormDialog title={`${verb} this run?`} submit={`${verb} run`} danger onSubmit={stop}>
+      <p>{effect}</p>
+      <Field label="Reason (optional)">
+        <input name="reason" autocomplete="off" />
+      </Field>
+    </FormDialog>
+  );
+}
+
+function DeleteDialog({ id }: { id: string }) {
+  const remove = async () => {
+    await api.delete('/runs/{id}', { path: { id } });
+    navigate(link(['runs']));
+    toast('Deleted the run');
+  };
+  return (
+    <FormDialog title="Delete this run?" submit="Delete run" danger onSubmit={remove}>
+      <p>The run and its child runs are deleted. This cannot be undone.</p>
+    </FormDialog>
+  );
+}

@@ -1,0 +1,77 @@
+// The facts of a run, with links to its workflow and to related runs.
+
+import { useQuery } from '../../api/query';
+import { link, linkHere } from '../../app/location';
+import { words } from '../../format/text';
+import { Facts, Labels } from '../../kit/Layout';
+import { Status } from '../../kit/Status';
+import { Elapsed, Time } from '../../kit/Time';
+import { scopeOf } from '../runs/permissions';
+import { isNarrow } from './narrow';
+import { RunLink } from './RunLink';
+import type { Report } from './steps';
+
+const REPEATS_MAX = 10;
+const ORIGINS: Record<string, string> = { retry: 'Retry of', rerun: 'Rerun of' };
+
+export function RunFacts({ run }: { run: Report }) {
+  const { origin, parent, handlers = [] } = run;
+  const { workflow } = scopeOf(run);
+  const query = { origin: run.id, workflow, sort: 'createdAt', limit: REPEATS_MAX } as const;
+  const repeats = useQuery('/runs', Boolean(run.endedAt) && !parent && { query }).data?.items ?? [];
+  const labels = Object.entries(run.labels).filter(([name]) => !name.startsWith('orc.'));
+  const hasChildren = run.steps.some((step) => step.childRunId || step.items?.total);
+  const facts = {
+    Workflow: workflow ? <a href={link(['workflows', workflow])}>{run.workflowVersion}</a> : run.workflow,
+    [run.startedAt ? 'Started' : 'Created']: <Time at={run.startedAt ?? run.createdAt} />,
+    Duration: run.startedAt && <Elapsed from={run.startedAt} to={run.endedAt} />,
+    Trigger: run.startedBy,
+    User: run.labels['orc.user'],
+    Group: run.group,
+    'Stored signals': run.signals || undefined,
+    Labels: labels.length > 0 && <Labels labels={Object.fromEntries(labels)} />,
+    Parent: parent && <RunLink id={parent.runId} step={parent.step} />,
+    'Started for': parent && roleOf(parent),
+    [ORIGINS[origin?.how ?? ''] ?? 'Started by']: origin && <RunLink id={origin.runId} />,
+    'Repeated as': repeats.length > 0 && (
+      <span class="row">
+        {repeats.map(({ id = '', status = '' }) => (
+          <span key={id}>
+            <RunLink id={id} /> <Status status={status} />
+          </span>
+        ))}
+      </span>
+    ),
+    Cleanup: handlers.length > 0 && (
+      <span class="row">
+        {handlers.map(({ kind, runId, step }) => (
+          <RunLink key={runId} id={runId}>
+            {roleOf({ handler: kind, step })}
+          </RunLink>
+        ))}
+      </span>
+    ),
+    Children: hasChildren && <a href={linkHere({ tab: 'children' })}>Show all</a>,
+  };
+  if (!isNarrow.value) return <Facts inline facts={facts} />;
+  return (
+    <details>
+      <summary class="muted">About this run</summary>
+      <Facts facts={facts} />
+    </details>
+  );
+}
+
+/** What a child run does for its parent: `evaluate[7]`, `On failure`, `Compensate deploy`. */
+export function roleOf({
+  handler,
+  step,
+  index,
+}: {
+  handler?: string;
+  step?: string;
+  index?: number;
+}): string {
+  const path = index === undefined ? step : `${step}[${index}]`;
+  return [handler && words(handler), path].filter(Boolean).join(' ');
+}

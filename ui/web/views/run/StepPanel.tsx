@@ -1,0 +1,163 @@
+// Everything about one step: its error, attempts, items, log, input and output.
+
+import { useEffect, useRef } from 'preact/hooks';
+import { useQuery } from '../../api/query';
+import { may } from '../../api/session';
+import type { Api } from '../../api/types';
+import { link, linkHere } from '../../app/location';
+import { capitalized, duration, words } from '../../format/text';
+import { Json } from '../../kit/Code';
+import { CopyId } from '../../kit/Copy';
+import { Facts } from '../../kit/Layout';
+import { ErrorNotice, Loaded, Notice, Prose } from '../../kit/Notice';
+import { Status } from '../../kit/Status';
+import { now, Time } from '../../kit/Time';
+import { LogViewer } from '../logs/LogViewer';
+import { Attempts } from './Attempts';
+import { Items } from './Items';
+import { RerunButton } from './Rerun';
+import { PlayButton } from './RunActions';
+import { RunLink } from './RunLink';
+import { SignalButton } from './Signal';
+import { attemptsOf, spansOf, timeIn } from './spans';
+import { hasFailed, outermost, type Report, type Step, titleOf } from './steps';
+
+interface Props {
+  run: Report;
+  steps: Step[];
+}
+
+export function StepPanel({ run, steps, path }: Props & { path: string }) {
+  const step = steps.find(({ id }) => id === path);
+  const header = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    // A step that a person picked may open off the screen. One from the address leaves the page at its top.
+    if (document.activeElement?.matches('main a')) header.current?.scrollIntoView({ block: 'nearest' });
+  }, []);
+  return (
+    <section class="card run-panel" aria-label="Step" data-testid="step-panel">
+      <div ref={header} class="card-header row">
+        <h2>{step ? titleOf(step) : path}</h2>
+        {step && <StepActions run={run} steps={steps} step={step} />}
+        <a class="close" href={linkHere({ step: '' })} aria-label="Close the step" data-close>
+          ×
+        </a>
+      </div>
+      <div class="card-body stack">
+        {step ? (
+          <StepBody run={run} step={step} />
+        ) : (
+          <ErrorNotice error="this run has no such step now: pick one from the list" />
+        )}
+      </div>
+    </section>
+  );
+}
+
+function StepActions({ run, steps, step }: Props & { step: Step }) {
+  const from = outermost(step.id);
+  return (
+    <>
+      <span class="grow">
+        <Status status={step.status} />
+      </span>
+      {step.details.playable && <PlayButton id="step-play" run={run} step={step} />}
+      {step.signal && !step.endedAt && <SignalButton id="step-signal" run={run} steps={[step]} />}
+      <RerunButton id="step-rerun" run={run} steps={steps} from={from}>
+        {from === step.id ? 'Rerun from here' : 'Rerun from its block'}
+      </RerunButton>
+    </>
+  );
+}
+
+function StepBody({ run, step }: { run: Report; step: Step }) {
+  const report = useQuery('/runs/{id}/steps/{step}', { path: { id: run.id, step: step.id } });
+  const log = logOf(run, step, report.data?.taskId);
+  return (
+    <>
+      <Obstacle step={step} />
+      <Facts inline facts={factsOf(step, report.data)} />
+      {(step.attempts > 1 || step.status === 'retrying') && <Attempts step={step} />}
+      {step.items && <Items run={run} step={step} counts={step.items} />}
+      {log && (
+        <>
+          <h3>Log</h3>
+          <LogViewer source={log} />
+        </>
+      )}
+      <Loaded query={report}>{({ input }) => <Value name="Input" value={input} />}</Loaded>
+      <Value name="Request" value={step.request} />
+      <Value name="Output" value={step.output} />
+    </>
+  );
+}
+
+/** The log of a reused step belongs to the earlier run, and only its task leads there. */
+function logOf(run: Report, step: Step, task: string | undefined) {
+  if (step.isReused) return task && may('read') ? { task } : undefined;
+  return step.attempts > 0 || step.items?.total ? { run: run.id, step: step.id } : undefined;
+}
+
+/** Why the step failed, was skipped or waits. */
+function Obstacle({ step }: { step: Step }) {
+  const { error, waitingFor } = step;
+  return (
+    <>
+      {error && (
+        <Notice tone={hasFailed(step) ? 'fail' : step.endedAt ? 'idle' : 'warn'}>
+          <p>
+            <strong class="mono">{error.code}</strong> <Prose text={error.message} />
+          </p>
+        </Notice>
+      )}
+      {waitingFor && (
+        <Notice tone="wait">
+          <Prose text={capitalized(waitingFor.detail ?? waitingFor.reason)} />
+          {waitingFor.until && (
+            <>
+              {' '}
+              (ends <Time at={waitingFor.until} />)
+            </>
+          )}
+        </Notice>
+      )}
+    </>
+  );
+}
+
+function factsOf(step: Step, report: Api<'StepReport'> | undefined) {
+  const { details, childRunId, cachedFrom, decision } = step;
+  const spans = spansOf(step, step.endedAt ? 0 : now.value);
+  const attempts = attemptsOf(step);
+  const worker = attempts.at(-1)?.worker ?? step.component;
+  const position = (of?: Api<'CountOf'>) => of && `${of.number} of ${of.max}`;
+  return {
+    Id: <CopyId id={step.id} />,
+    Type: words(step.type),
+    Action: report?.action,
+    Started: spans[0] && <Time at={spans[0].from} />,
+    'Queue wait': spans[0]?.kind === 'queue' && duration(timeIn(spans, 'queue')),
+    'Run time': spans.some(({ kind }) => kind === 'work') && duration(timeIn(spans, 'work')),
+    Worker: worker && (may('read') ? <a href={link(['workers', worker])}>{worker}</a> : worker),
+    Condition: typeof decision === 'boolean' && String(decision),
+    Round: position(details.round),
+    Attempt: position(details.attempt),
+    Image: details.image,
+    Workspace: details.workspace,
+    Template: details.template,
+    'Won by': details.winners?.join(', '),
+    Result: step.isReused && 'Reused from an earlier run',
+    'Cached from': cachedFrom && <RunLink id={cachedFrom} />,
+    'Inner steps': childRunId && <RunLink id={childRunId}>Open the child run</RunLink>,
+  };
+}
+
+function Value({ name, value }: { name: string; value: unknown }) {
+  if (value === null || value === undefined) return null;
+  return (
+    <>
+      <h3>{name}</h3>
+      <Json label={`${name} of the step`} value={value} />
+    </>
+  );
+}

@@ -1,0 +1,85 @@
+// Loads the parts at the top of the page together, so that they agree and appear at once.
+
+import { api } from '../../api/client';
+import type { Api } from '../../api/types';
+import { hasFailed, type Report, type Step, stepsOf } from './steps';
+
+/** A `foreach` can wait for thousands of approvals. The next ones appear as these are decided. */
+const CHILDREN_ASKED_MAX = 5;
+
+export interface LoadedRun {
+  run: Report;
+  steps: Step[];
+  explanation?: Api<'Explanation'>;
+  approvals: Api<'ApprovalView'>[];
+}
+
+export async function loadRun(id: string, signal: AbortSignal): Promise<LoadedRun> {
+  const run = await api.get('/runs/{id}', { path: { id }, signal });
+  const steps = stepsOf(run);
+  const [explanation, approvals] = await Promise.all([
+    needsExplanation(run) ? api.get('/runs/{id}/explain', { path: { id }, signal }) : undefined,
+    approvalsOf(run, signal),
+  ]);
+  return { run, steps, explanation: explanation && withoutManualSteps(explanation, steps), approvals };
+}
+
+function needsExplanation(run: Report): boolean {
+  const endedEarly = run.status === 'cancelled' || run.conclusion === 'gated' || run.pipeline?.stoppedBy;
+  return Boolean(run.waitingFor || hasFailed(run) || endedEarly);
+}
+
+/** A manual step never holds up a run, and it has a button. */
+function withoutManualSteps(explanation: Api<'Explanation'>, steps: Step[]): Api<'Explanation'> {
+  const { because = [], unblock = [] } = explanation;
+  const manual = because.filter(({ id }) => steps.some((step) => step.id === id && step.details.playable));
+  return {
+    ...explanation,
+    because: because.filter((cause) => !manual.includes(cause)),
+    unblock: unblock.filter((hint) => !manual.some((cause) => cause.unblock?.includes(hint))),
+  };
+}
+
+/** The approvals of a run and of the runs below it. The list of all approvals cannot be filtered by run. */
+async function approvalsOf(run: Report, signal: AbortSignal): Promise<Api<'ApprovalView'>[]> {
+  if (run.endedAt) return [];
+  const steps = stepsOf(run);
+  const own = steps.flatMap((step) => approvalOf(run, step) ?? []);
+  const children = await Promise.all(
+    steps.filter(({ endedAt }) => !endedAt).map((step) => waitingChildren(run, step, signal)),
+  );
+  const below = await Promise.all(
+    children
+      .flat()
+      .slice(0, CHILDREN_ASKED_MAX)
+      .map(async (id) => approvalsOf(await api.get('/runs/{id}', { path: { id }, signal }), signal)),
+  );
+  return [...own, ...below.flat()];
+}
+
+function approvalOf(run: Report, step: Step): Api<'ApprovalView'> | undefined {
+  if (!step.approvalId) return undefined;
+  return {
+    id: step.approvalId,
+    runId: step.details.runId ?? run.id,
+    workflow: run.workflow,
+    step: step.id.replace(/.*\./, ''),
+    stepName: step.name,
+    request: step.request,
+    approvers: step.waitingFor?.on ?? [],
+    since: step.startedAt,
+    until: step.waitingFor?.until ?? null,
+  };
+}
+
+/** The runs of a step that may contain approvals. The steps of blocks are already in the report. */
+async function waitingChildren(run: Report, step: Step, signal: AbortSignal): Promise<string[]> {
+  if (step.type === 'workflow' && step.childRunId) return [step.childRunId];
+  if (!step.items?.running || run.status !== 'waiting') return [];
+  const { items } = await api.get('/runs/{id}/steps/{step}/items', {
+    path: { id: run.id, step: step.id },
+    query: { status: 'running', limit: CHILDREN_ASKED_MAX },
+    signal,
+  });
+  return items.flatMap(({ runId }) => runId ?? []);
+}

@@ -1,0 +1,66 @@
+// Divides the time of a step into attempts and the waits before them.
+
+import type { Step } from './steps';
+
+export interface Span {
+  /** `back-off` includes the time in the queue after it, because the cluster does not record the two apart. */
+  kind: 'queue' | 'back-off' | 'work';
+  from: number;
+  to: number;
+  /** The status of work. */
+  status?: string;
+}
+
+export function spansOf(step: Step, now: number): Span[] {
+  const attempts = attemptsOf(step);
+  // The start of a step with `outputs` is reset when it ends.
+  const starts = [step.startedAt, attempts[0]?.startedAt].flatMap((at) => (at ? Date.parse(at) : []));
+  if (starts.length === 0) return [];
+  const spans: Span[] = [];
+  const addUntil = (until: string | null | undefined, kind: Span['kind'], status?: string) => {
+    const from = spans.at(-1)?.to ?? Math.min(...starts);
+    spans.push({ kind, from, to: Math.max(from, until ? Date.parse(until) : now), status });
+  };
+  for (const { number, startedAt, endedAt, status } of attempts) {
+    addUntil(startedAt, number === 1 ? 'queue' : 'back-off');
+    addUntil(endedAt, 'work', status);
+  }
+  if (attempts.length === 0) {
+    const isQueued = step.type === 'task' && step.attempts === 0 && step.status !== 'completed';
+    addUntil(step.endedAt, isQueued ? 'queue' : 'work', isQueued ? undefined : step.status);
+  } else if (!step.endedAt && !step.runningSince) {
+    addUntil(undefined, 'back-off');
+  }
+  return spans;
+}
+
+export function timeIn(spans: Span[], kind: Span['kind']): number {
+  return spans.reduce((sum, span) => sum + (span.kind === kind ? span.to - span.from : 0), 0);
+}
+
+export interface Attempt {
+  number: number;
+  status: string;
+  worker?: string | null;
+  startedAt: string;
+  endedAt?: string;
+  error?: Step['error'];
+}
+
+/** The running attempt, after the latest ones that have ended. */
+export function attemptsOf(step: Step): Attempt[] {
+  const known: Omit<Attempt, 'number'>[] = (step.history ?? []).map((attempt) => ({
+    ...attempt,
+    worker: attempt.component,
+    status: attempt.lost ? 'lost' : statusOf(attempt.error),
+  }));
+  if (step.runningSince)
+    known.push({ status: 'running', worker: step.component, startedAt: step.runningSince });
+  const forgotten = Math.max(0, step.attempts - known.length);
+  return known.map((attempt, index) => ({ ...attempt, number: forgotten + index + 1 }));
+}
+
+function statusOf(error: Step['error'] | undefined): string {
+  if (!error) return 'completed';
+  return error.code === 'CANCELLED' ? 'cancelled' : 'failed';
+}
