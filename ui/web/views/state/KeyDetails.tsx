@@ -1,0 +1,87 @@
+import { api } from '../../api/client';
+import { useLoad } from '../../api/query';
+import { may } from '../../api/session';
+import { linkHere } from '../../app/location';
+import { count } from '../../format/text';
+import { Button } from '../../kit/Button';
+import { Json } from '../../kit/Code';
+import { CopyId } from '../../kit/Copy';
+import { openDialog } from '../../kit/Dialog';
+import { Card, Facts } from '../../kit/Layout';
+import { ErrorNotice, Loaded } from '../../kit/Notice';
+import { Time } from '../../kit/Time';
+import { EditKey } from './EditKey';
+import { VersionDiff } from './VersionDiff';
+import { Versions } from './Versions';
+import { deleteKey, type Entry, ignoreNotFound, readKey } from './writes';
+
+export function KeyDetails({ name }: { name: string }) {
+  const isAllowed = may('read', { key: name });
+  const query = useLoad(isAllowed && [name], async (signal) => {
+    const [entry, versions] = await Promise.all([
+      readKey(name, signal),
+      api.get('/state/keys/{key}/versions', { path: { key: name }, signal }).catch(ignoreNotFound),
+    ]);
+    return { entry, versions: versions?.items ?? [] };
+  });
+  if (!isAllowed) return <ErrorNotice error={`your token does not allow the key \`${name}\``} />;
+  return (
+    <div class="stack">
+      <Loaded query={query}>
+        {({ entry, versions }) => (
+          <>
+            <Value name={name} entry={entry} />
+            {versions.length > 0 && <Versions name={name} entry={entry} versions={versions} />}
+            {versions.length > 1 && (
+              <VersionDiff name={name} numbers={versions.map(({ version }) => version)} />
+            )}
+          </>
+        )}
+      </Loaded>
+    </div>
+  );
+}
+
+function Value({ name, entry }: { name: string; entry: Entry | undefined }) {
+  const scope = { key: name };
+  const actions = (
+    <>
+      <Button
+        id="edit-key"
+        need="write"
+        scope={scope}
+        onClick={() => openDialog(<EditKey entry={entry} name={name} />)}
+      >
+        {entry ? 'Edit' : 'Set a value'}
+      </Button>
+      {entry && (
+        <Button id="delete-key" need="write" scope={scope} kind="danger" onClick={() => deleteKey(entry)}>
+          Delete
+        </Button>
+      )}
+      <a class="button" href={linkHere({ key: '', from: '', to: '' })} data-close>
+        Close
+      </a>
+    </>
+  );
+  return (
+    <Card title={name} actions={actions}>
+      {entry ? (
+        <>
+          <Facts
+            inline
+            facts={{
+              Key: <CopyId id={name} />,
+              Version: entry.version,
+              Revision: count(entry.rev),
+              Expires: entry.expiresAt && <Time at={entry.expiresAt} />,
+            }}
+          />
+          <Json label="the value" value={entry.value} />
+        </>
+      ) : (
+        <p class="empty">This key has no value.</p>
+      )}
+    </Card>
+  );
+}

@@ -1,0 +1,59 @@
+// Changes of a key. Each applies only if the key is still as the page has shown it.
+
+import { ApiError, api } from '../../api/client';
+import type { Api } from '../../api/types';
+import { toast } from '../../kit/Toasts';
+
+export type Entry = Api<'StateEntry'>;
+
+export function readKey(key: string, signal?: AbortSignal): Promise<Entry | undefined> {
+  return api.get('/state/keys/{key}', { path: { key }, signal }).catch(ignoreNotFound);
+}
+
+export function ignoreNotFound(error: unknown): undefined {
+  if (!hasCode(error, 'NOT_FOUND')) throw error;
+}
+
+export function hasCode(error: unknown, code: Api<'ProblemCode'>): boolean {
+  return error instanceof ApiError && error.problem.code === code;
+}
+
+/** `seen` is the entry that is replaced, or `undefined` for a key without a value. */
+export async function writeKey(key: string, body: Api<'SetState'>, seen: Entry | undefined): Promise<void> {
+  const written = await put(key, body, seen);
+  toast(`Wrote version ${written.version} of ${key}`, () => revert(key, seen, written));
+}
+
+export async function restoreVersion(key: string, version: number, seen: Entry | undefined): Promise<void> {
+  const written = await api.post('/state/keys/{key}/versions/{version}/restore', {
+    path: { key, version },
+    headers: expecting(seen),
+  });
+  toast(`Restored version ${version} as version ${written.version}`, () => revert(key, seen, written));
+}
+
+export async function deleteKey(seen: Entry): Promise<void> {
+  await remove(seen.key, seen);
+  toast(`Deleted ${seen.key}`, () => revert(seen.key, seen, undefined));
+}
+
+/** The time to live with which a new version expires when `entry` would have. */
+export function remainingTtl(entry: Entry | undefined): number | undefined {
+  return entry?.expiresAt ? Math.max(1, Date.parse(entry.expiresAt) - Date.now()) : undefined;
+}
+
+function revert(key: string, earlier: Entry | undefined, seen: Entry | undefined): Promise<unknown> {
+  return earlier ? put(key, { value: earlier.value, ttl: remainingTtl(earlier) }, seen) : remove(key, seen);
+}
+
+function put(key: string, body: Api<'SetState'>, seen: Entry | undefined): Promise<Entry> {
+  return api.put('/state/keys/{key}', { path: { key }, body, headers: expecting(seen) });
+}
+
+function remove(key: string, seen: Entry | undefined): Promise<unknown> {
+  return api.delete('/state/keys/{key}', { path: { key }, headers: expecting(seen) });
+}
+
+function expecting(seen: Entry | undefined): Record<string, string> {
+  return seen ? { 'if-match': `"${seen.version}"` } : { 'if-none-match': '*' };
+}
