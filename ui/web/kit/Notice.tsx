@@ -19,11 +19,14 @@ export function Notice(props: { tone: keyof typeof STATUS_OF_TONE; children: Com
 export function ErrorNotice({ error }: { error: unknown }) {
   const problem = error instanceof ApiError ? error.problem : undefined;
   const places = problem?.errors?.filter((place) => place.detail !== problem.detail) ?? [];
+  const repeatsPlace = places.some((place) => problem?.detail.includes(place.detail));
   return (
     <Notice tone="fail">
-      <p>
-        <Prose text={capitalized(messageOf(error))} />
-      </p>
+      {!repeatsPlace && (
+        <p>
+          <Prose text={capitalized(messageOf(error))} />
+        </p>
+      )}
       {places.map(({ pointer, line, detail }) => (
         <p key={pointer + detail}>
           <code>{line ? `line ${line}` : pointer}</code> <Prose text={detail} />
