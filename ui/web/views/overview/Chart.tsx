@@ -1,0 +1,82 @@
+// Lines over time. The legend shows the values under the pointer.
+
+import { signal } from '@preact/signals';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Api } from '../../api/types';
+import { theme, timeZone } from '../../app/preferences';
+import { ErrorNotice } from '../../kit/Notice';
+import type { Plot } from './plot';
+import { minuteOf } from './totals';
+
+const loadPlot = () => import('./plot');
+// The node that served the page may be gone by the time a chart is shown.
+setTimeout(() => loadPlot().catch(() => {}), 2000);
+
+const darkQuery = matchMedia('(prefers-color-scheme: dark)');
+const prefersDark = signal(darkQuery.matches);
+darkQuery.addEventListener('change', () => {
+  prefersDark.value = darkQuery.matches;
+});
+
+export interface Line {
+  field: Exclude<keyof Api<'ActivityBucket'>, 'at'>;
+  label: string;
+  /** The name of a CSS variable. */
+  colour: string;
+  /** Tells the lines apart without colour. */
+  dash: number[];
+}
+
+export interface ChartProps {
+  title: string;
+  /** What the chart shows, in words. */
+  summary: string;
+  buckets: Api<'ActivityBucket'>[];
+  spanMs: number;
+  lines: Line[];
+  format: (value: number) => string;
+}
+
+export function Chart({ title, summary, buckets, spanMs, lines, format }: ChartProps) {
+  const box = useRef<HTMLDivElement>(null);
+  const [{ plot, error }, setState] = useState<{ plot?: Plot; error?: string }>({});
+  const [pointedIndex, setPointedIndex] = useState(-1);
+  const pointed = buckets[pointedIndex];
+  useEffect(() => {
+    let created: Plot | undefined;
+    let isCurrent = true;
+    loadPlot().then(
+      ({ createPlot }) => {
+        if (!isCurrent || !box.current) return;
+        created = createPlot(box.current, { lines, spanMs, format, formatTime: minuteOf }, setPointedIndex);
+        setState({ plot: created });
+      },
+      () => setState({ error: 'the chart could not be loaded: show the table, or load the page again' }),
+    );
+    return () => {
+      isCurrent = false;
+      created?.destroy();
+    };
+    // A canvas does not follow the styles, so it is drawn again for each theme.
+  }, [spanMs, theme.value, prefersDark.value, timeZone.value]);
+  useEffect(() => plot?.show(buckets), [plot, buckets]);
+  return (
+    <div class="overview-chart">
+      <div class="row">
+        <h3 class="grow">{title}</h3>
+        {pointed && <span class="hint">{minuteOf(pointed.at)}</span>}
+        {lines.map(({ field, label, colour, dash }) => (
+          <span key={field} class="hint">
+            <svg width={16} height={8} aria-hidden="true" style={{ stroke: `var(${colour})` }}>
+              <path d="M0 4h16" stroke-width={2} stroke-dasharray={dash.join()} />
+            </svg>{' '}
+            {label} {pointed?.[field] != null && <strong>{format(pointed[field])}</strong>}
+          </span>
+        ))}
+      </div>
+      {error && <ErrorNotice error={error} />}
+      <div ref={box} class="overview-plot" role="img" aria-label={title} aria-busy={!plot && !error} />
+      <p class="hint">{summary}</p>
+    </div>
+  );
+}

@@ -1,0 +1,64 @@
+// The condition of the cluster, judged and worded as `orc status` does.
+
+import type { Api } from '../../api/types';
+import { link } from '../../app/location';
+import { capitalized, counted } from '../../format/text';
+import { Notice } from '../../kit/Notice';
+
+type Status = Api<'Status'>;
+
+const TONES = { healthy: 'ok', degraded: 'warn', unhealthy: 'fail' } as const;
+
+export function Health({ status }: { status: Status }) {
+  const condition = conditionOf(status);
+  const { deadlocks, pausedActions, deadTasks } = status.components.taskScheduler;
+  const down = downNodes(status);
+  const checks = failedChecks(status).filter(({ name }) => name !== 'nodes' || down.length === 0);
+  const taskNotes = [
+    deadlocks.length > 0 && `Deadlock: ${deadlocks.join(', ')}.`,
+    pausedActions.length > 0 && `Paused actions: ${pausedActions.join(', ')}.`,
+    deadTasks > 0 && `${counted(deadTasks, 'dead letter')}.`,
+  ].filter(Boolean);
+  return (
+    <>
+      <Notice tone={TONES[condition]}>
+        <p>
+          <strong>The cluster is {condition}</strong>, as seen by{' '}
+          <a href={link(['cluster'])}>{status.cluster.seenBy}</a>.
+          {down.length > 0 && ` ${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down.`}
+        </p>
+        {checks.map(({ name, message }) => (
+          <p key={name}>
+            <code>{name}</code> {capitalized(message)}
+          </p>
+        ))}
+      </Notice>
+      {taskNotes.length > 0 && (
+        <Notice tone="warn">
+          {taskNotes.join(' ')} <a href={link(['tasks'])}>See the tasks</a>
+        </Notice>
+      )}
+      {status.access && status.access !== 'on' && (
+        <Notice tone="warn">
+          Access is <code>{status.access}</code>: any program that reaches a node can run commands. To change
+          this, run <code>orc --local DIR access on</code>.
+        </Notice>
+      )}
+    </>
+  );
+}
+
+/** A cluster that only misses nodes still works, with less redundancy. */
+export function conditionOf(status: Status): keyof typeof TONES {
+  const failed = failedChecks(status);
+  if (failed.length === 0 ? !status.healthy : failed.some(({ name }) => name !== 'nodes')) return 'unhealthy';
+  return failed.length + downNodes(status).length > 0 ? 'degraded' : 'healthy';
+}
+
+function failedChecks({ health }: Status): Api<'HealthCheck'>[] {
+  return health.checks.filter(({ status }) => status !== 'ok');
+}
+
+function downNodes({ cluster }: Status): string[] {
+  return cluster.nodes.filter(({ role }) => role === 'down').map(({ id }) => id);
+}

@@ -1,0 +1,39 @@
+// The approvals that the user may decide, oldest first. The card is absent while there are none.
+
+import { useQuery } from '../../api/query';
+import { may } from '../../api/session';
+import { link, linkHere, param } from '../../app/location';
+import { count } from '../../format/text';
+import { Card } from '../../kit/Layout';
+import { ErrorNotice } from '../../kit/Notice';
+import { Approval, isAmongApprovers } from '../approvals/Approval';
+
+const SHOWN_AT_FIRST = 5;
+/** The cluster cannot filter by approver, so one large page is searched. */
+const SEARCHED_MAX = 500;
+
+export function WaitingForYou() {
+  const { data, error } = useQuery('/approvals', may('approve') && { query: { limit: SEARCHED_MAX } });
+  const own = data?.items.filter(isAmongApprovers) ?? [];
+  const shown = param('approvals') === 'all' ? own : own.slice(0, SHOWN_AT_FIRST);
+  if (own.length === 0 && !data?.nextCursor && error === undefined) return null;
+  return (
+    <Card
+      title="Waiting for you"
+      actions={
+        shown.length < own.length && <a href={linkHere({ approvals: 'all' })}>Show all {count(own.length)}</a>
+      }
+    >
+      {error !== undefined && <ErrorNotice error={error} />}
+      {shown.map((approval) => (
+        <Approval key={approval.id} approval={approval} />
+      ))}
+      {data?.nextCursor && (
+        <p class="hint">
+          Only the oldest {SEARCHED_MAX} approvals were searched. The others are among the{' '}
+          <a href={link(['runs'], { status: 'waiting' })}>waiting runs</a>.
+        </p>
+      )}
+    </Card>
+  );
+}
