@@ -68,8 +68,7 @@ pub(super) struct Core {
     pub handing_over: tokio::sync::Mutex<()>,
     /// Whether this node has applied all entries that were committed before it started.
     pub caught_up: AtomicBool,
-    /// Whether this node has founded its cluster, and has yet to switch access on.
-    pub is_founding: AtomicBool,
+    pub founds_with_access: bool,
     /// A random id that changes each time the node starts.
     pub process: Uuid,
     pub promises: Promises,
@@ -126,6 +125,11 @@ impl Core {
     /// Whether this node may vote and accept log entries.
     pub(super) fn participates(&self) -> bool {
         self.checked.load(Ordering::Relaxed) && self.exclusion.borrow().is_none()
+    }
+
+    /// Whether this node has founded its cluster, and has yet to switch access on.
+    pub(super) fn is_founding(&self) -> bool {
+        self.founds_with_access && !self.reader.access_was_set()
     }
 
     pub(super) fn is_stopping(&self) -> bool {

@@ -219,7 +219,7 @@ impl NodeService {
     /// the request to the leader, unless the request has already been forwarded.
     async fn admit_joiner(&self, from: u64, joiner: Joiner) -> Result<(), MembershipError> {
         // A node that joined now would serve an open cluster if the founder crashed.
-        if self.core.is_founding.load(Ordering::Relaxed) {
+        if self.core.is_founding() {
             return Err(MembershipError::Busy);
         }
         // The leader may have finished a rotation while this node still accepts the old key.

@@ -113,7 +113,7 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
         handing_off: AtomicBool::new(false),
         handing_over: Default::default(),
         caught_up: AtomicBool::new(false),
-        is_founding: AtomicBool::new(options.founds_with_access),
+        founds_with_access: options.founds_with_access,
         process: Uuid::new_v4(),
         promises,
         advertised: Mutex::default(),

@@ -47,8 +47,9 @@ pub(super) async fn follow(core: Arc<Core>, data: PathBuf) {
     let mut is_marked = data.join(MARKER).exists();
     loop {
         let has_caught_up = core.caught_up.load(Ordering::Relaxed);
+        // Read this before the mode, so that the end of the founding never meets the mode from before it.
+        let is_founding = core.is_founding();
         let is_on = access.borrow_and_update().settings.mode == AccessMode::On;
-        let is_founding = core.is_founding.fetch_and(!is_on, Ordering::Relaxed) && !is_on;
         // A node without a key must be able to replay a past period in which access was on.
         if (has_caught_up && !is_founding) || (is_on && security.trust().is_some()) {
             security.require_tls(is_on);

@@ -46,6 +46,11 @@ impl StateReader {
         self.core.published.access_is_known.load(Ordering::Acquire)
     }
 
+    /// Whether the access settings have ever been changed, even if they were changed back since.
+    pub(crate) fn access_was_set(&self) -> bool {
+        self.core.published.access_was_set.load(Ordering::Acquire)
+    }
+
     /// The cluster time of the last applied log entry.
     pub fn now(&self) -> Timestamp {
         Timestamp(self.core.published.now.load(Ordering::Acquire))

@@ -31,6 +31,8 @@ pub struct Published {
     pub access: watch::Sender<Arc<AccessRows>>,
     /// False before the first log entry, and while a snapshot is being loaded.
     pub access_is_known: AtomicBool,
+    /// Whether the access settings have ever been changed. It is raised after `access` shows the change.
+    pub access_was_set: AtomicBool,
     pub ring: RwLock<Ring>,
     /// The sequence number of the first event that can still be read.
     pub events_first: AtomicU64,
@@ -66,6 +68,7 @@ impl Published {
             view: View::default(),
             access: watch::Sender::new(Arc::new(state.access_rows())),
             access_is_known: AtomicBool::new(applied.is_some()),
+            access_was_set: AtomicBool::new(!state.access_settings.is_empty()),
             ring: RwLock::new(Ring::new(state.meta.seq + 1)),
             events_first: AtomicU64::new(events_first),
             events: broadcast::Sender::new(LAG_MAX),
@@ -118,6 +121,7 @@ impl Published {
             + state.secrets.take_fresh().len();
         if changed > 0 {
             self.access.send_replace(Arc::new(state.access_rows()));
+            self.access_was_set.store(!state.access_settings.is_empty(), Ordering::Release);
         }
         if self.applied.borrow().is_none() {
             self.access_is_known.store(true, Ordering::Release);
@@ -145,6 +149,7 @@ impl Published {
             *rows = Arc::new(state.access_rows());
             self.access_is_known.store(true, Ordering::Release);
         });
+        self.access_was_set.store(!state.access_settings.is_empty(), Ordering::Release);
         self.view.replace(state);
         *self.ring.write() = Ring::new(state.meta.seq + 1);
         self.events_first.store(events_first, Ordering::Release);

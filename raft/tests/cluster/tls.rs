@@ -2,7 +2,7 @@
 
 use std::{sync::LazyLock, time::Duration};
 
-use orc_domain::NodeId;
+use orc_domain::{AccessCommand, AccessMode, Command, NodeId, Rules};
 use orc_raft::{
     membership::MembershipError,
     replica::{KeyRequest, ReplicaOptions},
@@ -57,6 +57,27 @@ async fn snapshots_and_bulk_requests_use_tls() {
     let request = Bulk { head: "head".into(), data: vec![1; 1 << 20].into() };
     assert!(first.bulk(second.node(), request, Duration::from_secs(20)).await.is_some());
     assert_eq!(first.links().plain, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_is_opened_right_after_its_founding_admits_plain_peers() {
+    let mut cluster = Cluster::tuned(1, |options| {
+        with_key(options);
+        options.founds_with_access = true;
+    })
+    .await;
+    let marker = cluster.places[0].folder.join("tls-required");
+    eventually("TLS is required", async || marker.exists().then_some(())).await;
+    let founder = cluster.places[cluster.leader().await].node();
+    done(founder, Command::RaiseRules { to: Rules::V4 }.into()).await;
+    // Both changes share a log entry, so no reader sees that access was on.
+    let set_mode = |mode| Command::from(AccessCommand::SetMode { mode, audit_all: None }).into();
+    for outcome in founder.submit([AccessMode::On, AccessMode::Open].map(set_mode).into()).await {
+        outcome.unwrap().result.unwrap();
+    }
+    eventually("TLS is no longer required", async || (!marker.exists()).then_some(())).await;
+    cluster.tune = |_| {};
+    cluster.grow().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
