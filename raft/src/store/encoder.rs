@@ -203,7 +203,7 @@ impl Encoder {
         self.put_live(&mut batch, &changes.meta);
         self.journal(&mut batch, changes);
         self.audit.write(disk, &mut batch, &changes.events, &changes.meta)?;
-        self.trim_events(disk, &mut batch, &changes.meta, event_retention)?;
+        self.trim_events(disk, &mut batch, changes, event_retention)?;
         self.trim_answers(&mut batch, changes.answers_rev_min);
         let AppliedPosition { applied, membership, gone } = &changes.applied_position;
         self.position.advance(*applied, membership);
@@ -334,15 +334,15 @@ impl Encoder {
         &mut self,
         disk: &StateDisk,
         batch: &mut WriteBatch,
-        meta: &Meta,
+        Changes { meta, events, .. }: &Changes,
         EventRetention { count, age }: EventRetention,
     ) -> Result<(), ReadError> {
         let mut first = self.events_first;
         let wanted = (meta.seq + 1).saturating_sub(count);
         if wanted >= first + TRIM_STEP.min(count.max(1)) {
-            // If no stored row begins at or after `wanted`, the old rows are left for a later write to
-            // delete.
-            first = disk.events_first(wanted)?.unwrap_or(first);
+            // If this batch alone exceeds the limit, the first row to keep is not on the disk yet.
+            let in_batch = events.chunks(ROW_MAX).map(|row| row[0].seq).find(|seq| *seq >= wanted);
+            first = disk.events_first(wanted)?.or(in_batch).unwrap_or(first);
         }
         let oldest = meta.now.0.saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         if meta.now.since(self.events_aged) >= AGE_STEP.min(age) {

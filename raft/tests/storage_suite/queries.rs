@@ -210,6 +210,26 @@ async fn events_beyond_the_limit_are_deleted() {
 }
 
 #[tokio::test]
+async fn events_are_deleted_even_if_every_write_exceeds_the_limit() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut options = options(1);
+    options.event_retention.count = 1_000;
+    let mut node = Node::open_with(folder.path(), options.clone()).await.unwrap();
+    for round in 0..2 {
+        let writes: Vec<Command> = (0..2_048).map(|key| set(&format!("many.{key}"), round)).collect();
+        node.commit(&writes).await;
+        node.reader.sync().await.unwrap();
+        let kept = node.reader.last_seq() + 1 - node.reader.first_seq();
+        assert_eq!(kept, 512, "only the last row lies within the limit");
+    }
+    let first = node.reader.first_seq();
+    drop(node);
+    let node = Node::open_with(folder.path(), options).await.unwrap();
+    assert_eq!(node.reader.first_seq(), first);
+    assert_eq!(node.reader.events_since(first - 1, 10_000, |_| true).await.unwrap().events.len(), 512);
+}
+
+#[tokio::test]
 async fn events_deleted_during_a_read_do_not_look_like_the_end() {
     let folder = tempfile::tempdir().unwrap();
     let mut node = Node::open(folder.path()).await;
