@@ -234,6 +234,8 @@ impl Packer {
     }
 
     async fn propose(&mut self, jobs: Vec<Job>, slot: OwnedSemaphorePermit) {
+        // Count the entry before its jobs leave the queue, so that the batcher does not look idle in between.
+        let record = InFlight::new(slot, self.load.clone());
         let now = Instant::now();
         let mut proposals = Vec::with_capacity(self.limits.proposals_max);
         let mut callers = Vec::with_capacity(jobs.len());
@@ -253,7 +255,6 @@ impl Packer {
         match Batch::pack(self.clock.now(), &proposals) {
             Ok(batch) => {
                 let verdict = propose(&self.raft, batch).await;
-                let record = InFlight::new(slot, self.load.clone());
                 tokio::spawn(answer(callers, verdict, self.limits.deadline, record));
             }
             Err(error) => {
