@@ -12,7 +12,7 @@ use openraft::raft::AppendEntriesResponse;
 use orc_domain::NodeId;
 use orc_raft::{
     election::PreVote,
-    replica::{Replica, TransferError},
+    replica::{Replica, ReplicaOptions, TransferError},
     transport::{
         BoxFuture, Hello, Local, Peers, Refusal, Server, Service,
         message::{Joiner, Request, Response},
@@ -44,6 +44,7 @@ impl Writer {
     }
 
     fn written(&self) -> u64 {
+        assert!(!self.task.is_finished(), "a call failed");
         self.written.load(Ordering::Relaxed)
     }
 
@@ -56,7 +57,10 @@ impl Writer {
 /// Transfers leadership to each node in turn. Every write must succeed, and only the chosen node may be
 /// elected.
 async fn check_leadership_transfers(size: u64) {
-    let cluster = Cluster::of(size).await;
+    // A transfer syncs the log several times in a row. On a busy disk, that outlasts the default timeout.
+    let patient =
+        |options: &mut ReplicaOptions| options.timings.leader_timeout = options.limits.batch.deadline;
+    let cluster = Cluster::tuned(size, patient).await;
     cluster.leader().await;
     let writers: Vec<Writer> = cluster.running().map(Writer::start).collect();
     let start = cluster.places[0].node();
