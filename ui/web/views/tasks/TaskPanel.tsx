@@ -1,0 +1,123 @@
+import { ApiError } from '../../api/client';
+import { useQuery } from '../../api/query';
+import type { Api } from '../../api/types';
+import { link, linkHere } from '../../app/location';
+import { Json } from '../../kit/Code';
+import { CopyId } from '../../kit/Copy';
+import { currentTab, Facts, Labels, Tabs } from '../../kit/Layout';
+import { Loaded, Notice } from '../../kit/Notice';
+import { Status } from '../../kit/Status';
+import { Elapsed, Time } from '../../kit/Time';
+import { Explanation } from '../explain/Explanation';
+import { LogViewer } from '../logs/LogViewer';
+import { LinkedLines, WorkerLink } from './links';
+import { Panel } from './Panel';
+import { Priority } from './Priority';
+import { TaskActions } from './TaskActions';
+
+type Task = Api<'TaskView'>;
+
+const PARTS = { details: 'Details', attempts: 'Attempts', log: 'Log' };
+
+export function TaskPanel({ id }: { id: string }) {
+  const task = useQuery('/tasks/{id}', { path: { id } });
+  // The id of a step's task is `task_RUN-STEP`. The cluster deletes such a task when the step ends.
+  const run = /^task_(\w+)-\d+$/.exec(id)?.[1];
+  const isDeleted = task.error instanceof ApiError && task.error.problem.status === 404;
+  return (
+    <Panel label="Task" title={task.data?.name ?? 'Task'} close={linkHere({ task: '', part: '', log: '' })}>
+      {run && isDeleted ? (
+        <Notice tone="idle">
+          The step of this task has ended. <a href={link(['runs', `run_${run}`])}>Its run</a> has the result
+          and the log.
+        </Notice>
+      ) : (
+        <Loaded query={task}>{(task) => <Content task={task} />}</Loaded>
+      )}
+    </Panel>
+  );
+}
+
+function Content({ task }: { task: Task }) {
+  const part = currentTab(PARTS, 'part');
+  return (
+    <>
+      <div class="row">
+        <Status status={task.status} />
+        <CopyId id={task.id} />
+      </div>
+      <TaskActions task={task} />
+      <Tabs label="Parts of the task" name="part" tabs={PARTS} />
+      {part === 'details' && <Details task={task} />}
+      {part === 'attempts' && <Attempts task={task} />}
+      {part === 'log' && <LogViewer source={{ task: task.id }} />}
+    </>
+  );
+}
+
+function Details({ task }: { task: Task }) {
+  const { id, runId, stepId, labels, dependencies, requeuedFrom, startedAt } = task;
+  const explanation = useQuery('/tasks/{id}/explain', { path: { id } });
+  const worker = task.component ?? task.history.at(-1)?.component;
+  const facts = {
+    Action: <code>{task.action}</code>,
+    Priority: <Priority level={task.priority} />,
+    Step: runId && <a href={link(['runs', runId], { step: stepId })}>{stepId ?? runId}</a>,
+    Worker: worker && <WorkerLink id={worker} />,
+    'Worker labels': Object.keys(labels).length > 0 && <Labels labels={labels} />,
+    'Depends on': dependencies.length > 0 && <LinkedLines lines={dependencies} />,
+    Replaces: requeuedFrom && <LinkedLines lines={[requeuedFrom]} />,
+    Created: <Time at={task.createdAt} />,
+    'Wait to start': <Elapsed from={task.createdAt} to={startedAt ?? task.endedAt} />,
+    Duration: startedAt && <Elapsed from={startedAt} to={task.endedAt} />,
+  };
+  return (
+    <>
+      <Loaded query={explanation}>{(explanation) => <Explanation explanation={explanation} />}</Loaded>
+      <Facts facts={facts} />
+      <h3>Payload</h3>
+      <Json label="Payload" value={task.payload} />
+      {task.status === 'completed' && (
+        <>
+          <h3>Output</h3>
+          <Json label="Output" value={task.output} />
+        </>
+      )}
+    </>
+  );
+}
+
+function Attempts({ task }: { task: Task }) {
+  const { history, status } = task;
+  if (task.attempts === 0) return <p class="empty">No worker has received this task.</p>;
+  // The history has only ended attempts, and of very many only the latest.
+  const first = task.attempts - history.length + (status === 'running' ? 0 : 1);
+  return (
+    <ol class="tasks-attempts stack" aria-label="Attempts">
+      {history.map(({ token, component, startedAt, endedAt, error, lost }, index) => (
+        <li key={token}>
+          <div class="row">
+            <strong>Attempt {first + index}</strong>
+            <Status status={lost ? 'lost' : error ? 'failed' : status} />
+            <WorkerLink id={component} />
+          </div>
+          <p class="muted">
+            Started <Time at={startedAt} />, took <Elapsed from={startedAt} to={endedAt} />
+          </p>
+          {error && (
+            <p>
+              <code>{error.code}</code> {error.message}
+            </p>
+          )}
+        </li>
+      ))}
+      {status === 'running' && (
+        <li class="row">
+          <strong>Attempt {task.attempts}</strong>
+          <Status status={status} />
+          <WorkerLink id={task.component} />
+        </li>
+      )}
+    </ol>
+  );
+}
