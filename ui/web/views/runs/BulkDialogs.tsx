@@ -2,7 +2,7 @@
 
 import { useEffect } from 'preact/hooks';
 import { link } from '../../app/location';
-import { count, counted, words } from '../../format/text';
+import { capitalized, count, counted, words } from '../../format/text';
 import { Button } from '../../kit/Button';
 import { closeDialog, Dialog, FormDialog, openDialog } from '../../kit/Dialog';
 import { Field } from '../../kit/Field';
@@ -72,7 +72,7 @@ function Progress({ title, job }: { title: string; job: Job }) {
                     {run}
                   </a>
                 )}{' '}
-                <Prose text={text} />
+                <Prose text={capitalized(text)} />
               </p>
             ))}
           </div>

@@ -25,7 +25,7 @@ export function isFiltered(): boolean {
 export function Filters({ workflows }: { workflows: string[] }) {
   return (
     <div class="runs-filters row">
-      <TextFilter name="q" label="Id, workflow or title" />
+      <TextFilter name="q" label="Id, name or title" />
       <SelectFilter
         name="status"
         label="Status"
@@ -42,18 +42,18 @@ export function Filters({ workflows }: { workflows: string[] }) {
       ) : (
         <TextFilter name="workflow" label="Workflow" />
       )}
-      <TextFilter name="label" label="Label, as name:value" />
+      <TextFilter name="label" label="Label (name:value)" />
       <SelectFilter name="startedBy" label="Trigger" any="Any trigger" options={Object.entries(TRIGGERS)} />
       <SelectFilter
         name="since"
         label="Newer than"
-        any="Any time"
+        any="Since any time"
         options={AGES.map(([age, text]) => [age, `Last ${text}`])}
       />
       <SelectFilter
         name="until"
         label="Older than"
-        any="Any age"
+        any="Until now"
         options={AGES.map(([age, text]) => [age, `Over ${text.replace(/^h/, '1 h')} old`])}
       />
       <SelectFilter name="sort" label="Order" any="Newest first" options={ORDERS} />

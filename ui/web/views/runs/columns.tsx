@@ -3,7 +3,7 @@
 import { link } from '../../app/location';
 import { CopyId } from '../../kit/Copy';
 import { Labels } from '../../kit/Layout';
-import { Status } from '../../kit/Status';
+import { lookOf, Status } from '../../kit/Status';
 import { Elapsed, Time } from '../../kit/Time';
 import type { Run } from './run-list';
 import type { Column } from './VirtualTable';
@@ -47,10 +47,10 @@ function runLink({ id, workflow, title }: Run) {
   );
 }
 
-function progress({ stepsDone, stepsTotal }: Run) {
+function progress({ status, stepsDone, stepsTotal }: Run) {
   return (
     <>
-      <span class="runs-bar">
+      <span class={`runs-bar tone-${lookOf(status).tone}`}>
         <span style={{ width: `${(100 * stepsDone) / (stepsTotal || 1)}%` }} />
       </span>
       <span class="muted number">{`${stepsDone}/${stepsTotal}`}</span>

@@ -1,0 +1,142 @@
+import { readFile } from 'node:fs/promises';
+import type { Page } from 'playwright-core';
+import { expect, onTestFinished, test } from 'vitest';
+import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
+import { PHONE, useDashboard } from './support/dashboard';
+import { startLoggingRun } from './support/log-writer';
+
+const dashboard = useDashboard();
+
+/** The texts of the lines that are inside the box, top to bottom. */
+function visibleLines(page: Page): Promise<string[]> {
+  return page.getByRole('log').evaluate((box) => {
+    const { top, bottom } = box.getBoundingClientRect();
+    const isInside = (line: Element) => {
+      const { y, height } = line.getBoundingClientRect();
+      return y + height / 2 > top && y + height / 2 < bottom;
+    };
+    return [...box.querySelectorAll('.logs-text')].filter(isInside).map((line) => line.textContent ?? '');
+  });
+}
+
+const firstLine = async (page: Page) => (await visibleLines(page))[0];
+const lastLine = async (page: Page) => (await visibleLines(page)).at(-1);
+
+/** Scrolls by a number of lines, in steps that the loaded lines allow. */
+async function scrollLines(page: Page, lines: number): Promise<void> {
+  await page.getByRole('log').evaluate(async (box, pixels) => {
+    const deadline = Date.now() + 60_000;
+    for (let left = pixels; left !== 0 && Date.now() < deadline; ) {
+      const before = box.scrollTop;
+      box.scrollTop += left;
+      left -= box.scrollTop - before;
+      await new Promise(requestAnimationFrame);
+    }
+  }, lines * 20);
+}
+
+test('a log of three nodes opens at its end, and pages both ways without losing a line', async () => {
+  const log = await startLoggingRun(dashboard);
+  for (const [index, node] of dashboard.urls.entries()) {
+    await log.writeNumbered(index * 2000 + 1, index * 2000 + 2000, node);
+  }
+  await log.complete();
+  const page = await dashboard.open(`runs/${log.run}?tab=logs`);
+  await expect.poll(() => lastLine(page)).toBe('line 6000');
+
+  await scrollLines(page, -5000);
+  await expect.poll(() => lastLine(page)).toBe('line 1000');
+  expect(await page.getByTestId('log-follow').isChecked()).toBe(false);
+  expect(await page.getByRole('log').evaluate((box) => box.scrollHeight / 20)).toBeLessThanOrEqual(3000);
+  expect(await page.locator('.logs-line').count()).toBeLessThan(100);
+  await scrollLines(page, 4900);
+  await expect.poll(() => lastLine(page)).toBe('line 5900');
+
+  await page.getByTestId('log-start').click();
+  await expect.poll(() => firstLine(page)).toBe('line 1');
+  await scrollLines(page, 4500);
+  await expect.poll(() => firstLine(page)).toBe('line 4501');
+  await scrollLines(page, -4400);
+  await expect.poll(() => firstLine(page)).toBe('line 101');
+  await page.getByTestId('log-end').click();
+  await expect.poll(() => lastLine(page)).toBe('line 6000');
+
+  const [file] = await Promise.all([page.waitForEvent('download'), page.getByTestId('log-download').click()]);
+  const expected = Array.from({ length: 6000 }, (_, index) => `line ${index + 1}\n`);
+  expect(await readFile(await file.path(), 'utf8')).toBe(expected.join(''));
+});
+
+test('a search counts the lines of the whole log, and survives a reload', async () => {
+  const log = await startLoggingRun(dashboard);
+  await log.writeNumbered(1, 3000);
+  const page = await dashboard.open(`runs/${log.run}?tab=logs`);
+  await page.getByLabel('Search the log').fill('line 1');
+  await page.getByText('1,111 matching lines').waitFor();
+  await page.reload();
+  await page.getByText('1,111 matching lines').waitFor();
+  await expect.poll(() => lastLine(page)).toBe('line 1999');
+  expect(await page.locator('mark').last().textContent()).toBe('line 1');
+  await page.getByLabel('Search the log').fill('absent');
+  await page.getByText('No line contains this text').waitFor();
+});
+
+test('the viewer follows new lines only while Follow is on', async () => {
+  const log = await startLoggingRun(dashboard);
+  const page = await dashboard.open(`tasks?task=${log.task}&part=log`);
+  await page.getByText('No lines yet').waitFor();
+  await log.writeNumbered(1, 100);
+  await expect.poll(() => lastLine(page)).toBe('line 100');
+  await log.writeNumbered(101, 2000);
+  await expect.poll(() => lastLine(page)).toBe('line 2000');
+
+  await page.getByTestId('log-follow').uncheck();
+  await log.writeNumbered(2001, 2050);
+  await page.getByText('line 2001').waitFor();
+  expect(await lastLine(page)).toBe('line 2000');
+  await page.getByTestId('log-follow').check();
+  await expect.poll(() => lastLine(page)).toBe('line 2050');
+});
+
+test('colours, errors, markup and long lines are all readable', async () => {
+  const log = await startLoggingRun(dashboard);
+  await log.write([
+    '\x1b[1mLoading 48,000 samples\x1b[0m',
+    `features: ${'0.25 '.repeat(400)}the end`,
+    ...[1, 2, 3, 4].map((epoch) => `epoch ${epoch}/4  loss ${(0.9 / epoch).toFixed(3)}  \x1b[32mok\x1b[0m`),
+    { stream: 'stderr', text: '\x1b[33mwarning:\x1b[0m the learning rate is high' },
+    MARKUP,
+  ]);
+  const page = await dashboard.open(`runs/${log.run}?tab=logs`);
+  await expectMarkupAsText(page);
+  const warning = page.locator('.logs-line', { hasText: 'learning rate' });
+  expect(await warning.textContent()).toMatch(/err\[train\]warning: the learning rate is high$/);
+  expect(await warning.locator('.tone-warn').textContent()).toBe('warning:');
+  await expectAccessible(page, 'logs');
+  const overhang = await page.getByText('the end').evaluate((text) => {
+    const box = text.closest('[role=log]') as Element;
+    box.scrollLeft = box.scrollWidth;
+    return text.getBoundingClientRect().right - box.getBoundingClientRect().right;
+  });
+  expect(overhang).toBeLessThanOrEqual(0);
+
+  const phone = await dashboard.open(`runs/${log.run}?tab=logs`, PHONE);
+  await expectMarkupAsText(phone);
+  await expectAccessible(phone, 'logs-phone');
+});
+
+test('a node that does not answer is named, and its lines appear when it is back', async () => {
+  const log = await startLoggingRun(dashboard);
+  const { url } = await dashboard.cluster.leader();
+  const [id, follower] = [...dashboard.cluster.nodes].find(([, node]) => node.url === url[1]);
+  await log.write(['from the leader'], url[0]);
+  await log.write(['from a follower'], follower.url);
+  const resume = () => void process.kill(follower.pid, 'SIGCONT');
+  onTestFinished(resume);
+  process.kill(follower.pid, 'SIGSTOP');
+  const page = await dashboard.open(`runs/${log.run}?tab=logs`, { node: url[0] });
+  await page.getByText(`${id} did not answer`).waitFor();
+  expect(await visibleLines(page)).toEqual(['from the leader']);
+  resume();
+  await expect.poll(() => visibleLines(page)).toEqual(['from the leader', 'from a follower']);
+  await page.getByText('did not answer').waitFor({ state: 'detached' });
+});
