@@ -11,19 +11,14 @@ import { Card, Facts } from '../../kit/Layout';
 import { ErrorNotice, Loaded } from '../../kit/Notice';
 import { Time } from '../../kit/Time';
 import { EditKey } from './EditKey';
+import { useSteady } from './steady-rows';
 import { VersionDiff } from './VersionDiff';
 import { Versions } from './Versions';
 import { deleteKey, type Entry, ignoreNotFound, readKey } from './writes';
 
 export function KeyDetails({ name }: { name: string }) {
   const isAllowed = may('read', { key: name });
-  const query = useLoad(isAllowed && [name], async (signal) => {
-    const [entry, versions] = await Promise.all([
-      readKey(name, signal),
-      api.get('/state/keys/{key}/versions', { path: { key: name }, signal }).catch(ignoreNotFound),
-    ]);
-    return { entry, versions: versions?.items ?? [] };
-  });
+  const query = useSteady(useLoad(isAllowed && [name], (signal) => load(name, signal)));
   if (!isAllowed) return <ErrorNotice error={`your token does not allow the key \`${name}\``} />;
   return (
     <div class="stack">
@@ -40,6 +35,14 @@ export function KeyDetails({ name }: { name: string }) {
       </Loaded>
     </div>
   );
+}
+
+async function load(key: string, signal: AbortSignal) {
+  const [entry, versions] = await Promise.all([
+    readKey(key, signal),
+    api.get('/state/keys/{key}/versions', { path: { key }, signal }).catch(ignoreNotFound),
+  ]);
+  return { entry, versions: versions?.items ?? [] };
 }
 
 function Value({ name, entry }: { name: string; entry: Entry | undefined }) {

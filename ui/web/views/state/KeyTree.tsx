@@ -1,5 +1,3 @@
-import { signal } from '@preact/signals';
-import { useRef } from 'preact/hooks';
 import { useLoad } from '../../api/query';
 import { identity, may } from '../../api/session';
 import { linkHere, param, setParams } from '../../app/location';
@@ -7,12 +5,7 @@ import { TextFilter } from '../../kit/Field';
 import { Loaded, Prose } from '../../kit/Notice';
 import { Pager } from '../../kit/Table';
 import { foldersOf, listLevel, mayList } from './key-levels';
-
-const POINTER_REST_MS = 2000;
-
-/** While the pointer moves over the tree, new keys wait, because they would shift the rows. */
-const isPointing = signal(false);
-let restTimer: number | undefined;
+import { holdRows, useSteady } from './steady-rows';
 
 export function KeyTree() {
   const prefix = param('prefix');
@@ -34,14 +27,12 @@ export function KeyTree() {
 }
 
 function Level({ prefix, after = '', isTop }: { prefix: string; after?: string; isTop?: boolean }) {
-  const loaded = useLoad([prefix, after], (signal) => listLevel(prefix, after, signal));
-  const shown = useRef(loaded);
-  if (!(isPointing.value && shown.current.data)) shown.current = loaded;
+  const level = useSteady(useLoad([prefix, after], (signal) => listLevel(prefix, after, signal)));
   const none = prefix
     ? `No key starts with \`${prefix}\`.`
     : 'No keys yet. Write one with `orc state set KEY VALUE`, or from a `state` step.';
   return (
-    <Loaded query={shown.current}>
+    <Loaded query={level}>
       {({ paths, hasMore }) => (
         <ul>
           {paths.map((path) => (
@@ -119,12 +110,4 @@ function AllowedKeys({ typed }: { typed: string }) {
       </p>
     </>
   );
-}
-
-function holdRows(): void {
-  isPointing.value = true;
-  clearTimeout(restTimer);
-  restTimer = setTimeout(() => {
-    isPointing.value = false;
-  }, POINTER_REST_MS);
 }

@@ -7,6 +7,7 @@ import { type Column, Table } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 import { SnapshotDetails } from './SnapshotDetails';
 import { nameOf, type Snapshot } from './snapshot-actions';
+import { holdRows, useSteady } from './steady-rows';
 
 const COLUMNS: Column<Snapshot>[] = [
   {
@@ -21,7 +22,7 @@ const COLUMNS: Column<Snapshot>[] = [
 ];
 
 export function Snapshots() {
-  const query = useQuery('/state/snapshots');
+  const query = useSteady(useQuery('/state/snapshots'));
   const id = param('snapshot');
   return (
     <Loaded query={query}>
@@ -29,7 +30,7 @@ export function Snapshots() {
         const selected = items.find((snapshot) => snapshot.id === id);
         return (
           <div class="split state-split">
-            <div class="state-list">
+            <div class="state-list" onPointerMove={holdRows}>
               <Card flush>
                 <Table
                   label="Snapshots"
@@ -44,7 +45,7 @@ export function Snapshots() {
             {selected ? (
               <SnapshotDetails key={id} snapshot={selected} newer={items.slice(0, items.indexOf(selected))} />
             ) : (
-              <p class={`card empty ${id ? '' : 'wide-only'}`}>
+              <p class={`card empty ${id ? '' : 'state-invitation'}`}>
                 {id
                   ? 'This snapshot does not exist. It may have been deleted.'
                   : 'A snapshot keeps all keys as they are at one moment. Select one to see what has changed since.'}

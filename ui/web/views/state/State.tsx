@@ -60,7 +60,7 @@ function Keys() {
       {key ? (
         <KeyDetails key={key} name={key} />
       ) : (
-        <p class="card empty wide-only">Select a key to see its value and its versions.</p>
+        <p class="card empty state-invitation">Select a key to see its value and its versions.</p>
       )}
     </div>
   );

@@ -9,6 +9,7 @@ import { Card } from '../../kit/Layout';
 import { Prose } from '../../kit/Notice';
 import { type Column, Table } from '../../kit/Table';
 import { absoluteTime, Time } from '../../kit/Time';
+import { holdRows } from './steady-rows';
 import { type Entry, restoreVersion } from './writes';
 
 type Version = Api<'StateVersion'>;
@@ -56,7 +57,7 @@ export function Versions({ name, entry, versions }: { name: string; entry?: Entr
   );
   return (
     <Card title="Versions" actions={showWriters} flush>
-      <div class="state-versions">
+      <div class="state-versions" onPointerMove={holdRows}>
         <Table
           label="Versions"
           columns={columns}
