@@ -1,5 +1,144 @@
-import { PageHeader } from '../../kit/Layout';
+import './cluster.css';
+
+import { useLoad } from '../../api/query';
+import { counted, duration } from '../../format/text';
+import { Button } from '../../kit/Button';
+import { Json } from '../../kit/Code';
+import { CopyId } from '../../kit/Copy';
+import { openDialog } from '../../kit/Dialog';
+import { Card, currentTab, Facts, PageHeader, Tabs } from '../../kit/Layout';
+import { Loaded, Notice, Prose } from '../../kit/Notice';
+import { now } from '../../kit/Time';
+import { AddNode } from './AddNode';
+import { openTransfer, takeSnapshot, whyNoTransfer } from './actions';
+import { disagreements, isUp, isVoter, quorumStatement, spareVoters } from './agreement';
+import { Health } from './Health';
+import { NodeCard } from './NodeCard';
+import { Replication } from './Replication';
+import { type Survey, survey } from './survey';
+import { Terms, useTerms } from './Terms';
+
+const TABS = { nodes: 'Nodes', health: 'Health checks', json: 'JSON' };
 
 export function Cluster() {
-  return <PageHeader title="Cluster" />;
+  // Elections and replication cause no events, so this view polls and opens no stream.
+  const query = useLoad([], survey, { everyMs: 2000, live: false });
+  const seen = query.data;
+  const terms = useTerms(seen);
+  const tab = currentTab(TABS);
+  return (
+    <>
+      <PageHeader title="Cluster" status={seen && statusOf(seen)} details={seen && <Speaker seen={seen} />}>
+        {seen && <Actions seen={seen} />}
+      </PageHeader>
+      <Loaded query={query}>
+        {(seen) => (
+          <>
+            <Summary seen={seen} />
+            <Tabs tabs={TABS} label="Cluster" />
+            {tab === 'nodes' && (
+              <>
+                <div class="columns cluster-nodes">
+                  {seen.nodes.map((node) => (
+                    <NodeCard key={node.id} node={node} seen={seen} />
+                  ))}
+                </div>
+                <div class="columns">
+                  <Replication nodes={seen.nodes} leader={seen.cluster.leader} />
+                  <Terms terms={terms} />
+                </div>
+              </>
+            )}
+            {tab === 'health' && <Health health={seen.health} node={seen.cluster.seenBy} />}
+            {tab === 'json' && (
+              <Card title="As printed by orc cluster status -o json">
+                <Json label="the status of the cluster" value={seen.cluster} />
+              </Card>
+            )}
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+function statusOf({ cluster, nodes, health }: Survey): string {
+  if (!cluster.leader || spareVoters(nodes) < 0) return 'unhealthy';
+  return health.healthy && nodes.every(isUp) ? 'healthy' : 'degraded';
+}
+
+function Speaker({ seen }: { seen: Survey }) {
+  const age = duration(Math.max(now.value - seen.at, 1000)).replace(/\.\d s/, ' s');
+  return (
+    <span class="muted">
+      as seen by {seen.cluster.seenBy}, {age} ago
+    </span>
+  );
+}
+
+function Actions({ seen }: { seen: Survey }) {
+  return (
+    <>
+      <Button id="take-snapshot" need="operate" onClick={takeSnapshot}>
+        Take a Raft snapshot
+      </Button>
+      <Button id="add-node" need="operate" onClick={() => openDialog(<AddNode nodes={seen.nodes} />)}>
+        Add a node
+      </Button>
+      <Button
+        id="transfer"
+        need="operate"
+        unavailable={whyNoTransfer(seen)}
+        onClick={() => openTransfer(seen)}
+      >
+        Transfer leadership
+      </Button>
+    </>
+  );
+}
+
+function Summary({ seen }: { seen: Survey }) {
+  const { cluster, nodes } = seen;
+  const spare = spareVoters(nodes);
+  const warnings = warningsOf(seen);
+  const learners = nodes.filter((node) => !isVoter(node)).length;
+  const upgrade =
+    cluster.rulesKnown > cluster.rules ? ` (${cluster.seenBy} supports ${cluster.rulesKnown})` : '';
+  return (
+    <>
+      <Notice tone={spare < 0 ? 'fail' : spare === 0 ? 'warn' : 'ok'}>{quorumStatement(nodes)}</Notice>
+      {warnings.length > 0 && (
+        <Notice tone="warn">
+          {warnings.map((text) => (
+            <p key={text}>
+              <Prose text={text} />
+            </p>
+          ))}
+        </Notice>
+      )}
+      <Facts
+        inline
+        facts={{
+          Leader: cluster.leader ?? 'None',
+          Term: cluster.term,
+          Members: `${counted(nodes.length - learners, 'voter')}, ${counted(learners, 'learner')}`,
+          Rules: `Version ${cluster.rules}${upgrade}`,
+          Id: <CopyId id={cluster.clusterId} />,
+        }}
+      />
+    </>
+  );
+}
+
+function warningsOf({ cluster, nodes, cutOff, health }: Survey): string[] {
+  const { seenBy, leader } = cluster;
+  const failed = health.checks.filter((check) => check.status !== 'ok');
+  return [
+    ...(leader ? [] : [`${seenBy} knows no leader. Nothing can be written until one is elected.`]),
+    ...cutOff.map(
+      ({ id }) => `${id} answers this browser, but not ${seenBy}. Check the network between them.`,
+    ),
+    ...disagreements([...nodes, ...cutOff]),
+    ...failed.map(({ name, message }) => `The check \`${name}\` fails on ${seenBy}: ${message}`),
+  ];
 }
