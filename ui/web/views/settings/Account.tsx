@@ -1,0 +1,41 @@
+import { identity, signOut } from '../../api/session';
+import { SignInForm } from '../../app/SignIn';
+import { Button } from '../../kit/Button';
+import { Card, Facts } from '../../kit/Layout';
+import { Time } from '../../kit/Time';
+import { limitsOf } from './limits';
+
+export function Account() {
+  const caller = identity.value;
+  if (!caller || caller.kind === 'anonymous') {
+    return (
+      <Card title="Account">
+        <p>
+          This cluster accepts calls without a token. Sign in to act under your name, or to manage tokens.
+        </p>
+        <SignInForm />
+      </Card>
+    );
+  }
+  const leave = caller.kind === 'session' && (
+    <Button id="sign-out" onClick={signOut}>
+      Sign out
+    </Button>
+  );
+  return (
+    <Card title="Account" actions={leave}>
+      <Facts
+        facts={{
+          'Signed in as': caller.name,
+          Roles: caller.roles.join(', '),
+          Limits: limitsOf(caller),
+          'Session ends': caller.expiresAt && <Time at={caller.expiresAt} />,
+          Access:
+            caller.mode === 'on'
+              ? 'Calls need a token'
+              : 'Calls need no token, so roles and limits restrict only admin calls',
+        }}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,9 @@
+import type { Api } from '../../api/types';
+
+export const LIMITS = ['workflows', 'keys', 'actions'] as const;
+
+/** `workflows: deploy.*; keys: app.**`, or `None`. */
+export function limitsOf(token: Pick<Api<'TokenInfo'>, (typeof LIMITS)[number]>): string {
+  const limits = LIMITS.flatMap((kind) => (token[kind]?.length ? `${kind}: ${token[kind].join(', ')}` : []));
+  return limits.join('; ') || 'None';
+}
