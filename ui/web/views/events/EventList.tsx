@@ -21,10 +21,10 @@ const PREVIEW_CHARACTERS = 200;
 const COLUMNS: Column<Event>[] = [
   { class: 'events-seq number', title: 'Seq', cell: (event) => event.seq },
   { class: 'events-time', title: 'Time', cell: (event) => <ClockTime at={event.at} /> },
-  { class: 'events-type', title: 'Type', cell: (event) => <DetailsLink event={event} /> },
-  { class: 'events-subject', title: 'Subject', cell: (event) => <Subject event={event} /> },
+  { class: 'events-type clip', title: 'Type', cell: (event) => <DetailsLink event={event} /> },
+  { class: 'events-subject clip', title: 'Subject', cell: (event) => <Subject event={event} /> },
   {
-    class: 'events-data',
+    class: 'events-data clip',
     title: 'Data',
     cell: (event) => <code class="muted">{JSON.stringify(event.data)?.slice(0, PREVIEW_CHARACTERS)}</code>,
   },
@@ -88,7 +88,7 @@ function Details({ seq, listed }: { seq: number; listed?: Event }) {
   );
 }
 
-// Cells are rendered once. These components follow the time zone and the address by themselves.
+// Rows are not rendered again. These components follow the time zone and the address by themselves.
 
 function ClockTime({ at }: { at: string }) {
   return (

@@ -1,7 +1,7 @@
 // A table of any length. Only the rows near its window are rendered.
 
-import type { ComponentChildren, RefObject } from 'preact';
-import { useEffect, useMemo } from 'preact/hooks';
+import { Component, type ComponentChildren, type RefObject } from 'preact';
+import { useEffect } from 'preact/hooks';
 import { rowHeight } from '../../app/preferences';
 import { useVirtualRows } from '../../kit/virtual-rows';
 import './virtual-table.css';
@@ -16,7 +16,7 @@ export interface Column<T> {
 interface Props<T> {
   label: string;
   box: RefObject<HTMLDivElement | null>;
-  /** A row is rendered again only if it or this array is replaced. */
+  /** Keep this array between renders, or else every row is rendered again. */
   columns: Column<T>[];
   rows: readonly T[];
   rowKey: (row: T) => string | number;
@@ -47,15 +47,12 @@ export function VirtualTable<T>({ label, box, columns, rows, rowKey, total, sele
         </thead>
         <tbody style={{ height: `${rows.length * height}px` }}>
           {rows.slice(first, end).map((row, offset) => (
-            <tr
+            <Row
               key={rowKey(row)}
-              style={{ top: `${(first + offset) * height}px` }}
-              aria-rowindex={first + offset + 2}
-              aria-current={rowKey(row) === selected || undefined}
-              data-row
-            >
-              <Cells columns={columns} row={row} />
-            </tr>
+              {...{ columns, row, height }}
+              index={first + offset}
+              isSelected={rowKey(row) === selected}
+            />
           ))}
         </tbody>
       </table>
@@ -63,14 +60,36 @@ export function VirtualTable<T>({ label, box, columns, rows, rowKey, total, sele
   );
 }
 
-function Cells<T>({ columns, row }: { columns: Column<T>[]; row: T }) {
-  const cells = () =>
-    columns.map((column) => (
-      <td key={column.class} class={column.class}>
-        {column.cell(row)}
-      </td>
-    ));
-  return <>{useMemo(cells, [columns, row])}</>;
+interface RowProps<T> {
+  columns: Column<T>[];
+  row: T;
+  index: number;
+  height: number;
+  isSelected: boolean;
+}
+
+class Row<T> extends Component<RowProps<T>> {
+  /** Scrolling renders only the rows that it adds. */
+  shouldComponentUpdate(next: RowProps<T>) {
+    return Object.entries(next).some(([name, value]) => value !== this.props[name as keyof RowProps<T>]);
+  }
+
+  render({ columns, row, index, height, isSelected }: RowProps<T>) {
+    return (
+      <tr
+        style={{ top: `${index * height}px` }}
+        aria-rowindex={index + 2}
+        aria-current={isSelected || undefined}
+        data-row
+      >
+        {columns.map((column) => (
+          <td key={column.class} class={column.class}>
+            {column.cell(row)}
+          </td>
+        ))}
+      </tr>
+    );
+  }
 }
 
 /** Whether new rows at the top would move something that the reader looks at or points to. */

@@ -25,7 +25,7 @@ export const COLUMNS: Column<Run>[] = [
     cell: (run) =>
       run.awaitsWorker ? <Status status="warning" label="No worker" /> : <Status status={run.status} />,
   },
-  { class: 'runs-name', title: 'Run', cell: runLink },
+  { class: 'runs-name clip', title: 'Run', cell: runLink },
   { class: 'runs-id', title: 'Id', cell: (run) => <CopyId id={run.id} /> },
   { class: 'runs-trigger', title: 'Trigger', cell: (run) => TRIGGERS[run.startedBy] ?? run.startedBy },
   { class: 'runs-steps', title: 'Steps', cell: progress },
@@ -35,7 +35,7 @@ export const COLUMNS: Column<Run>[] = [
     title: 'Duration',
     cell: (run) => <Elapsed from={run.startedAt} to={run.endedAt} />,
   },
-  { class: 'runs-labels', title: 'Labels', cell: (run) => <Labels labels={ownLabels(run)} /> },
+  { class: 'runs-labels clip', title: 'Labels', cell: (run) => <Labels labels={ownLabels(run)} /> },
 ];
 
 function runLink({ id, workflow, title }: Run) {
