@@ -179,8 +179,11 @@ test('a graph of 500 steps shows the selected step, fits its box, and follows th
     return { id: `part_${index}`, needs: needs.map((need) => `part_${need}`), wait: '1h' };
   });
   const id = await dashboard.run({ definition: { name: 'Build all packages', steps } });
-  const page = await dashboard.open(`runs/${id}?tab=definition&step=part_437`);
-  await page.getByRole('navigation', { name: 'Parts of the run' }).waitFor();
+  const page = await dashboard.open(`runs/${id}?tab=children&step=part_437`);
+  await page.getByText('No child runs').waitFor();
+  // On a busy machine, the time on the clock says little.
+  const browser = await page.context().newCDPSession(page);
+  await browser.send('Performance.enable', { timeDomain: 'threadTicks' });
   const drawMs = await page.evaluate(async () => {
     const start = performance.now();
     document.querySelector<HTMLElement>('.tabs a')?.click();
@@ -188,7 +191,11 @@ test('a graph of 500 steps shows the selected step, fits its box, and follows th
     await new Promise(requestAnimationFrame);
     return Math.round(performance.now() - start);
   });
-  console.log(`A graph and a time line of 500 steps were drawn in ${drawMs} ms`);
+  const { metrics } = await browser.send('Performance.getMetrics');
+  const busyMs = Math.round(
+    1000 * (metrics.find(({ name }) => name === 'TaskDuration')?.value ?? Number.NaN),
+  );
+  console.log(`500 steps were drawn in ${drawMs} ms, with ${busyMs} ms of processor time in the page`);
 
   const graph = page.getByRole('group', { name: 'Graph of the steps' });
   const visibleSteps = () =>

@@ -8,7 +8,7 @@ import './explain.css';
 
 type Explained = Api<'Explanation'>;
 
-const LINES_AT_FIRST = 3;
+const CAUSES_AT_FIRST = 3;
 
 interface Props {
   explanation: Explained;
@@ -20,27 +20,20 @@ export function Explanation({ explanation, hrefOf }: Props) {
   const { tone } = lookOf(explanation.status);
   const causes = rootCauses(explanation);
   const hints = new Set([explanation, ...causes].flatMap(({ unblock }) => unblock ?? []));
-  const lines = [
-    ...causes.map(({ id, name, summary }) => (
-      <p key={id}>
-        {hrefOf ? <a href={hrefOf(id)}>{name}</a> : <strong>{name}</strong>}
-        <Prose text={afterName(summary, explanation)} />
-      </p>
-    )),
-    ...[...hints].map((hint) => (
-      <p key={hint} class="muted">
-        <Prose text={capitalized(hint)} />
-      </p>
-    )),
-  ];
+  const lines = causes.map(({ id, name, summary }) => (
+    <p key={id}>
+      {hrefOf ? <a href={hrefOf(id)}>{name}</a> : <strong>{name}</strong>}
+      <Prose text={afterName(summary, explanation)} />
+    </p>
+  ));
   // One more line takes no more room than the offer to show it.
-  const shown = lines.length > LINES_AT_FIRST + 1 ? LINES_AT_FIRST : lines.length;
+  const shown = lines.length > CAUSES_AT_FIRST + 1 ? CAUSES_AT_FIRST : lines.length;
   return (
     <Notice tone={tone === 'run' ? 'wait' : tone}>
       <div class="explain" data-testid="explanation">
         <p>
           <strong>
-            <Prose text={capitalized(explanation.summary)} />
+            <Prose text={capitalized(explanation.summary.replace(/^it waits: /, ''))} />
           </strong>
         </p>
         {lines.slice(0, shown)}
@@ -50,6 +43,11 @@ export function Explanation({ explanation, hrefOf }: Props) {
             {lines.slice(shown)}
           </details>
         )}
+        {[...hints].map((hint) => (
+          <p key={hint} class="muted">
+            <Prose text={capitalized(hint)} />
+          </p>
+        ))}
       </div>
     </Notice>
   );

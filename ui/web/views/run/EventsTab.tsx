@@ -9,8 +9,8 @@ import { type Column, Pager, Table } from '../../kit/Table';
 import { absoluteTime, clockTime } from '../../kit/Time';
 
 const PAGE_SIZE = 100;
-/** These fields are the same in all events of a run. */
-const REPEATED = ['runId', 'workflow', 'workflowId'];
+/** The page or the row already shows these fields. */
+const REPEATED = ['runId', 'workflow', 'workflowId', 'step', 'stepId'];
 
 const COLUMNS: Column<Api<'Event'>>[] = [
   {
@@ -22,6 +22,7 @@ const COLUMNS: Column<Api<'Event'>>[] = [
     ),
   },
   { title: 'Type', cell: ({ type }) => type },
+  { title: 'Step', cell: ({ data }) => isObject(data) && data.stepId?.toString() },
   {
     title: 'Data',
     class: 'run-rest',

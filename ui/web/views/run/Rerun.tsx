@@ -95,7 +95,7 @@ export function RerunDialog({ run, steps, from: suggested = '' }: Props) {
       {hasConfig && (
         <Loaded key={from} query={report}>
           {({ input }) => (
-            <details>
+            <details class="run-step-input">
               <summary>Change the input of this step</summary>
               <JsonField
                 label="Input of the step"

@@ -86,7 +86,6 @@ function StepBody({ run, step }: { run: Report; step: Step }) {
         </>
       )}
       <Loaded query={report}>{({ input }) => <Value name="Input" value={input} />}</Loaded>
-      <Value name="Request" value={step.request} />
       <Value name="Output" value={step.output} />
     </>
   );
@@ -137,7 +136,8 @@ function factsOf(step: Step, report: Api<'StepReport'> | undefined) {
     Action: report?.action,
     Started: spans[0] && <Time at={spans[0].from} />,
     'Queue wait': spans[0]?.kind === 'queue' && duration(timeIn(spans, 'queue')),
-    'Run time': spans.some(({ kind }) => kind === 'work') && duration(timeIn(spans, 'work')),
+    [step.type === 'task' ? 'Run time' : 'Duration']:
+      spans.some(({ kind }) => kind === 'work') && duration(timeIn(spans, 'work')),
     Worker: worker && (may('read') ? <a href={link(['workers', worker])}>{worker}</a> : worker),
     Condition: typeof decision === 'boolean' && String(decision),
     Round: position(details.round),

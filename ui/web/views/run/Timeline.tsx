@@ -20,7 +20,11 @@ interface Props {
 export function Timeline({ run, steps, selected, hrefOf }: Props) {
   const start = Date.parse(run.createdAt);
   const present = run.endedAt ? Date.parse(run.endedAt) : now.value;
-  const rows = steps.map((step) => ({ step, spans: step.isReused ? [] : spansOf(step, present) }));
+  const rows = steps.map((step) => ({
+    step,
+    href: hrefOf(step.id),
+    spans: step.isReused ? [] : spansOf(step, present),
+  }));
   // The clock of the browser may be behind that of the cluster.
   const length = Math.max(start + 1, present, ...rows.map(({ spans }) => spans.at(-1)?.to ?? 0)) - start;
   const percent = (ms: number) => `${((100 * ms) / length).toFixed(2)}%`;
@@ -39,12 +43,12 @@ export function Timeline({ run, steps, selected, hrefOf }: Props) {
           <span class="run-time">Time</span>
         </div>
         <ol ref={list} aria-label="Steps">
-          {rows.map(({ step, spans }) => (
+          {rows.map(({ step, href, spans }) => (
             <li key={step.id} class="run-row" aria-current={step.id === selected || undefined} data-row>
               <a
                 class="clip"
                 style={{ paddingLeft: `${16 * (step.id.split('.').length - 1)}px` }}
-                href={hrefOf(step.id)}
+                href={href}
               >
                 {titleOf(step)}
               </a>
@@ -52,7 +56,7 @@ export function Timeline({ run, steps, selected, hrefOf }: Props) {
                 <Status status={step.status} />
               </span>
               {/* biome-ignore lint/a11y/useAnchorContent: it repeats the link of the row, above which the bars lie for their tooltips */}
-              <a class="run-track wide-only" href={hrefOf(step.id)} tabIndex={-1} aria-hidden="true">
+              <a class="run-track wide-only" href={href} tabIndex={-1} aria-hidden="true">
                 {spans.map((span, index) => (
                   <span
                     key={index}
