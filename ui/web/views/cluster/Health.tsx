@@ -6,8 +6,10 @@ import { Status } from '../../kit/Status';
 import { type Column, Table } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 
+const MS_PER_UNIT: Record<string, number> = { us: 0.001, ms: 1, s: 1000 };
+
 const COLUMNS: Column<Api<'HealthCheck'>>[] = [
-  { title: 'Check', cell: ({ name }) => words(name) },
+  { title: 'Check', cell: ({ name }) => (name === 'tls' ? 'TLS' : words(name)) },
   { title: 'Status', cell: ({ status }) => <Status status={status === 'ok' ? 'healthy' : status} /> },
   { title: 'Measured', class: 'number wide-only', cell: ({ measured, unit }) => amount(measured, unit) },
   { title: 'Limit', class: 'number wide-only', cell: ({ limit, unit }) => amount(limit, unit) },
@@ -36,5 +38,6 @@ export function Health({ health, node }: { health: Api<'HealthStatus'>; node: st
 function amount(number: number | null | undefined, unit: string): string {
   if (number == null) return '–';
   if (unit === 'bytes') return bytes(number);
-  return unit === 'ms' ? duration(number) : `${count(number)} ${unit === 'us' ? 'µs' : unit}`;
+  const ms = MS_PER_UNIT[unit];
+  return ms ? duration(number * ms) : `${count(number)} ${unit}`;
 }
