@@ -10,8 +10,8 @@ export function Preferences() {
   return (
     <Card title="This browser">
       <Choice label="Theme" choice={theme} options={{ system: 'System', light: 'Light', dark: 'Dark' }} />
-      <Choice label="Times" choice={timeZone} options={{ local, utc: 'UTC' }} />
-      <Choice label="Rows" choice={density} options={{ normal: 'Normal', compact: 'Compact' }} />
+      <Choice label="Time zone" choice={timeZone} options={{ local, utc: 'UTC' }} />
+      <Choice label="Density" choice={density} options={{ normal: 'Normal', compact: 'Compact' }} />
       <Choice label="Single-key shortcuts" choice={shortcuts} options={{ on: 'On', off: 'Off' }} />
       <div>
         <Button id="show-shortcuts" onClick={showShortcuts}>
