@@ -82,7 +82,10 @@ test('a drained worker keeps its task, an evicted one loses it, and a deregister
   await page.getByTestId('submit').click();
   await expect
     .poll(() => get(`/tasks/${task}`))
-    .toMatchObject({ status: 'completed', component: 'new', lost: 1 });
+    .toMatchObject({
+      status: 'completed',
+      history: [{ component: 'old', lost: true }, { component: 'new' }],
+    });
   await page.getByTestId('page-status').getByText('Disconnected').waitFor();
   expect(await page.getByTestId('drain').getAttribute('title')).toBe('The worker is not connected');
 
@@ -131,6 +134,7 @@ test('durable messages wait in the queue, die with their component, and are requ
     slots: 0,
   };
   await dashboard.call('PUT', '/components/mailer', registration);
+  await newWorker(dashboard, { id: 'search', type: 'service', slots: 0 }).start();
   for (const type of ['receipt', 'reminder', 'survey']) await sendDurable('mailer', type, { order: 1042 });
   const page = await dashboard.open('components');
   const panel = panelOf(page);
@@ -170,13 +174,18 @@ test('durable messages wait in the queue, die with their component, and are requ
   await rowOf(page, 'Acknowledged').getByText('welcome').waitFor();
 });
 
-test('a durable broadcast reaches components that are not connected', async () => {
+test('a durable broadcast reaches components that are not connected, and all dead messages are dropped', async () => {
   await dashboard.call('PUT', '/components/away', {});
   const page = await dashboard.open('components');
   await page.getByTestId('broadcast').click();
   await page.getByLabel('Durable').check();
   await submit(page, `Queued the message for ${(await idsOfComponents()).length} components`);
   expect((await get('/components/away/messages')).items).toMatchObject([{ type: 'ping' }]);
+  await dashboard.call('DELETE', '/components/away');
+  await page.getByRole('link', { name: 'Dead messages' }).click();
+  await page.getByTestId('drop-all').click();
+  await submit(page, 'Dropped 1 message');
+  expect((await get('/messages/dead')).items).toEqual([]);
 });
 
 test('the texts of a component stay text, also on a phone', async () => {

@@ -5,11 +5,14 @@ import { onTestFinished } from 'vitest';
 import { Worker } from '../../../client/js/src/orchestrator/index.js';
 import type { Dashboard } from './dashboard';
 
-/** A worker of the JavaScript library that is stopped after the test. Add its handlers, and start it. */
+/** A worker of the JavaScript library that is removed after the test. Add its handlers, and start it. */
 export function newWorker(dashboard: Dashboard, options: ConstructorParameters<typeof Worker>[1]): Worker {
   const worker = new Worker(dashboard.client, { drainTimeout: 100, onWarning() {}, ...options });
-  // Stopping rejects if the test has left a task running.
-  onTestFinished(() => worker.stop().catch(() => {}));
+  onTestFinished(async () => {
+    // The test may have left a task running, or deregistered the worker itself.
+    await worker.stop().catch(() => {});
+    await dashboard.call('DELETE', `/components/${worker.id}`).catch(() => {});
+  });
   return worker;
 }
 

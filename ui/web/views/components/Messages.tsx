@@ -77,7 +77,15 @@ function Message({ message }: { message: Api<'DurableMessage'> }) {
     <li class="stack">
       <div class="row">
         <Status status={status} />
-        <strong class="grow">{type}</strong>
+        <p class="grow">
+          <strong>{type}</strong>
+          {componentId !== param('component') && (
+            <>
+              {' '}
+              to <a href={linkHere({ component: componentId })}>{componentId}</a>
+            </>
+          )}
+        </p>
         {status === 'dead' && (
           <>
             <Button
@@ -100,17 +108,15 @@ function Message({ message }: { message: Api<'DurableMessage'> }) {
           </>
         )}
       </div>
-      <p class="muted">
-        Sent <Time at={message.sentAt} /> to <a href={linkHere({ component: componentId })}>{componentId}</a>,{' '}
-        {counted(message.deliveries, 'delivery', 'deliveries')}
-      </p>
       {error && (
         <p>
           <code>{error.code}</code> {error.message}
         </p>
       )}
       <details>
-        <summary>Payload</summary>
+        <summary class="muted">
+          Sent <Time at={message.sentAt} />, {counted(message.deliveries, 'delivery', 'deliveries')}
+        </summary>
         <CopyId id={id} />
         <Json label="Payload" value={message.payload} />
       </details>

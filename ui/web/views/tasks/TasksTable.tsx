@@ -96,7 +96,12 @@ export function TasksTable(props: {
 /** Where a task runs, what it waits for, or why it failed. */
 function Situation({ task }: { task: Task }) {
   if (task.endedAt) return <code title={task.error?.message}>{task.error?.code}</code>;
-  if (!task.waitingFor) return <WorkerLink id={task.component} />;
+  if (!task.waitingFor)
+    return (
+      <p class="muted">
+        On <WorkerLink id={task.component} />
+      </p>
+    );
   const { reason, detail, on = [], until } = task.waitingFor;
   const obstacle = reason === 'dependencies' ? `Depends on ${counted(on.length, 'task')}` : OBSTACLES[reason];
   return (

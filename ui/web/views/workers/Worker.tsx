@@ -46,16 +46,18 @@ export function Worker({ id }: { id: string }) {
 }
 
 function Summary({ worker }: { worker: Component }) {
-  const facts = {
+  const load = {
     'Slots used': <Usage used={worker.running} total={worker.slots} />,
     Actions: <code>{worker.capabilities.join(', ')}</code>,
     'Fail rate': <FailRate worker={worker} />,
-    ...factsOf(worker),
     Messages: <a href={link(['components'], { component: worker.id })}>Show as a component</a>,
   };
   return (
     <Card>
-      <Facts facts={facts} />
+      <div class="columns">
+        <Facts facts={load} />
+        <Facts facts={factsOf(worker)} />
+      </div>
     </Card>
   );
 }

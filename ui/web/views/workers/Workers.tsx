@@ -22,7 +22,11 @@ const COLUMNS: Column<Component>[] = [
     class: 'components-names wide-only',
     cell: (worker) => <code>{worker.capabilities.join(', ')}</code>,
   },
-  { title: 'Labels', class: 'wrap wide-only', cell: ({ labels }) => <Labels labels={labels} /> },
+  {
+    title: 'Labels',
+    class: 'components-names wide-only',
+    cell: (worker) => <Labels labels={ownLabels(worker)} />,
+  },
   { title: 'Version', class: 'components-names wide-only', cell: ({ version }) => version },
   { title: 'Fail rate', class: 'wide-only', cell: (worker) => <FailRate worker={worker} /> },
   { title: 'Heartbeat', class: 'number wide-only', cell: (worker) => <Time at={worker.lastHeartbeatAt} /> },
@@ -59,6 +63,11 @@ export function Workers() {
       </Card>
     </>
   );
+}
+
+/** Leaves out the labels that orc sets. The view of the worker has them. */
+function ownLabels({ labels }: Component): Record<string, string> {
+  return Object.fromEntries(Object.entries(labels).filter(([name]) => !name.startsWith('orc.')));
 }
 
 function capacityOf(workers: Component[]): string {
