@@ -136,7 +136,7 @@ describe('with open access', () => {
 
   test('the banner names a node that is down', async () => {
     const page = await dashboard.open('');
-    await page.getByText('The cluster is').waitFor();
+    await page.getByText('as seen by').waitFor();
     const { leader, nodes } = await dashboard.call('GET', '/cluster');
     const { id } = nodes.findLast((node: { id: string }) => node.id !== leader);
     process.kill(dashboard.cluster.nodes.get(id).pid, 'SIGKILL');

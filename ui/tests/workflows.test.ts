@@ -73,7 +73,8 @@ test('a run starts from a form that is made from the inputs', async () => {
   await expectAccessible(page, 'workflow');
   await page.getByTestId('start-run').click();
   const dialog = page.getByRole('dialog');
-  await dialog.getByLabel('sha').fill('007');
+  await dialog.getByLabel('sha').and(page.locator(':focus')).waitFor();
+  await page.keyboard.type('007');
   await dialog.getByLabel('jobs').fill('many');
   await page.getByTestId('submit').click();
   await dialog.getByText('must be of type integer').waitFor();

@@ -1,6 +1,6 @@
 // The dialog that approves or rejects.
 
-import { api } from '../../api/client';
+import { ApiError, api } from '../../api/client';
 import { identity } from '../../api/session';
 import type { Api } from '../../api/types';
 import { remembered } from '../../app/preferences';
@@ -25,16 +25,18 @@ export function Decision({ approval, verdict, prompt, schema }: Props) {
   const form = verdict === 'approve' && schema !== undefined ? schemaForm(schema) : undefined;
   const decide = async (value: (name: string) => string, data: FormData) => {
     const by = value('by').trim() || undefined;
-    const decided = await api.post(`/approvals/{id}/${verdict}`, {
-      path: { id: approval.id },
-      body: { by, comment: value('comment').trim() || undefined, data: form && readForm(form, data) },
-    });
+    const decided = await api
+      .post(`/approvals/{id}/${verdict}`, {
+        path: { id: approval.id },
+        body: { by, comment: value('comment').trim() || undefined, data: form && readForm(form, data) },
+      })
+      .catch(dropHintAboutForm);
     lastName.value = by ?? '';
     toast(`${decided.approved ? 'Approved' : 'Rejected'} by ${decided.by}`);
   };
   return (
     <FormDialog
-      title={`${words(verdict)} ${approval.stepName} of ${approval.workflow}`}
+      title={`${words(verdict)} “${approval.workflow}: ${approval.stepName}”`}
       submit={words(verdict)}
       danger={verdict === 'reject'}
       onSubmit={decide}
@@ -48,6 +50,12 @@ export function Decision({ approval, verdict, prompt, schema }: Props) {
       </Field>
     </FormDialog>
   );
+}
+
+/** The hint says how to get the form from the API, and this dialog already shows it. */
+function dropHintAboutForm(error: unknown): never {
+  if (error instanceof ApiError && error.problem.code === 'VALIDATION_FAILED') error.problem.hint = undefined;
+  throw error;
 }
 
 function NameField({ approvers }: { approvers: string[] }) {

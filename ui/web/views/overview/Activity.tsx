@@ -67,18 +67,20 @@ export function Activity() {
 function Charts({ activity, window }: { activity: Api<'Activity'>; window: WindowId }) {
   const { completed, failed, cancelled, attempts, queueWaitMs } = totalsOf(activity);
   const period = periodOf(activity, window);
-  const shared = { buckets: activity.buckets, spanMs: WINDOWS[window].ms };
+  const { buckets, bucketMs } = activity;
   return (
-    <div class="columns">
+    <div class="columns overview-charts">
       <Chart
-        {...shared}
-        title={`Ended runs per ${duration(activity.bucketMs).replace(/^1 /, '')}`}
+        buckets={buckets}
+        bucketMs={bucketMs}
+        title={`Ended runs per ${duration(bucketMs).replace(/^1 /, '')}`}
         summary={`${count(completed)} completed, ${count(failed)} failed and ${count(cancelled)} cancelled ${period}`}
         lines={RUN_LINES}
         format={count}
       />
       <Chart
-        {...shared}
+        buckets={buckets}
+        bucketMs={bucketMs}
         title="Wait for a worker"
         summary={`${counted(attempts, 'attempt')} waited ${duration(queueWaitMs / (attempts || 1))} on average ${period}`}
         lines={WAIT_LINES}

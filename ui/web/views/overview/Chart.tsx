@@ -32,15 +32,15 @@ export interface ChartProps {
   /** What the chart shows, in words. */
   summary: string;
   buckets: Api<'ActivityBucket'>[];
-  spanMs: number;
+  bucketMs: number;
   lines: Line[];
   format: (value: number) => string;
 }
 
-export function Chart({ title, summary, buckets, spanMs, lines, format }: ChartProps) {
+export function Chart({ title, summary, buckets, bucketMs, lines, format }: ChartProps) {
   const box = useRef<HTMLDivElement>(null);
   const [{ plot, error }, setState] = useState<{ plot?: Plot; error?: string }>({});
-  const [pointedIndex, setPointedIndex] = useState(-1);
+  const [pointedIndex, onPoint] = useState(-1);
   const pointed = buckets[pointedIndex];
   useEffect(() => {
     let created: Plot | undefined;
@@ -48,7 +48,7 @@ export function Chart({ title, summary, buckets, spanMs, lines, format }: ChartP
     loadPlot().then(
       ({ createPlot }) => {
         if (!isCurrent || !box.current) return;
-        created = createPlot(box.current, { lines, spanMs, format, formatTime: minuteOf }, setPointedIndex);
+        created = createPlot(box.current, { lines, bucketMs, format, formatTime: minuteOf, onPoint });
         setState({ plot: created });
       },
       () => setState({ error: 'the chart could not be loaded: show the table, or load the page again' }),
@@ -58,7 +58,7 @@ export function Chart({ title, summary, buckets, spanMs, lines, format }: ChartP
       created?.destroy();
     };
     // A canvas does not follow the styles, so it is drawn again for each theme.
-  }, [spanMs, theme.value, prefersDark.value, timeZone.value]);
+  }, [bucketMs, theme.value, prefersDark.value, timeZone.value]);
   useEffect(() => plot?.show(buckets), [plot, buckets]);
   return (
     <div class="overview-chart">

@@ -71,7 +71,7 @@ export function Figures({ status: { components, cluster } }: { status: Api<'Stat
 function Figure(props: { name: string; href: string; value: ComponentChildren; note?: string }) {
   return (
     <a class="card overview-figure" href={props.href}>
-      <span class="muted">{props.name}</span> <strong class="number">{props.value || '–'}</strong>{' '}
+      <span class="muted">{props.name}</span> <strong>{props.value || '–'}</strong>{' '}
       <span class="hint">{props.note}</span>
     </a>
   );

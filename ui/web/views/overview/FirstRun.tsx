@@ -22,6 +22,8 @@ const DEMO = {
 
 export function FirstRun() {
   const address = shellWord(currentNode.value.replace(/\/api\/v1\/$/, ''));
+  // A node serves TLS on the same port, and a saved token should only travel over it.
+  const login = `orc login ${address.replace('http:', 'https:')}`;
   const demo = (
     <Button id="run-demo" need="write" kind="primary" onClick={() => startAndShow({ definition: DEMO })}>
       Run the demo
@@ -30,7 +32,7 @@ export function FirstRun() {
   return (
     <Card title="No runs yet" actions={demo}>
       <p>Start a first run from a terminal. It appears here at once.</p>
-      <Command text={identity.value?.mode === 'on' ? `orc login ${address}` : `export ORC_ADDR=${address}`} />
+      <Command text={identity.value?.mode === 'on' ? login : `export ORC_ADDR=${address}`} />
       <Command text="echo '{ name: Hello, steps: [{ id: greet, action: echo, with: { text: Hello } }] }' > hello.yaml" />
       <Command text="orc run hello.yaml --watch" />
       <p class="hint">

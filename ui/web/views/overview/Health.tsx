@@ -7,8 +7,7 @@ import { Notice } from '../../kit/Notice';
 
 type Status = Api<'Status'>;
 
-const TONES = { healthy: 'ok', degraded: 'warn', unhealthy: 'fail' } as const;
-
+/** Shows only what needs attention. The heading of the page says that all is well. */
 export function Health({ status }: { status: Status }) {
   const condition = conditionOf(status);
   const { deadlocks, pausedActions, deadTasks } = status.components.taskScheduler;
@@ -21,18 +20,20 @@ export function Health({ status }: { status: Status }) {
   ].filter(Boolean);
   return (
     <>
-      <Notice tone={TONES[condition]}>
-        <p>
-          <strong>The cluster is {condition}</strong>, as seen by{' '}
-          <a href={link(['cluster'])}>{status.cluster.seenBy}</a>.
-          {down.length > 0 && ` ${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down.`}
-        </p>
-        {checks.map(({ name, message }) => (
-          <p key={name}>
-            <code>{name}</code> {capitalized(message)}
+      {condition !== 'healthy' && (
+        <Notice tone={condition === 'degraded' ? 'warn' : 'fail'}>
+          <p>
+            <strong>The cluster is {condition}.</strong>
+            {down.length > 0 && ` ${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down.`}
           </p>
-        ))}
-      </Notice>
+          {checks.map(({ name, message }) => (
+            <p key={name}>
+              <code>{name}</code> {capitalized(message)}
+            </p>
+          ))}
+          <a href={link(['cluster'])}>See the nodes</a>
+        </Notice>
+      )}
       {taskNotes.length > 0 && (
         <Notice tone="warn">
           {taskNotes.join(' ')} <a href={link(['tasks'])}>See the tasks</a>
@@ -41,7 +42,7 @@ export function Health({ status }: { status: Status }) {
       {status.access && status.access !== 'on' && (
         <Notice tone="warn">
           Access is <code>{status.access}</code>: any program that reaches a node can run commands. To change
-          this, run <code>orc --local DIR access on</code>.
+          this, run <code class="overview-command">orc --local DIR access on</code>.
         </Notice>
       )}
     </>
@@ -49,7 +50,7 @@ export function Health({ status }: { status: Status }) {
 }
 
 /** A cluster that only misses nodes still works, with less redundancy. */
-export function conditionOf(status: Status): keyof typeof TONES {
+export function conditionOf(status: Status): 'healthy' | 'degraded' | 'unhealthy' {
   const failed = failedChecks(status);
   if (failed.length === 0 ? !status.healthy : failed.some(({ name }) => name !== 'nodes')) return 'unhealthy';
   return failed.length + downNodes(status).length > 0 ? 'degraded' : 'healthy';

@@ -24,7 +24,11 @@ export function Overview() {
   const isNew = anyRun.data?.items.length === 0;
   return (
     <>
-      <PageHeader title="Overview" status={status.data && conditionOf(status.data)}>
+      <PageHeader
+        title="Overview"
+        status={status.data && conditionOf(status.data)}
+        details={status.data && <span class="muted wide-only">as seen by {status.data.cluster.seenBy}</span>}
+      >
         {anyRun.data && !isNew && (
           <Button id="start-run" need="write" kind="primary" onClick={() => openStartRun()}>
             Start a run

@@ -9,22 +9,23 @@ export interface Plot {
   destroy: () => void;
 }
 
+interface Options extends Pick<ChartProps, 'lines' | 'bucketMs' | 'format'> {
+  formatTime: (at: number) => string;
+  /** Receives the index of the bucket under the pointer, or -1. */
+  onPoint: (index: number) => void;
+}
+
+const BUCKETS_MIN = 10;
+const TIME_STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720].map((minutes) => minutes * 60_000);
 /** The steps of the value axis. They are whole numbers, because runs and milliseconds are. */
 const STEPS = Array.from(
   { length: 30 },
   (_, index) => ([1, 2, 5][index % 3] ?? 1) * 10 ** Math.floor(index / 3),
 );
 
-/** `onPoint` receives the index of the bucket under the pointer, or -1. */
 export function createPlot(
   box: HTMLElement,
-  {
-    lines,
-    spanMs,
-    format,
-    formatTime,
-  }: Pick<ChartProps, 'lines' | 'spanMs' | 'format'> & { formatTime: (at: number) => string },
-  onPoint: (index: number) => void,
+  { lines, bucketMs, format, formatTime, onPoint }: Options,
 ): Plot {
   const size = () => ({ width: box.clientWidth, height: box.clientHeight });
   // Only a computed style resolves `light-dark()`.
@@ -42,11 +43,18 @@ export function createPlot(
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? -1)] },
     scales: {
-      x: { range: ({ data }) => spanUpTo(data[0][data[0].length - 1] ?? Date.now(), spanMs) },
+      x: { range: ({ data }) => timeRange(data[0], bucketMs) },
       y: { range: (_, __, max) => [0, Math.max(1, max ?? 0) * 1.1] },
     },
     axes: [
-      { ...axis, size: 24, space: 70, grid: { show: false }, values: (_, times) => times.map(formatTime) },
+      {
+        ...axis,
+        size: 24,
+        space: 70,
+        incrs: TIME_STEPS,
+        grid: { show: false },
+        values: (_, times) => times.map(formatTime),
+      },
       { ...axis, size: 64, grid, incrs: STEPS, values: (_, values) => values.map(format) },
     ],
     series: [
@@ -73,11 +81,15 @@ export function createPlot(
   };
 }
 
-function spanUpTo(end: number, spanMs: number): [number, number] {
-  return [end - spanMs, end];
+/** A node that has just started has few buckets. They get the right end of a short axis. */
+function timeRange(times: ArrayLike<number>, bucketMs: number): [number, number] {
+  const end = times[times.length - 1] ?? Date.now();
+  return [end - Math.max(times.length - 1, BUCKETS_MIN) * bucketMs, end];
 }
 
-/** A value without neighbours has no line, so values get dots. Zeros get none, to keep the axis clear. */
+/** Values get dots, except for zeros that a line already shows. */
 function pointsWithValue(plot: uPlot, series: number): number[] {
-  return Array.from(plot.data[series] ?? []).flatMap((value, index) => (value ? [index] : []));
+  const values = Array.from(plot.data[series] ?? []);
+  const hasDot = (index: number) => values[index] || (values[index] === 0 && values[index - 1] == null);
+  return [...values.keys()].filter(hasDot);
 }

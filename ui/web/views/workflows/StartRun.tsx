@@ -1,6 +1,6 @@
 // The dialog that starts a run of a stored workflow.
 
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { api } from '../../api/client';
 import { useLoad, useQuery } from '../../api/query';
 import { may } from '../../api/session';
@@ -13,6 +13,7 @@ import { Field } from '../../kit/Field';
 import { Loaded, Notice } from '../../kit/Notice';
 import { InputFields, inputsForm, readForm } from '../forms/InputFields';
 import { loadWorkflows, unlistedPatterns } from './stored';
+import './workflows.css';
 
 const PRIORITIES = ['LOW', 'NORMAL', 'HIGH', 'CRITICAL', 'URGENT'];
 export const PAUSED = 'this workflow is paused: resume it first';
@@ -53,6 +54,10 @@ function StartRun({ given }: { given?: string }) {
   const query = useQuery('/workflows/{name}', isAllowed && { path: { name } }, ONCE);
   const workflow = query.data;
   const form = inputsForm(workflow?.definition);
+  useEffect(() => {
+    // The fields arrive after the dialog has placed the focus.
+    if (given) document.querySelector<HTMLElement>('dialog :is(textarea, select, summary)')?.focus();
+  }, [workflow]);
   const start = (value: (name: string) => string, data: FormData) =>
     startAndShow({
       workflow: name,
@@ -123,7 +128,7 @@ function WorkflowField({ onChoose }: { onChoose: (name: string) => void }) {
 
 function RunOptions() {
   return (
-    <details>
+    <details class="workflow-options">
       <summary>Labels and priority</summary>
       <div class="stack">
         <Field label="Labels" hint="One name=value on each line">
