@@ -219,7 +219,7 @@ describe('more runs than one page', () => {
   });
 
   test('a batch stops if more runs match than its dry run found', async () => {
-    const page = await dashboard.open('runs?workflow=many&status=waiting');
+    const page = await dashboard.open('runs?workflow=many&status=waiting&startedBy=api');
     await page.getByTestId('select-loaded').check();
     await page.getByTestId('select-matching').click();
     await page.getByTestId('bulk-cancel').click();

@@ -26,11 +26,18 @@ test('the log opens at its end within 1 s of the navigation', async () => {
   for (const node of [...dashboard.urls, ...dashboard.urls]) {
     const page = await dashboard.open(`runs/${run}?tab=logs`, { node });
     timesMs.push(await (await page.waitForFunction(timeIfVisible, `line ${LINE_COUNT}`)).jsonValue());
+    console.log(await page.evaluate(timesOfLogCall));
     await page.close();
   }
   console.log(`the last of ${LINE_COUNT} lines is visible after: ${summary(timesMs)}`);
   expect(percentile(timesMs, 1)).toBeLessThanOrEqual(1000);
 });
+
+/** Runs in the page. Shows whether the time went into starting the page or into reading the log. */
+function timesOfLogCall(): string {
+  const call = performance.getEntriesByType('resource').find(({ name }) => name.includes('/logs?'));
+  return `the log was requested after ${call?.startTime.toFixed()} ms, and took ${call?.duration.toFixed()} ms`;
+}
 
 /** Runs in the page before each frame. Returns the time since the navigation began, or else 0. */
 function timeIfVisible(text: string): number {

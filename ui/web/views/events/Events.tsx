@@ -55,11 +55,11 @@ export function Events() {
           </Button>
         )}
       </PageHeader>
-      <div class="row">
+      <div class="events-filters row">
         <TextFilter name="types" label="Types, such as step.*" />
         <TextFilter name="run" label="Run id" />
         <TextFilter name="component" label="Component id" />
-        <span class="grow" />
+        <span class="grow wide-only" />
         <JumpForm />
       </div>
       <div class="row">

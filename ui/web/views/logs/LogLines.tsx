@@ -1,6 +1,6 @@
 // The scrolling box of a log. It keeps the reader's place while pages are added and dropped.
 
-import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks';
+import { useLayoutEffect, useMemo, useRef } from 'preact/hooks';
 import { clockTime } from '../../kit/Time';
 import { useVirtualRows } from '../../kit/virtual-rows';
 import { pieces } from './ansi';
@@ -37,7 +37,8 @@ export function LogLines({ log }: { log: LogWindow }) {
     const element = box.current;
     if (element) log.advance({ start: element.scrollTop < NEAR_PX, end: distanceToEnd(element) < NEAR_PX });
   };
-  useEffect(() => {
+  // Not `useEffect`, which would delay the first page by a frame.
+  useLayoutEffect(() => {
     advance();
     const timer = setInterval(() => document.hidden || advance(), CHECK_EVERY_MS);
     return () => clearInterval(timer);
