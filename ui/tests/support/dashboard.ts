@@ -4,6 +4,7 @@ import { type Browser, type BrowserContextOptions, chromium, type Page } from 'p
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import { Client } from '../../../client/js/src/orchestrator/index.js';
 import { Cluster } from '../../../client/js/tests/support/cluster.js';
+import { eventually } from '../../../client/js/tests/support/waiting.js';
 
 /** The longest wait for an element. It allows for a debug build on a busy machine. */
 const PATIENCE_MS = Number(process.env.PATIENCE_MS ?? 60_000);
@@ -18,11 +19,12 @@ export interface OpenOptions extends BrowserContextOptions {
 }
 
 export class Dashboard {
-  readonly cluster = new Cluster();
   /** A client of the JavaScript library, as an admin if access is on. */
   client!: Client;
   urls: string[] = [];
   #browser?: Browser;
+
+  constructor(readonly cluster = new Cluster()) {}
 
   /** @param flags Options of `orc dev`, whose built-in worker runs `echo`, `sleep` and `run`. */
   async start(nodeCount: number, flags: string[]): Promise<void> {
@@ -35,6 +37,7 @@ export class Dashboard {
     this.urls = this.cluster.url.map((url: string) => (ca ? url.replace('http:', 'https:') : url));
     this.client = new Client({ url: this.urls, tokenFile, ca });
     this.cluster.client = this.client;
+    await eventually(async () => (await this.call('GET', '/cluster')).nodes.length === nodeCount);
     await this.cluster.leader();
   }
 
@@ -56,7 +59,7 @@ export class Dashboard {
   /** Starts a run, and waits until it has the given status. Returns its id. */
   async run(request: object, status?: string): Promise<string> {
     const { runId } = await this.call('POST', '/runs', request);
-    if (status) await expect.poll(() => this.statusOf(runId)).toBe(status);
+    if (status) await eventually(async () => (await this.statusOf(runId)) === status);
     return runId;
   }
 
@@ -81,17 +84,6 @@ export class Dashboard {
       ...options,
     });
     context.setDefaultTimeout(PATIENCE_MS);
-    // TEMPORARY-BEGIN
-    if (process.env.SERVE_DIST) {
-      const json = { kind: 'anonymous', mode: 'open', permissions: ['read', 'write', 'approve', 'operate'] };
-      await context.route('**/access/me', (route) => route.fulfill({ json }));
-      await context.route('**/ui/**', (route) => {
-        const name = new URL(route.request().url()).pathname.slice(4);
-        const file = /^[\w-]+\.(js|css|svg|woff2)$/.test(name) ? name : 'index.html';
-        return route.fulfill({ path: `${process.env.SERVE_DIST}/${file}` });
-      });
-    }
-    // TEMPORARY-END
     const page = await context.newPage();
     const faults = watchForFaults(page, this.urls);
     onTestFinished(async () => {

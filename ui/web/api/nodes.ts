@@ -4,14 +4,13 @@ import { signal } from '@preact/signals';
 
 const named = document.querySelector<HTMLMetaElement>('meta[name=orc-nodes]')?.content ?? '';
 
+export const HOME_NODE = new URL('../api/v1/', document.baseURI).href;
+
 /** The address of the API on each node, with a slash at the end. */
-export const NODES = [
-  new URL('../api/v1/', document.baseURI).href,
-  ...(named.match(/\S+/g) ?? []).map((origin) => `${origin}/api/v1/`),
-];
+export const NODES = [HOME_NODE, ...(named.match(/\S+/g) ?? []).map((origin) => `${origin}/api/v1/`)];
 
 /** The node that calls and the event stream use. */
-export const currentNode = signal(NODES[0] as string);
+export const currentNode = signal(HOME_NODE);
 
 /** When a node last answered, if no node answers now. */
 export const offlineSince = signal<number | undefined>(undefined);

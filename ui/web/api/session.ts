@@ -2,7 +2,7 @@
 
 import { signal } from '@preact/signals';
 import { api, isSignedOut, send } from './client';
-import { NODES } from './nodes';
+import { currentNode, HOME_NODE, NODES } from './nodes';
 import type { Api } from './types';
 
 export type Need = 'read' | 'write' | 'approve' | 'operate' | 'admin';
@@ -44,6 +44,8 @@ export function matchesAny(
 export async function signIn(token: string): Promise<void> {
   if (!/^[!-~]+$/.test(token)) throw new Error('a token has only letters, digits and `_`: paste it again');
   await onEachHost({ method: 'POST', headers: { authorization: `Bearer ${token}` } });
+  // The calls that were refused have moved on to other nodes.
+  currentNode.value = HOME_NODE;
   await loadIdentity();
 }
 
