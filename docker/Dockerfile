@@ -20,6 +20,7 @@ COPY gateway/Cargo.toml gateway/
 COPY client/Cargo.toml client/
 COPY executors/Cargo.toml executors/
 COPY cli/Cargo.toml cli/
+COPY ui/Cargo.toml ui/
 COPY node/Cargo.toml node/
 COPY tests/Cargo.toml tests/
 COPY benches/Cargo.toml benches/

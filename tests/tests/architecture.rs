@@ -17,7 +17,7 @@ use tree::{File, crate_of, root, rust_files, text_files};
 
 /// Each entry lists a crate folder, the workspace packages that the crate may depend on, and the packages
 /// that only its tests may use.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 14] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 15] = [
     ("domain", &[], &[]),
     ("runtime", &[], &[]),
     ("raft", &["orc-domain", "orc-runtime"], &[]),
@@ -28,6 +28,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 14] = [
     ("client", &["orc-api"], &[]),
     ("executors", &["orc-client"], &[]),
     ("cli", &["orc-client", "orc-domain", "orc-executors", "orc-runtime", "orc-workflow"], &[]),
+    ("ui", &[], &[]),
     (
         "node",
         &[
@@ -39,6 +40,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 14] = [
             "orc-gateway",
             "orc-raft",
             "orc-runtime",
+            "orc-ui",
             "orc-workflow",
         ],
         &[],
