@@ -89,6 +89,8 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn members(&self) -> Vec<NodeId>;
     /// The current time according to the leader's clock.
     fn now(&self) -> Timestamp;
+    /// The link to a run in the dashboard. It can differ between nodes.
+    fn run_url(&self, run: RunId) -> String;
 }
 
 /// Sends requests to other nodes without going through consensus. An example is a message for a component

@@ -13,7 +13,7 @@ use orc_domain::{
     Command, DefinitionId, Effect, EvalPoint, Evaluation, Failure, Rules, Run, RunId, StateKey, StepIx,
     StepKind, StepStatus,
 };
-use orc_workflow::expression::{Evaluated, ReadKey, RunAncestry, evaluate};
+use orc_workflow::expression::{Evaluated, ReadKey, RunAncestry, RunUrl, evaluate};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -264,8 +264,10 @@ impl WorkflowManager {
             keys.lock().entry(key).or_insert(record.as_ref().map_or(0, |record| record.version));
             record?.value.clone()
         });
+        let state = self.state.clone();
+        let url: RunUrl = Arc::new(move |run| state.run_url(run));
         let definition = |id: &DefinitionId| self.state.definition(id);
-        RunAncestry::of(&run, |run| self.state.run(run), definition, key).map(|family| (family, read))
+        RunAncestry::of(&run, |run| self.state.run(run), definition, key, url).map(|family| (family, read))
     }
 
     fn evaluate(

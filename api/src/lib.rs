@@ -81,6 +81,7 @@ mod debounce;
 mod events;
 pub mod headers;
 mod health;
+mod links;
 mod logs;
 mod messages;
 #[cfg(test)]
@@ -113,6 +114,7 @@ pub use components::*;
 pub use debounce::*;
 pub use events::*;
 pub use health::*;
+pub use links::*;
 pub use logs::*;
 pub use messages::*;
 pub use problem::*;

@@ -288,6 +288,10 @@ pub const METRICS: &str = "/metrics";
 pub const INFO: &str = "/api/v1/info";
 /// `GET` the OpenAPI document of this API.
 pub const OPENAPI: &str = "/api/v1/openapi.json";
+/// `GET` the dashboard.
+pub const UI: &str = "/ui/";
+/// `GET` the page of a run in the dashboard.
+pub const UI_RUN: &str = "/ui/runs/{id}";
 /// `GET` the manual.
 pub const DOCS: &str = "/docs/";
 /// `GET` a page of the manual. The parameter may have several segments.

@@ -17,13 +17,16 @@ pub struct RunReport {
     /// Absent if the workflow uses none of the features that [`PipelineView`] describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pipeline: Option<PipelineView>,
+    /// The run's page in the dashboard. Absent if the node runs a program without a dashboard.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
 }
 
 impl RunReport {
     /// Combines a run with the details of its pipeline.
     #[must_use]
     pub fn new(run: RunView, pipeline: Option<PipelineView>) -> Self {
-        Self { run, pipeline }
+        Self { run, pipeline, url: None }
     }
 
     /// The steps of the run. Each block is followed by its inner steps.
@@ -48,10 +51,11 @@ impl<'de> Deserialize<'de> for RunReport {
         #[derive(Deserialize)]
         struct Added {
             pipeline: Option<PipelineView>,
+            url: Option<String>,
         }
         let text = Raw::deserialize(deserializer)?;
-        let Added { pipeline } = serde_json::from_str(text.get()).map_err(Error::custom)?;
-        Ok(Self { run: serde_json::from_str(text.get()).map_err(Error::custom)?, pipeline })
+        let Added { pipeline, url } = serde_json::from_str(text.get()).map_err(Error::custom)?;
+        Ok(Self { run: serde_json::from_str(text.get()).map_err(Error::custom)?, pipeline, url })
     }
 }
 

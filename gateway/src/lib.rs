@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod artifacts;
+pub mod dashboard;
 pub mod health;
 pub mod metrics;
 pub mod replica;
@@ -44,7 +45,7 @@ use crate::{
     metrics::Metrics,
     replica::{Catalog, Cluster},
     runs::{batch_work::Batches, waiters::Waiters},
-    settings::{Browsers, Secrets},
+    settings::{Browsers, PublicUrl, Secrets},
     task_logs::LogStore,
 };
 
@@ -70,6 +71,8 @@ pub struct Gateway {
     pub metrics: Arc<Metrics>,
     /// Log lines written on this node.
     pub logs: Arc<LogStore>,
+    pub links: dashboard::Links,
+    dashboard: dashboard::Files,
     artifacts: artifacts::ArtifactStore,
     router: Router,
     guard: Guard,
@@ -95,6 +98,8 @@ pub struct GatewaySettings {
     pub browsers: Browsers,
     /// Secrets for webhook signatures and for use by tasks.
     pub secrets: Secrets,
+    pub public_url: PublicUrl,
+    pub dashboard: dashboard::Files,
 }
 
 /// The handles of the actors, which exist once the node has started.
@@ -137,6 +142,8 @@ impl Gateway {
         let catalog = Catalog::new(cluster.replica().clone());
         let secrets = secrets::SecretStore::new(settings.secrets, cluster.clone());
         Arc::new(Gateway {
+            links: dashboard::Links::new(settings.public_url, cluster.clone()),
+            dashboard: settings.dashboard,
             cluster,
             metrics,
             logs,

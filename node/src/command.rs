@@ -139,6 +139,7 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
         ("listen", &args.listen),
         ("peer-listen", &args.peer_listen),
         ("advertise", &args.advertise),
+        ("public-url", &args.public_url),
         ("access", &args.access),
         ("cluster-key", &args.cluster_key),
         ("invite", &args.invite),

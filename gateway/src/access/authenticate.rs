@@ -36,6 +36,13 @@ pub fn presented(headers: &HeaderMap, remote: Remote) -> Result<Option<&str>, Re
     }
 }
 
+/// Whether a request tries to send a token. Other schemes of `Authorization` are meant for a proxy.
+pub fn has_bearer(headers: &HeaderMap) -> bool {
+    let mut schemes =
+        headers.get_all(header::AUTHORIZATION).iter().filter_map(|value| value.as_bytes().get(..6));
+    schemes.any(|scheme| scheme.eq_ignore_ascii_case(b"bearer"))
+}
+
 fn at_most_one<T>(mut values: impl Iterator<Item = T>) -> Result<Option<T>, Reason> {
     let first = values.next();
     if values.next().is_none() { Ok(first) } else { Err(Reason::Malformed) }

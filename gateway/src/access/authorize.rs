@@ -18,7 +18,7 @@ use crate::{
     Gateway,
     access::{
         Caller, Principal, Scope,
-        authenticate::presented,
+        authenticate::{has_bearer, presented},
         isolation::Isolation,
         refusals::{Reason, RefusalLog},
     },
@@ -58,6 +58,9 @@ impl Gateway {
         if caller.route == paths::HOOK {
             return self.check_transport(caller);
         }
+        // A cookie does not count here, because it can be left over from another cluster on the same host.
+        caller.may_be_anonymous =
+            caller.route == paths::ACCESS_ME && channel.is_none() && !has_bearer(headers);
         // The order matters: a mode that is read first could predate the moment at which it became known.
         let is_mode_known = self.is_mode_known();
         let is_required = self.is_checked(caller);

@@ -35,6 +35,8 @@ pub struct Caller {
     /// Set if the call passed a check only because access is not on. Such a call ends when access is switched
     /// on. Anonymous calls end anyway, and need no flag.
     pub(super) waived: Option<Arc<AtomicBool>>,
+    /// The call asks for its identity without a token. That is how a page learns whether it must sign in.
+    pub(super) may_be_anonymous: bool,
 }
 
 impl Caller {
@@ -45,7 +47,15 @@ impl Caller {
         endpoint: &'static Endpoint,
         request_id: Text,
     ) -> Caller {
-        Caller { principal: Principal::Anonymous, remote, route, endpoint, request_id, waived: None }
+        Caller {
+            principal: Principal::Anonymous,
+            remote,
+            route,
+            endpoint,
+            request_id,
+            waived: None,
+            may_be_anonymous: false,
+        }
     }
 
     pub fn principal(&self) -> &Principal {
@@ -117,7 +127,7 @@ impl Caller {
 
     /// Whether the route requires a credential in every access mode.
     pub(super) fn is_always_checked(&self) -> bool {
-        matches!(self.endpoint.needs, [Need::Identified | Need::Admin])
+        matches!(self.endpoint.needs, [Need::Identified | Need::Admin]) && !self.may_be_anonymous
     }
 
     pub(super) fn is_waived(&self) -> bool {

@@ -12,6 +12,7 @@ use crate::{
     access::{Principal, credentials, refusals::Reason},
     http::{
         call::Call,
+        guard::FETCH_SITE,
         problem::Refusal,
         remote::Remote,
         reply::{Answered, Reply},
@@ -37,9 +38,10 @@ pub async fn sign_in(gateway: Arc<Gateway>, call: Call) -> Answered {
     let command = AccessCommand::AddSession { id, hash: TokenHash(session.hash), ttl: LIFETIME };
     let rev = apply(&gateway, &call, command).await?;
     let row = gateway.cluster.token(&id).ok_or_else(|| Reason::Unknown.refusal(&call.caller))?;
+    let cookie = cookie(&gateway, &call, &session.text, LIFETIME).await;
     let mut caller = call.caller;
     caller.principal = Principal::Token(row);
-    Ok(with_cookie(Reply::json(&gateway.identity(&caller)).rev(rev), caller.remote, &session.text, LIFETIME))
+    Ok(with_cookie(Reply::json(&gateway.identity(&caller)).rev(rev), &cookie))
 }
 
 /// `DELETE /access/session`: a caller without a session only loses its cookie.
@@ -47,7 +49,7 @@ pub async fn sign_out(gateway: Arc<Gateway>, call: Call) -> Answered {
     if let Some(session) = call.caller.token().filter(|token| token.kind == TokenKind::Session) {
         apply(&gateway, &call, AccessCommand::Revoke(session.id)).await?;
     }
-    Ok(with_cookie(Reply::nothing(), call.caller.remote, "", Duration::ZERO))
+    Ok(with_cookie(Reply::nothing(), &cookie(&gateway, &call, "", Duration::ZERO).await))
 }
 
 /// Ignores an idempotency key, because a replay could not return the first cookie.
@@ -58,11 +60,23 @@ async fn apply(gateway: &Gateway, call: &Call, command: AccessCommand) -> Result
     Ok(rev)
 }
 
-fn with_cookie(reply: Reply, remote: Remote, value: &str, lifetime: Duration) -> Reply {
-    let (name, seconds) = (cookie_name(remote), lifetime.as_secs());
-    let secure = if name == SECURE_COOKIE { "; Secure" } else { "" };
-    let cookie = format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}");
-    reply.header(header::SET_COOKIE, &cookie).header(header::CACHE_CONTROL, "no-store")
+async fn cookie(gateway: &Gateway, call: &Call, value: &str, lifetime: Duration) -> String {
+    let (name, seconds) = (cookie_name(call.caller.remote), lifetime.as_secs());
+    let is_cross_site = call.headers.get(FETCH_SITE).is_some_and(|site| site == "cross-site");
+    let reach = if is_cross_site && gateway.is_from_member(&call.headers, call.caller.remote).await {
+        // Nodes with bare IP addresses are different sites. Browsers send a partitioned cookie only from the
+        // site at which the user signed in.
+        "SameSite=None; Secure; Partitioned"
+    } else if name == SECURE_COOKIE {
+        "SameSite=Strict; Secure"
+    } else {
+        "SameSite=Strict"
+    };
+    format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; {reach}")
+}
+
+fn with_cookie(reply: Reply, cookie: &str) -> Reply {
+    reply.header(header::SET_COOKIE, cookie).header(header::CACHE_CONTROL, "no-store")
 }
 
 fn cookie_name(remote: Remote) -> &'static str {

@@ -21,11 +21,14 @@ use warp::{
 use crate::{
     Gateway,
     access::{Caller, lifetime},
+    dashboard,
     http::{
         body::{Body, BodyLimits},
         call::{Call, Effect},
+        guard::AllowedPage,
         listen::Slot,
         problem::Refusal,
+        remote::Remote,
         reply::{Answered, Reply},
         routes::{Endpoint, Found},
         sse,
@@ -50,6 +53,12 @@ pub struct Arrived {
     pub body: Body,
 }
 
+impl Arrived {
+    fn remote(&self) -> Remote {
+        self.slot.as_ref().map(|slot| slot.remote()).unwrap_or_default()
+    }
+}
+
 /// The metrics label of requests for unknown paths.
 const UNMATCHED: &str = "unmatched";
 /// The maximum size of a read response on a call channel, in bytes. Older clients reject larger frames. The
@@ -59,19 +68,20 @@ const CHANNEL_ANSWER_MAX: usize = 16 << 20;
 impl Gateway {
     pub async fn answer(self: Arc<Self>, arrived: Arrived) -> Response {
         let request_id = request_id(&arrived.headers);
-        let page = self.guard.listed(&arrived.headers);
+        let remote = arrived.remote();
+        let page = self.allowed_page(&arrived.headers, remote).await;
         let is_event_source = arrived.method == Method::GET && sse::is_event_source(&arrived.headers);
-        let mut reply = self.clone().reply(arrived, &request_id, None).await;
+        let mut reply = self.clone().reply(arrived, &request_id, None, page.as_ref()).await;
         if is_event_source && matches!(reply.status_code(), 429 | 503) {
             reply = sse::retry_later();
         }
         let index = reply.index();
         let mut response = reply.into_response();
         self.common_headers(response.headers_mut(), index);
-        self.guard.share(page, response.headers_mut());
         if let Ok(value) = HeaderValue::from_str(&request_id) {
             response.headers_mut().insert(HeaderName::from_static(headers::REQUEST_ID), value);
         }
+        self.guard.share(page, response.headers_mut());
         response
     }
 
@@ -79,7 +89,7 @@ impl Gateway {
     pub async fn answer_call(self: Arc<Self>, id: u64, arrived: Arrived, channel: &Caller) -> Bytes {
         let is_read = arrived.method == Method::GET;
         let (request_id, path) = (request_id(&arrived.headers), arrived.path.clone());
-        let reply = self.clone().reply(arrived, &request_id, Some(channel)).await;
+        let reply = self.clone().reply(arrived, &request_id, Some(channel), None).await;
         let index = reply.index().unwrap_or_else(|| self.cluster.newest());
         let refusal = match reply.to_message(id, index) {
             Some(message) if is_read && message.len() > CHANNEL_ANSWER_MAX => {
@@ -93,14 +103,20 @@ impl Gateway {
     }
 
     /// Executes a request and returns the reply. A refusal becomes a reply, too.
-    async fn reply(self: Arc<Self>, arrived: Arrived, request_id: &Text, channel: Option<&Caller>) -> Reply {
+    async fn reply(
+        self: Arc<Self>,
+        arrived: Arrived,
+        request_id: &Text,
+        channel: Option<&Caller>,
+        page: Option<&AllowedPage>,
+    ) -> Reply {
         let started = Instant::now();
         let (method, path) = (arrived.method.clone(), arrived.path.clone());
         let found = self.router.find(&method, &path);
         let label = found.template().unwrap_or(UNMATCHED);
         let is_over_limit = arrived.slot.as_ref().is_some_and(|slot| slot.is_over_limit())
             && ![paths::HEALTHZ, paths::READYZ].contains(&label);
-        let answered = match (self.guard.check(label, &method, &arrived.headers), found) {
+        let answered = match (self.guard.check(label, &method, &arrived.headers, page), found) {
             (Err(refusal), _) => Err(refusal),
             (Ok(Some(preflight)), _) => Ok(preflight),
             (Ok(None), _) if is_over_limit => Err(too_many_connections()),
@@ -110,6 +126,10 @@ impl Gateway {
                 self.clone().handle(prepared, arrived).await
             }
             (Ok(None), Found::WrongMethod { allow, .. }) => Err(wrong_method(&method, &path, &allow)),
+            (Ok(None), Found::Nothing) if dashboard::is_visit_of_root(&method, &path, &arrived.headers) => {
+                let remote = arrived.remote();
+                Ok(Box::pin(self.redirect_to_dashboard(&arrived.headers, remote)).await)
+            }
             (Ok(None), Found::Nothing) => Err(unknown_path(&path)),
         };
         let reply = answered.unwrap_or_else(|refusal| refused(refusal, path, request_id.to_string()));
@@ -121,10 +141,7 @@ impl Gateway {
         if !arrived.admitted {
             return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
         }
-        let remote = match prepared.channel {
-            Some(channel) => channel.remote(),
-            None => arrived.slot.as_ref().map(|slot| slot.remote()).unwrap_or_default(),
-        };
+        let remote = prepared.channel.map_or_else(|| arrived.remote(), Caller::remote);
         let mut caller = Caller::new(remote, prepared.route, prepared.endpoint, prepared.request_id.clone());
         if let Err(refusal) = self.admit(&mut caller, &arrived.headers, prepared.channel).await {
             Box::pin(self.limits.discard(arrived.body)).await;
@@ -179,6 +196,8 @@ impl Gateway {
     /// Adds the headers that every answer has. They give the log index of the answer's data, this node's id,
     /// the Raft term and the current leader.
     fn common_headers(&self, map: &mut HeaderMap, index: Option<u64>) {
+        // The dashboard trusts the scripts of its origin, so no user's data may pass for a script.
+        map.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         let leadership = self.cluster.leadership();
         let mut put = |name: &'static str, value: String| {
             if let Ok(value) = HeaderValue::from_str(&value) {

@@ -1,20 +1,21 @@
 //! Protects a node from cross-site requests, which a web page sends through its visitor's browser. Browsers
 //! let any page send requests, and only prevent the page from reading the answers. The guard therefore
-//! accepts writes and WebSockets only from the node's own pages and from origins that the configuration
-//! allows. Other clients are unaffected, because only browsers send the headers that the guard checks.
+//! accepts writes and WebSockets only from the pages of the cluster's nodes and from origins that the
+//! configuration allows. Other clients are unaffected, because only browsers send these headers.
 
 use std::{borrow::Cow, net::IpAddr};
 
 use orc_api::{codes, paths};
-use warp::http::{HeaderMap, HeaderValue, Method, header};
+use warp::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 
 use crate::{
-    http::{problem::Refusal, reply::Reply},
+    Gateway,
+    http::{problem::Refusal, remote::Remote, reply::Reply},
     settings::{Browsers, canonical_origin},
 };
 
 /// The header in which browsers say how the requesting page and the requested host are related.
-const FETCH_SITE: &str = "sec-fetch-site";
+pub const FETCH_SITE: &str = "sec-fetch-site";
 /// The name by which containers reach the machine they run on.
 const DOCKER_HOST: &str = "host.docker.internal";
 /// Seconds for which a browser caches the answer to a preflight request.
@@ -23,6 +24,24 @@ const PREFLIGHT_AGE: &str = "3600";
 /// Admits or refuses requests by their headers.
 pub struct Guard(Browsers);
 
+/// A page of another origin that may call the node.
+pub struct AllowedPage {
+    origin: HeaderValue,
+    /// Another node of the cluster has served the page. Only such a page may use the session cookie.
+    is_member: bool,
+}
+
+impl Gateway {
+    /// Returns the requesting page, if it has another origin and may call this node.
+    pub(super) async fn allowed_page(&self, headers: &HeaderMap, remote: Remote) -> Option<AllowedPage> {
+        let origin = headers.get(header::ORIGIN)?;
+        if is_of_another_site(headers) && Box::pin(self.is_from_member(headers, remote)).await {
+            return Some(AllowedPage { origin: origin.clone(), is_member: true });
+        }
+        self.guard.listed(headers)
+    }
+}
+
 impl Guard {
     pub fn new(browsers: Browsers) -> Guard {
         Guard(browsers)
@@ -30,13 +49,19 @@ impl Guard {
 
     /// Refuses a request that a web page is not allowed to make. For a CORS preflight request from an allowed
     /// origin, returns the preflight response.
-    pub fn check(&self, route: &str, method: &Method, headers: &HeaderMap) -> Result<Option<Reply>, Refusal> {
+    pub fn check(
+        &self,
+        route: &str,
+        method: &Method,
+        headers: &HeaderMap,
+        page: Option<&AllowedPage>,
+    ) -> Result<Option<Reply>, Refusal> {
         // Skip the `Host` check for webhooks, because they may arrive through a tunnel that has its own host
         // name. Their signature authenticates them better than a host name could.
         if route != paths::HOOK {
             self.check_host(headers)?;
         }
-        if self.listed(headers).is_some() {
+        if page.is_some() {
             return Ok(preflight(method, headers));
         }
         let only_reads =
@@ -44,26 +69,32 @@ impl Guard {
         if only_reads || !is_of_another_site(headers) { Ok(None) } else { Err(foreign_page(headers)) }
     }
 
-    /// Returns the origin of the requesting page, if the configuration allows that origin.
-    pub fn listed(&self, headers: &HeaderMap) -> Option<&str> {
+    /// Returns the requesting page, if the configuration allows its origin.
+    pub fn listed(&self, headers: &HeaderMap) -> Option<AllowedPage> {
         if self.0.origins.is_empty() {
             return None;
         }
         let origin = value(headers, header::ORIGIN.as_str())?;
-        self.0.origins.iter().find(|known| **known == *origin).map(String::as_str)
+        let known = self.0.origins.iter().find(|known| **known == *origin)?;
+        Some(AllowedPage { origin: known.parse().ok()?, is_member: false })
     }
 
-    /// Adds the CORS headers that let a page from an allowed origin read the answer. Also tells caches that
-    /// answers differ by origin.
-    pub fn share(&self, page: Option<&str>, answer: &mut HeaderMap) {
-        if self.0.origins.is_empty() {
-            return;
+    /// Adds the CORS headers that let a page from an allowed origin read the answer, which must have all its
+    /// other headers. Also tells caches that answers differ by origin.
+    pub fn share(&self, page: Option<AllowedPage>, answer: &mut HeaderMap) {
+        if page.is_some() || !self.0.origins.is_empty() {
+            answer.append(header::VARY, HeaderValue::from_static("origin"));
         }
-        answer.append(header::VARY, HeaderValue::from_static("origin"));
-        if let Some(page) = page.and_then(|page| HeaderValue::from_str(page).ok()) {
-            answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, page);
-            answer.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
+        let Some(AllowedPage { origin, is_member }) = page else { return };
+        let mut exposed = HeaderValue::from_static("*");
+        if is_member {
+            // Browsers ignore `*` in the answer to a request with cookies.
+            let names: Vec<&str> = answer.keys().map(HeaderName::as_str).collect();
+            exposed = names.join(", ").parse().expect("the names of headers are valid in a value");
+            answer.insert(header::ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
         }
+        answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+        answer.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     }
 
     /// Rejects unknown host names to prevent DNS rebinding. In such an attack, the owner of a website points
@@ -177,10 +208,10 @@ mod tests {
         let mut map = HeaderMap::new();
         for line in headers.split('|').map(str::trim).filter(|line| !line.is_empty()) {
             let (name, value) = line.split_once(':').expect("a name and a value");
-            let name = header::HeaderName::from_bytes(name.as_bytes()).expect("a name");
+            let name = HeaderName::from_bytes(name.as_bytes()).expect("a name");
             map.append(name, value.trim().parse().expect("a value"));
         }
-        match guard.check(route, &method.parse().expect("a method"), &map) {
+        match guard.check(route, &method.parse().expect("a method"), &map, guard.listed(&map).as_ref()) {
             Ok(None) => "passes",
             Ok(Some(_)) => "is answered",
             Err(refusal) if refusal.detail().contains("under the name") => "has a foreign host",

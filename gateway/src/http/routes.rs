@@ -13,7 +13,7 @@ use crate::{
     artifacts,
     cluster::{self, backup, config, nodes, system},
     components::{self, attempts, durable, messages, poll, session},
-    events,
+    dashboard, events,
     http::{call::Call, channel as calls, reply::Answered},
     logs::{self, store as logs_take, stream as logs_stream},
     manual,
@@ -214,7 +214,14 @@ pub static ROUTES: &[Route] = routes! {
     paths::DOCS_PAGE => GET [Open] manual::page;
 };
 
-/// The method and the path template of every endpoint.
+/// The routes of the dashboard. They are not part of the API, and change with the dashboard.
+static DASHBOARD: &[Route] = routes! {
+    "/ui" => GET [Open] dashboard::add_slash;
+    "/ui/" => GET [Open] dashboard::get;
+    "/ui/{*path}" => GET [Open] dashboard::get;
+};
+
+/// The method and the path template of every endpoint of the API.
 pub fn endpoints() -> impl Iterator<Item = (&'static str, &'static str)> {
     ROUTES
         .iter()
@@ -259,11 +266,11 @@ pub struct Router {
 }
 
 impl Router {
-    /// A router for [`ROUTES`].
+    /// A router for the API and the dashboard.
     pub fn new() -> Self {
         let (mut all, mut named) = (matchit::Router::new(), matchit::Router::new());
         let none_excluded = "no two templates of the table exclude each other";
-        for route in ROUTES {
+        for route in ROUTES.iter().chain(DASHBOARD) {
             all.insert(route.template, route).expect(none_excluded);
             if route.template.contains('{') {
                 named.insert(route.template, route).expect(none_excluded);

@@ -57,7 +57,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     found.truncate(limit);
     let mut items = Vec::new();
     for (run, step) in &found {
-        items.extend(gateway.approval(*run, *step).await?);
+        items.extend(gateway.approval(*run, *step).await?.map(|approval| gateway.links.approval(approval)));
     }
     let last = found.last().filter(|_| more).map(|(run, step)| ApprovalId(*run, *step));
     let next_cursor = last.as_ref().map(ToString::to_string);

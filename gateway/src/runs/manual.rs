@@ -44,7 +44,9 @@ pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
                 return Err(unexpected(&accepted.answer));
             };
             let started = RunStarted::of(id.to_string(), render::run_status(status));
-            return Ok(Reply::json(&started).rev(accepted.rev).replayed(accepted.replayed));
+            return Ok(Reply::json(&gateway.links.started(&started))
+                .rev(accepted.rev)
+                .replayed(accepted.replayed));
         }
         gateway.cluster.wait_applied(outcome.rev).await?;
         run = gateway.run(run.id).await?;
@@ -54,8 +56,8 @@ pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
         gateway.start_or_replay(&call, wanted.map(|create| (create, definition))).await?;
     let reply = match started.deduplicated {
         // This call repeats one that started the step while the run was live.
-        true => Reply::json(&RunStarted::of(id.to_string(), started.status)),
-        false => created(Reply::json(&started), &started),
+        true => Reply::json(&gateway.links.started(&RunStarted::of(id.to_string(), started.status))),
+        false => created(Reply::json(&gateway.links.started(&started)), &started),
     };
     Ok(reply.rev(accepted.rev).replayed(accepted.replayed))
 }

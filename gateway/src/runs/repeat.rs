@@ -204,6 +204,7 @@ impl Gateway {
 
     async fn repeat(&self, call: &Call, wanted: Result<(CreateRun, Arc<Definition>), Refusal>) -> Answered {
         let (accepted, started) = self.start_or_replay(call, wanted).await?;
-        Ok(created(Reply::json(&started), &started).rev(accepted.rev).replayed(accepted.replayed))
+        let reply = Reply::json(&self.links.started(&started));
+        Ok(created(reply, &started).rev(accepted.rev).replayed(accepted.replayed))
     }
 }

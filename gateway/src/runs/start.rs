@@ -42,7 +42,7 @@ pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
             gateway.cluster.wait_applied(accepted.rev).await?;
             Reply::json(&gateway.wait_for_run(&call, *id, deadline).await?)
         }
-        _ => Reply::json(&started).rev(accepted.rev),
+        _ => Reply::json(&gateway.links.started(&started)).rev(accepted.rev),
     };
     Ok(created(reply, &started).replayed(accepted.replayed))
 }

@@ -1,7 +1,7 @@
 //! Settings for browser access: the web origins whose pages may call a node, and the host names that requests
 //! may use. The gateway's guard enforces them.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 
 use warp::http::Uri;
 
@@ -21,7 +21,8 @@ pub fn canonical_origin(text: &str) -> Option<String> {
     let (scheme, authority) = (uri.scheme_str()?, uri.authority()?);
     let host = authority.host();
     let has_path = uri.path_and_query().is_some_and(|path| !["", "/"].contains(&path.as_str()));
-    if has_path || (!host.starts_with('[') && host_name(host).is_none()) {
+    let is_ipv6 = host.starts_with('[') && host.trim_matches(['[', ']']).parse::<Ipv6Addr>().is_ok();
+    if has_path || (!is_ipv6 && host_name(host).is_none()) {
         return None;
     }
     let port = match authority.as_str().strip_prefix(host)? {

@@ -1,9 +1,10 @@
-//! The settings that the gateway serves or enforces: the cluster configuration, browser access, trusted
-//! proxies, and the node's secrets.
+//! The settings that the gateway serves or enforces: the cluster configuration, browser access, the public
+//! URL, trusted proxies, and the node's secrets.
 
 mod browsers;
 mod cluster;
 mod proxies;
+mod public_url;
 mod redaction;
 mod secrets;
 
@@ -17,6 +18,7 @@ pub use crate::settings::cluster::merge_cluster_config;
 pub use crate::settings::cluster::switched_off;
 pub use crate::settings::proxies::Network;
 pub(crate) use crate::settings::proxies::forwarded_client;
+pub use crate::settings::public_url::PublicUrl;
 pub use crate::settings::secrets::Secrets;
 
 /// All errors of a configuration, one line each.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use orc_domain::{Command, Failure, Json, Outcome, Recorded, Rejection, RunId, StepIx, StepKind};
-use orc_workflow::expression::{RESULT_BYTES_MAX, ReadKey, RunAncestry, awaits};
+use orc_workflow::expression::{RESULT_BYTES_MAX, ReadKey, RunAncestry, RunUrl, awaits};
 use serde_json::Value;
 use tracing::{debug, warn};
 
@@ -50,7 +50,9 @@ impl Gateway {
     pub(super) fn family(&self, run: RunId) -> Option<RunAncestry> {
         let cluster = self.cluster.clone();
         let key: ReadKey = Arc::new(move |key| cluster.key(&key.parse().ok()?)?.value.clone());
-        RunAncestry::of(&run, |run| self.cluster.run(run), |id| self.cluster.definition(id), key)
+        let links = self.links.clone();
+        let url: RunUrl = Arc::new(move |run| links.run(&run.to_string()));
+        RunAncestry::of(&run, |run| self.cluster.run(run), |id| self.cluster.definition(id), key, url)
     }
 }
 

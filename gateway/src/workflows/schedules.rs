@@ -117,7 +117,8 @@ pub async fn trigger(gateway: Arc<Gateway>, call: Call) -> Answered {
     let accepted = gateway.command(&call, command).await?;
     let Answer::Run { id, status } = accepted.answer else { return Err(unexpected(&accepted.answer)) };
     let started = RunStarted::of(id.to_string(), render::run_status(status));
-    Ok(created(Reply::json(&started), &started).rev(accepted.rev).replayed(accepted.replayed))
+    let reply = Reply::json(&gateway.links.started(&started));
+    Ok(created(reply, &started).rev(accepted.rev).replayed(accepted.replayed))
 }
 
 /// `DELETE /schedules/{id}`

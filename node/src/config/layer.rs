@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 58] = [
+pub(super) const KEYS: [&str; 60] = [
     "node-id",
     "data-dir",
     "listen",
@@ -20,6 +20,8 @@ pub(super) const KEYS: [&str; 58] = [
     "advertise",
     "hosts",
     "browser-origins",
+    "public-url",
+    "ui-dir",
     "trusted-proxies",
     "bootstrap",
     "join",

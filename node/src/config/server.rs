@@ -15,7 +15,9 @@ use super::{AccessConfig, ConfigErrors, Layers, Preset, reader::Reader};
 use orc_cli::logging::LogFormat;
 use orc_gateway::artifacts::{ArtifactSettings, BucketAddress};
 use orc_gateway::health::{DiskLimits, default_memory_max};
-use orc_gateway::settings::{Browsers, Network, canonical_origin, host_name, merge_cluster_config};
+use orc_gateway::settings::{
+    Browsers, Network, PublicUrl, canonical_origin, host_name, merge_cluster_config,
+};
 use orc_gateway::task_logs::LogLimits;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -59,6 +61,10 @@ pub struct ServerConfig {
     pub secrets_file: Option<PathBuf>,
     /// Controls which web pages may call this node.
     pub browsers: Browsers,
+    /// The address in links to the dashboard. The default is the node's advertised address.
+    pub public_url: Option<PublicUrl>,
+    /// A folder whose files replace those of the built-in dashboard.
+    pub ui_dir: Option<PathBuf>,
     /// The proxies that are trusted to report the client's address in `X-Forwarded-For`.
     pub trusted_proxies: Vec<Network>,
     pub access: AccessConfig,
@@ -141,7 +147,8 @@ impl ServerConfig {
         let advertise = reader.advertised_host();
         let advertise_http = reader.advertised(advertise.as_deref(), listen, "listen");
         let advertise_peer = reader.advertised(advertise.as_deref(), peer_listen, "peer-listen");
-        let browsers = reader.browsers(listen, advertise.as_deref());
+        let (public_url, ui_dir) = (reader.public_url(), reader.text("ui-dir").map(PathBuf::from));
+        let browsers = reader.browsers(listen, advertise.as_deref(), public_url.as_ref());
         let trusted_proxies = reader.parsed_list(
             "trusted-proxies",
             Network::parse,
@@ -191,6 +198,8 @@ impl ServerConfig {
             memory_max,
             secrets_file,
             browsers,
+            public_url,
+            ui_dir,
             trusted_proxies,
             access,
         })
@@ -246,15 +255,33 @@ impl Reader<'_> {
         }
     }
 
+    fn public_url(&mut self) -> Option<PublicUrl> {
+        let text = self.text("public-url")?;
+        let url = PublicUrl::parse(&text);
+        if url.is_none() {
+            let (_, origin) = self.layers.get("public-url")?;
+            self.errors.push(format!(
+                "{origin}: `{text}` is not a URL such as https://orc.example.com or https://example.com/orc"
+            ));
+        }
+        url
+    }
+
     /// Reads the settings for browser access. The host name of a request is checked if the node listens on a
     /// loopback address or if `hosts` is set.
-    fn browsers(&mut self, listen: SocketAddr, advertise: Option<&str>) -> Browsers {
+    fn browsers(
+        &mut self,
+        listen: SocketAddr,
+        advertise: Option<&str>,
+        public_url: Option<&PublicUrl>,
+    ) -> Browsers {
         let origins =
             self.parsed_list("browser-origins", canonical_origin, "an origin such as http://localhost:5173");
         let mut hosts =
             self.parsed_list("hosts", host_name, "a host name without port, such as orc.example.com");
         let checked = listen.ip().to_canonical().is_loopback() || !hosts.is_empty();
         hosts.extend(advertise.and_then(host_name));
+        hosts.extend(public_url.and_then(PublicUrl::host_name));
         Browsers { origins, hosts: checked.then_some(hosts) }
     }
 
@@ -578,6 +605,14 @@ mod tests {
         // The mixed case ensures that the name goes through the system's resolver.
         let config = configured(vec![flags(&PLAIN), flags(&[("listen", "LocalHost:7421")])]);
         assert_eq!(config.listen.to_string(), "127.0.0.1:7421");
+    }
+
+    #[test]
+    fn a_public_url_is_checked_and_its_host_is_accepted() {
+        let layers = |url| vec![flags(&PLAIN), environment(&[("ORC_PUBLIC_URL", url), ("ORC_OTHER", "1")])];
+        let config = configured(layers("https://Orc.example.com:8443/orc"));
+        assert_eq!(config.browsers.hosts, Some(vec!["orc.example.com".to_owned()]));
+        check_errors(layers("orc.example.com"), &["ORC_PUBLIC_URL: `orc.example.com` is not a URL such as"]);
     }
 
     #[test]

@@ -38,6 +38,13 @@ pub fn announce(config: &ServerConfig, replica: &Replica, http: &str) {
     writeln!(std::io::stdout().lock(), "{line}").ok();
 }
 
+pub fn show_dashboard(config: &ServerConfig, url: &str) {
+    match config.log_format {
+        LogFormat::Text => drop(writeln!(std::io::stdout().lock(), "  dashboard:       {url}")),
+        LogFormat::Json => info!(url, "serving the dashboard"),
+    }
+}
+
 /// Prints the next steps if access is on. Otherwise, warns if other machines can reach the node.
 pub fn describe_access(config: &ServerConfig, cluster: &Cluster, url: &str) {
     let (mode, folder) = (cluster.access_mode(), config.data_dir.display());

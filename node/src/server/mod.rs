@@ -33,11 +33,12 @@ use crate::config::{ServerConfig, Start};
 use crate::health::Monitor;
 use keys::LocalKey;
 use orc_gateway::artifacts::{self, ArtifactStore};
+use orc_gateway::dashboard::Files;
 use orc_gateway::health::{DiskSpace, Stage, follow_memory, watch_disk_space};
 use orc_gateway::listen::Encryption;
 use orc_gateway::metrics::Metrics;
 use orc_gateway::replica::Cluster;
-use orc_gateway::settings::Secrets;
+use orc_gateway::settings::{PublicUrl, Secrets};
 use orc_gateway::task_logs::{self, LogStore};
 use orc_gateway::{
     Actors, BodyLimits, Gateway, GatewaySettings, Phase, follow_events, follow_triggers, listen, starting,
@@ -96,12 +97,15 @@ pub async fn run(
     let logs = open_logs(&config).await?;
     let artifacts = open_artifacts(&config, room.clone()).await?;
     let excluded = replica.excluded();
-    let mut node =
-        Node::start(&config, secrets, Parts { replica, socket, room, logs, artifacts, certificates })?;
+    let public_url =
+        config.public_url.clone().unwrap_or_else(|| PublicUrl::of_node(&http_addr, encryption.is_offered()));
+    let parts = Parts { replica, socket, room, logs, artifacts, certificates, public_url };
+    let mut node = Node::start(&config, secrets, parts)?;
     let url = format!("{}://{http_addr}", if encryption.is_offered() { "https" } else { "http" });
     let ready = async {
         node.announce(&config, bound, &url).await?;
         node.become_ready(&config, is_first_start, pending_mode).await?;
+        banner::show_dashboard(&config, &node.gateway.links.dashboard());
         banner::describe_access(&config, &node.gateway.cluster, &url);
         Ok(())
     };
@@ -203,6 +207,16 @@ fn replica_options(
     options
 }
 
+fn gateway_settings(config: &ServerConfig, secrets: Secrets, public_url: PublicUrl) -> GatewaySettings {
+    let limits = BodyLimits {
+        length_max: config.limits.body,
+        total_max: config.limits.body_timeout,
+        ..BodyLimits::default()
+    };
+    let dashboard = config.ui_dir.clone().map_or_else(|| Files::embedded(orc_ui::FILES), Files::in_folder);
+    GatewaySettings { limits, browsers: config.browsers.clone(), secrets, public_url, dashboard }
+}
+
 /// The parts of a node that are prepared before its gateway exists.
 struct Parts {
     replica: Replica,
@@ -211,6 +225,7 @@ struct Parts {
     logs: Arc<LogStore>,
     artifacts: ArtifactStore,
     certificates: Option<Arc<Certificates>>,
+    public_url: PublicUrl,
 }
 
 struct Node {
@@ -223,16 +238,10 @@ struct Node {
 
 impl Node {
     fn start(config: &ServerConfig, secrets: Secrets, parts: Parts) -> Result<Node, ServerError> {
-        let Parts { replica, socket, room, logs, artifacts, certificates } = parts;
+        let Parts { replica, socket, room, logs, artifacts, certificates, public_url } = parts;
         let cluster = Cluster::new(replica.clone());
         let metrics = Arc::new(Metrics::new(config.data_dir.clone()));
-        let limits = BodyLimits {
-            length_max: config.limits.body,
-            total_max: config.limits.body_timeout,
-            ..BodyLimits::default()
-        };
-        let settings =
-            GatewaySettings { limits, browsers: config.browsers.clone(), secrets: secrets.clone() };
+        let settings = gateway_settings(config, secrets.clone(), public_url);
         let gateway = Gateway::new(cluster, metrics.clone(), logs, artifacts, settings);
         // Access may have been switched on while this node was away. That is impossible without a key.
         gateway.set_mode_known(replica.trust().is_none());
@@ -256,7 +265,7 @@ impl Node {
         background_tasks
             .extend(certificates.clone().map(|renewed| tokio::spawn(renewed.run(metrics.clone()))));
         let http = tokio::spawn(listen::run(socket, gateway.clone(), connections));
-        let replica_adapter = ReplicaAdapter::new(gateway.cluster.clone(), gateway.catalog.clone());
+        let replica_adapter = ReplicaAdapter::new(&gateway);
         let replied = ReplyListener::new(move |component, took| metrics.replied(component, took));
         let options = Options { replied, ..Options::new(tokio::runtime::Handle::current()) };
         let handles = Orchestrator::start(replica_adapter.clone(), replica_adapter.clone(), options)

@@ -14,6 +14,7 @@ use orc_raft::replica::Replica;
 use orc_workflow::expression::WorkflowCall;
 use tokio::sync::{broadcast, watch};
 
+use orc_gateway::dashboard::Links;
 use orc_gateway::replica::{Catalog, Cluster, answer_about_rules};
 use orc_gateway::settings::Secrets;
 use orc_gateway::{Gateway, access::members, progress, secrets, task_logs};
@@ -23,12 +24,15 @@ pub struct ReplicaAdapter {
     replica: Replica,
     cluster: Cluster,
     catalog: Arc<Catalog>,
+    links: Links,
     leadership: watch::Receiver<Leadership>,
 }
 
 impl ReplicaAdapter {
     /// Spawns a task that forwards leadership changes. The task runs until the node stops.
-    pub fn new(cluster: Cluster, catalog: Arc<Catalog>) -> Arc<ReplicaAdapter> {
+    pub fn new(gateway: &Gateway) -> Arc<ReplicaAdapter> {
+        let (cluster, catalog, links) =
+            (gateway.cluster.clone(), gateway.catalog.clone(), gateway.links.clone());
         let replica = cluster.replica().clone();
         let mut theirs = replica.leadership();
         let translate = |leadership: &orc_raft::replica::Leadership| Leadership {
@@ -42,7 +46,7 @@ impl ReplicaAdapter {
                 ours.send_replace(translate(&theirs.borrow_and_update()));
             }
         });
-        Arc::new(ReplicaAdapter { replica, cluster, catalog, leadership })
+        Arc::new(ReplicaAdapter { replica, cluster, catalog, links, leadership })
     }
 
     /// Installs the handler for requests from other nodes. Those nodes can contact the components connected
@@ -218,6 +222,10 @@ impl ReplicatedState for ReplicaAdapter {
 
     fn now(&self) -> Timestamp {
         self.replica.now()
+    }
+
+    fn run_url(&self, run: RunId) -> String {
+        self.links.run(&run.to_string())
     }
 }
 

@@ -13,6 +13,7 @@ mod conditions;
 mod connection_limits;
 mod control_flow;
 mod cross_origin;
+mod dashboard;
 mod debounce;
 mod driver;
 mod earlier_events;

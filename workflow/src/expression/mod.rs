@@ -34,7 +34,7 @@ use serde_json::Value;
 pub use convert::{boolean_of, number_of, text_of, whole_number_of};
 pub use error::ExpressionError;
 pub use filter::{awaits, filter};
-pub use scope::{ReadKey, RunAncestry};
+pub use scope::{ReadKey, RunAncestry, RunUrl};
 pub use secret::fill_secrets;
 pub(crate) use status::{respell_status, uses_status_function};
 pub use step::{Evaluated, WorkflowCall, evaluate};

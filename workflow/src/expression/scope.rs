@@ -48,6 +48,7 @@ pub struct RunAncestry {
     pub runs: Vec<Arc<Run>>,
     pub definition: Arc<Definition>,
     pub key: ReadKey,
+    pub url: RunUrl,
 }
 
 impl RunAncestry {
@@ -58,6 +59,7 @@ impl RunAncestry {
         runs: impl Fn(&RunId) -> Option<Arc<Run>>,
         definitions: impl Fn(&DefinitionId) -> Option<Arc<Definition>>,
         key: ReadKey,
+        url: RunUrl,
     ) -> Option<RunAncestry> {
         let mut family = vec![runs(run)?];
         let definition = definitions(&family[0].definition)?;
@@ -66,7 +68,7 @@ impl RunAncestry {
         {
             family.push(runs(&parent.run)?);
         }
-        Some(RunAncestry { runs: family, definition, key })
+        Some(RunAncestry { runs: family, definition, key, url })
     }
 
     /// The block that the run at `level` executes, if that run is a round.
@@ -83,6 +85,9 @@ impl RunAncestry {
 
 /// Reads a state key. Returns `None` if the key has no value.
 pub type ReadKey = Arc<dyn Fn(&str) -> Option<Json> + Send + Sync>;
+
+/// Returns the link to a run in the dashboard.
+pub type RunUrl = Arc<dyn Fn(RunId) -> String + Send + Sync>;
 
 /// The names and values that are available at one point of a run.
 pub(super) struct Scope<'a> {
@@ -373,6 +378,7 @@ impl<'a> Scope<'a> {
         let labels = run.labels.iter().map(|(name, value)| (name.to_string(), Value::from(&**value)));
         json!({
             "id": run.id.to_string(),
+            "url": (self.family.url)(run.id),
             "workflow": &*run.workflow,
             "status": run.shown_status(),
             "priority": run.priority.name(),

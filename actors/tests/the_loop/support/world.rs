@@ -300,4 +300,8 @@ impl ReplicatedState for View {
     fn now(&self) -> Timestamp {
         now()
     }
+
+    fn run_url(&self, run: RunId) -> String {
+        format!("https://orc.test/ui/runs/{run}")
+    }
 }

@@ -31,7 +31,9 @@ fn credentials() -> Vec<Operation> {
             .ok::<Page<TokenInfo>>("One page of valid tokens."),
         get(ACCESS_TOKEN, "getToken", "Get a token").reads().ok::<TokenInfo>("The token, without its secret."),
         delete(ACCESS_TOKEN, "revokeToken", "Revoke a token").writes().empty(204, "The token is revoked."),
-        get(ACCESS_ME, "getIdentity", "Get the caller").ok::<Identity>("The name and rights of the caller."),
+        get(ACCESS_ME, "getIdentity", "Get the caller")
+            .about("Until access is on, a request without a bearer token is not refused: its `kind` can be `anonymous`.")
+            .ok::<Identity>("The name and rights of the caller."),
         post(ACCESS_SESSION, "signIn", "Open a browser session")
             .ok::<Identity>("The caller. The response sets the cookie of the session."),
         delete(ACCESS_SESSION, "signOut", "End a browser session").empty(204, "The response removes the cookie."),

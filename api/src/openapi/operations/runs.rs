@@ -24,9 +24,9 @@ fn start_and_read() -> Vec<Operation> {
             .query::<StartQuery>()
             .adds_data()
             .body::<StartRun>(r#"{"workflow": "release", "inputs": {"version": "1.4.0"}}"#)
-            .answers::<RunStarted>(201, "The new run. With `wait`, the body is the whole run.")
+            .answers::<LinkedRun>(201, "The new run. With `wait`, the body is the whole run.")
             .or(headers::JSON, of::<RunReport>)
-            .ok::<RunStarted>("A run with the same `dedupe` key is active already.")
+            .ok::<LinkedRun>("A run with the same `dedupe` key is active already.")
             .or(headers::JSON, of::<RunReport>)
             .fails(&[404]),
         get(RUNS, "listRuns", "List runs")
@@ -93,8 +93,8 @@ fn control() -> Vec<Operation> {
     let repeated = |operation: Operation| {
         let operation = operation.adds_data().example_ids(&["$ENDED_RUN"]);
         operation
-            .answers::<RunStarted>(201, "The new run.")
-            .ok::<RunStarted>("A run with the same `dedupe` key is active already.")
+            .answers::<LinkedRun>(201, "The new run.")
+            .ok::<LinkedRun>("A run with the same `dedupe` key is active already.")
     };
     vec![
         changed(post(RUN_CANCEL, "cancelRun", "Cancel a run"))
@@ -116,8 +116,8 @@ fn control() -> Vec<Operation> {
         post(RUN_PLAY, "playStep", "Start a manual step")
             .adds_data()
             .example_ids(&["$RUN", "deploy"])
-            .ok::<RunStarted>("The step has started in the live run.")
-            .answers::<RunStarted>(201, "The run had ended, so a new run executes the step."),
+            .ok::<LinkedRun>("The step has started in the live run.")
+            .answers::<LinkedRun>(201, "The run had ended, so a new run executes the step."),
         repeated(post(RUN_RETRY, "retryRun", "Retry a run"))
             .about("Starts a new run that reuses the results of the completed steps.")
             .optional_body::<RetryRun>(""),
@@ -136,7 +136,7 @@ pub fn decisions() -> Area {
         get(APPROVALS, "listApprovals", "List pending approvals")
             .query::<ApprovalsQuery>()
             .reads()
-            .ok::<Page<ApprovalView>>("One page of approvals, those of older runs first."),
+            .ok::<Page<LinkedApproval>>("One page of approvals, those of older runs first."),
         decided(post(APPROVAL_APPROVE, "approve", "Approve"), r#"{"comment": "looks good"}"#),
         decided(post(APPROVAL_REJECT, "reject", "Reject"), r#"{"comment": "not on a Friday"}"#),
         post(BATCHES, "startBatch", "Start a batch")

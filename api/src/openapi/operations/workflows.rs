@@ -134,7 +134,7 @@ pub fn triggers() -> Area {
             .ok::<ScheduleView>("The schedule."),
         changed(post(SCHEDULE_TRIGGER, "triggerSchedule", "Start a scheduled run now"))
             .fails(&[507])
-            .answers::<RunStarted>(201, "The new run."),
+            .answers::<LinkedRun>(201, "The new run."),
         delete(SCHEDULE, "deleteSchedule", "Delete a schedule").about("This call ignores `If-Match`.")
             .writes()
             .empty(204, "The schedule is deleted."),

@@ -7,6 +7,7 @@ mod authority;
 mod callers;
 mod certificates;
 mod command_line;
+mod dashboard;
 mod founding;
 mod https_clients;
 mod keys;

@@ -67,6 +67,7 @@ fn family(run: &Run, definition: &Definition) -> RunAncestry {
         runs: vec![Arc::new(run.clone())],
         definition: Arc::new(definition.clone()),
         key: Arc::new(stored),
+        url: Arc::new(|run| format!("https://orc.test/ui/runs/{run}")),
     }
 }
 

@@ -20,6 +20,7 @@ fn names_mean_the_nearest_step_then_the_inputs() {
         ("steps.report.status", r#""pending""#),
         ("size(steps)", "5"),
         ("run.id", r#""run_00000000000000000000000001""#),
+        ("run.url == 'https://orc.test/ui/runs/' + run.id", "true"),
         ("run.workflow + '/' + run.labels.team", r#""pipeline/ml""#),
         ("has(steps.train.outputs.accuracy)", "true"),
         ("has(steps.train.outputs.nothing)", "false"),
