@@ -30,6 +30,7 @@ mod signals;
 mod state;
 mod status;
 mod task;
+mod ui;
 mod worker;
 mod workflow;
 
@@ -167,6 +168,8 @@ pub enum Command {
     State(state::StateCommand),
     /// Shows a short overview of the system
     Status(status::StatusArgs),
+    /// Opens the dashboard in a browser, and prints its address
+    Ui(ui::UiArgs),
     /// Shows and changes the cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -240,6 +243,7 @@ pub async fn dispatch(
         Command::Worker(args) => worker::run(&global, args).await,
         Command::State(command) => state::run(&global, &out, command).await,
         Command::Status(args) => status::run(&global, &out, args).await,
+        Command::Ui(args) => ui::run(&global, &out, args).await,
         Command::Cluster(command) => cluster::run(&global, &out, node, command).await,
         Command::Access(command) => access::run(&global, &out, command).await,
         Command::Token(command) => access::tokens::run(&global, &out, command).await,

@@ -3,7 +3,10 @@
 
 use std::{io::Write, process::ExitStatus, time::Duration};
 
-use orc_client::{contexts::Contexts, wire::ClusterStatus};
+use orc_client::{
+    contexts::Contexts,
+    wire::{ClusterStatus, paths},
+};
 
 use super::{
     Credentials, DevOptions,
@@ -48,6 +51,10 @@ pub(super) fn show(
         plan.folder.display()
     ));
     plan.notes.iter().for_each(|note| print_line(&format!("   Note       {note}")));
+    // Plain HTTP works on this machine in every access mode, and browsers do not know the cluster's authority.
+    if let Some(node) = plan.nodes.first() {
+        print_line(&format!("   Dashboard  {}{}", node.http_url(), paths::UI));
+    }
     let addresses = plan.urls(credentials.is_some());
     let urls: Vec<String> = addresses.iter().map(|address| format!("{address}/api/v1")).collect();
     print_line(&format!("   API        {}", urls.join("  ")));

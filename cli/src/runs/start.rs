@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use orc_client::{
     Client, RunStatus, Workflow,
-    wire::{Priority, RunStarted, RunView, codes},
+    wire::{LinkedRun, Priority, RunStarted, RunView, codes},
 };
 use orc_domain::Labels;
 use serde_json::{Value, json};
@@ -132,18 +132,35 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     let sent = with_timeout(global, async { Ok(start.send_told().await?) }).await;
     let (handle, started) = sent.map_err(|failure| suggest_runs_command(failure, &args.workflow))?;
     ids::remember(&client, handle.id());
-    let duplicate_note = if started.deduplicated { ", which was active already" } else { "" };
+    show_started(out, &client, &title, started, args.watch).await?;
     if args.watch {
-        out.hint(&format!("Run {} of {title}{duplicate_note}", bold(handle.id())));
         return watch_run(global, out, &client, handle.id(), !args.no_exit_status).await;
     }
-    let status = handle.get().await.map_or(started.status.clone(), |view| view.status);
-    let started = RunStarted { status, ..started };
-    out.item(&started, handle.id(), || {
-        format!("Run {} of {title}{duplicate_note} is {}", handle.id(), started.status)
-    })?;
     out.hint(&format!("watch it: orc runs watch {}", handle.id()));
     Ok(())
+}
+
+/// Prints the run with its link. For a watched run, the line is only a heading.
+async fn show_started(
+    out: &Out,
+    client: &Client,
+    title: &str,
+    started: RunStarted,
+    is_watched: bool,
+) -> Result<(), Failure> {
+    let id = started.run_id.clone();
+    let (status, url) = match client.runs().report(&id).await {
+        Ok(report) => (report.run.status, report.url),
+        Err(_) => (started.status, None),
+    };
+    let duplicate_note = if started.deduplicated { ", which was active already" } else { "" };
+    let link = url.as_ref().map(|url| format!(" · {url}")).unwrap_or_default();
+    if is_watched {
+        out.hint(&format!("Run {} of {title}{duplicate_note}{link}", bold(&id)));
+        return Ok(());
+    }
+    let line = format!("Run {id} of {title}{duplicate_note} is {status}{link}");
+    out.item(&LinkedRun::new(RunStarted { status, ..started }, url), &id, || line)
 }
 
 /// Adds a hint for mistakes such as `orc run list`, where the user meant `orc runs list`. The hint appears

@@ -17,6 +17,7 @@ mod start_run;
 mod state;
 mod tasks;
 mod templates;
+mod ui;
 mod watch;
 mod worker;
 mod workflows;
