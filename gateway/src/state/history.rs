@@ -19,7 +19,8 @@ use orc_domain::{
     Answer, BadId, Command, Expect, Json, KeyRecord, KeyWrite, StateKey, Transaction, VersionRecord,
 };
 use orc_raft::store::Keys;
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::value::RawValue;
 use similar::TextDiff;
 use tokio::{runtime::Handle, sync::mpsc, time::timeout};
 use warp::{Reply as _, http::header};
@@ -154,8 +155,29 @@ pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// deletion.
 fn lines(version: &VersionRecord) -> String {
     let Some(json) = &version.value else { return String::new() };
-    let value: Value = serde_json::from_str(json.as_str()).unwrap_or(Value::Null);
-    format!("{value:#}\n")
+    serde_json::to_string_pretty(&Exact::of(&render::raw(json))).expect("the keys are strings") + "\n"
+}
+
+/// A JSON value whose numbers keep their digits. A `serde_json::Value` rounds those beyond 64 bits.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Exact<'a> {
+    Object(BTreeMap<String, Exact<'a>>),
+    Array(Vec<Exact<'a>>),
+    Text(String),
+    Literal(&'a RawValue),
+}
+
+impl<'a> Exact<'a> {
+    fn of(json: &'a RawValue) -> Exact<'a> {
+        if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(json.get()) {
+            Exact::Object(fields.into_iter().map(|(name, value)| (name, Exact::of(value))).collect())
+        } else if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(json.get()) {
+            Exact::Array(items.into_iter().map(Exact::of).collect())
+        } else {
+            serde_json::from_str(json.get()).map_or(Exact::Literal(json), Exact::Text)
+        }
+    }
 }
 
 fn number(call: &Call) -> Result<u64, Refusal> {

@@ -105,3 +105,20 @@ async fn a_snapshot_is_compared_and_restored_whole_or_in_part() {
     node.call(Method::DELETE, "/state/snapshots/before-update", "").await;
     node.read(&format!("/state/snapshots/{id}")).await.problem(404, "NOT_FOUND");
 }
+
+#[tokio::test]
+async fn a_diff_shows_a_change_in_a_number_beyond_64_bits() {
+    let node = shared().await;
+    for last in [1, 2] {
+        let body = format!(r#"{{"value": {{"n": [12345678901234567890123{last}]}}}}"#);
+        assert!(node.put("/state/keys/diff.large", &body).await.status < 300);
+    }
+    let versions = node.read("/state/keys/diff.large/versions").await.ok(200)["items"].take();
+    let query = format!("from={}&to={}", versions[1]["version"], versions[0]["version"]);
+    let diff = node.read(&format!("/state/keys/diff.large/diff?{query}")).await.ok(200);
+    let changed = "-    123456789012345678901231\n+    123456789012345678901232\n";
+    assert!(
+        diff["same"] == false && diff["diff"].as_str().is_some_and(|text| text.contains(changed)),
+        "{diff}"
+    );
+}
