@@ -21,6 +21,8 @@ use crate::{
 
 /// How long a node may take to respond, on top of the requested wait for new lines.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time for a request that counts lines, and therefore reads the whole log.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A cursor over several logs. For each node and log, it holds the byte offset at which reading continues.
 /// Logs that are not in the map start at 0.
@@ -77,7 +79,7 @@ pub async fn ask(cluster: Cluster, store: Arc<LogStore>, node: NodeId, request: 
     if node == cluster.node() {
         return (node, Some(store.read(request).await));
     }
-    let timeout = request.wait + RESPONSE_TIMEOUT;
+    let timeout = request.wait + if request.wanted.count { COUNT_TIMEOUT } else { RESPONSE_TIMEOUT };
     let answer = cluster.ask(node, request.to_bytes(), timeout).await;
     (node, answer.ok().and_then(|bytes| Answer::of_bytes(&bytes)))
 }
@@ -89,6 +91,10 @@ pub struct Gathered {
     pub more: bool,
     /// Nodes that did not respond or could not read their logs.
     pub missing: BTreeSet<NodeId>,
+    /// After a read from the end: the position before the lines, unless no earlier lines match.
+    pub previous: Option<LogCursor>,
+    /// The number of all matching lines, if every node has counted them.
+    pub total: Option<u64>,
 }
 
 /// Requests the lines after `cursor` from all nodes, and advances `cursor` past the returned lines.
@@ -110,18 +116,27 @@ pub async fn gather(
 /// Merges the nodes' responses, and advances `cursor` past the returned lines. The requests must have started
 /// at `cursor`.
 pub fn merge_nodes(answers: Vec<Answered>, wanted: &LineFilter, cursor: &mut LogCursor) -> Gathered {
+    let total = |(_, answer): &Answered| match answer {
+        Some(Answer::Lines { total, .. }) => *total,
+        Some(Answer::Failed) | None => None,
+    };
+    let total = answers.iter().map(total).sum();
+    let merge = if wanted.tail { merge_backwards } else { merge_forwards };
+    Gathered { total, ..merge(answers, wanted, cursor) }
+}
+
+fn merge_forwards(answers: Vec<Answered>, wanted: &LineFilter, cursor: &mut LogCursor) -> Gathered {
     let mut gathered = Gathered::default();
     let (mut sources, mut ends) = (Vec::new(), Vec::new());
     for (node, answer) in answers {
-        let Some(Answer::Lines { lines, upto, more }) = answer else {
+        let Some(Answer::Lines { lines, upto, more, .. }) = answer else {
             gathered.missing.insert(node);
             continue;
         };
         ends.push((node, lines.len(), upto, more));
         sources.push(Source { lines: lines.into_iter().map(|line| (node, line)).collect(), more });
     }
-    let limit = if wanted.tail { usize::MAX } else { wanted.limit };
-    (gathered.lines, gathered.more) = merge(sources, limit, |(_, found)| found.record.at);
+    (gathered.lines, gathered.more) = merge(sources, wanted.limit, |(_, found)| found.record.at);
     let mut taken: BTreeMap<NodeId, usize> = BTreeMap::new();
     for (node, found) in &gathered.lines {
         cursor.set(*node, found.owner, found.to);
@@ -132,10 +147,38 @@ pub fn merge_nodes(answers: Vec<Answered>, wanted: &LineFilter, cursor: &mut Log
             upto.into_iter().for_each(|(owner, offset)| cursor.set(node, owner, offset));
         }
     }
-    if wanted.tail {
-        let before = gathered.lines.len().saturating_sub(wanted.limit);
-        gathered.lines.drain(..before);
+    gathered
+}
+
+/// Keeps the newest lines. A missing node keeps its offset in both cursors.
+fn merge_backwards(answers: Vec<Answered>, wanted: &LineFilter, cursor: &mut LogCursor) -> Gathered {
+    let (mut gathered, mut previous) = (Gathered::default(), cursor.clone());
+    let (mut sources, mut offsets) = (Vec::new(), BTreeMap::new());
+    // The reverse order of nodes gives lines with equal times the same order as in a forward read.
+    for (node, answer) in answers.into_iter().rev() {
+        match answer {
+            // An older node ignores `before`, and has sent other lines.
+            Some(Answer::Lines { lines, upto, more, earlier, .. }) if earlier.is_some() || !wanted.before => {
+                let earlier = earlier.unwrap_or_default();
+                upto.into_iter().for_each(|(owner, offset)| cursor.set(node, owner, offset));
+                earlier.iter().for_each(|(owner, offset)| previous.set(node, *owner, *offset));
+                gathered.more |= more;
+                offsets.insert(node, lines.iter().map(|found| (found.owner, found.to)).collect::<Vec<_>>());
+                let more = earlier.iter().any(|(_, offset)| *offset > 0);
+                sources
+                    .push(Source { lines: lines.into_iter().rev().map(|line| (node, line)).collect(), more });
+            }
+            Some(Answer::Lines { .. } | Answer::Failed) | None => drop(gathered.missing.insert(node)),
+        }
     }
+    let (newest_first, has_earlier) = merge(sources, wanted.limit, |(_, found)| u64::MAX - found.record.at);
+    for (node, offsets) in offsets {
+        // The next page ends with the newest line that did not fit into this one.
+        let left = offsets.len() - newest_first.iter().filter(|(of, _)| *of == node).count();
+        offsets[..left].iter().for_each(|(owner, to)| previous.set(node, *owner, *to));
+    }
+    gathered.lines = newest_first.into_iter().rev().collect();
+    gathered.previous = has_earlier.then_some(previous);
     gathered
 }
 
@@ -164,7 +207,7 @@ mod tests {
         };
         let lines: Vec<FoundLine> = times.iter().enumerate().map(line).collect();
         let upto = vec![(OWNER, 100)];
-        (NodeId(node), Some(Answer::Lines { lines, upto, more }))
+        (NodeId(node), Some(Answer::Lines { lines, upto, more, earlier: None, total: None }))
     }
 
     fn check(answers: Vec<Answered>, limit: usize, tail: bool, times: &[u64], cursor: &str, more: bool) {
@@ -187,6 +230,13 @@ mod tests {
         let cut = vec![answer(1, &[1, 4], true), answer(2, &[2, 9], false)];
         check(cut, 9, false, &[1, 2, 4], "1.20.O~2.10.O", true);
         check(vec![answer(1, &[], false)], 9, false, &[], "1.100.O", false);
+    }
+
+    #[test]
+    fn a_node_that_cannot_read_backwards_counts_as_missing() {
+        let wanted = LineFilter { limit: 9, tail: true, before: true, ..LineFilter::default() };
+        let gathered = merge_nodes(vec![answer(1, &[1], false)], &wanted, &mut LogCursor::default());
+        assert_eq!((gathered.lines.len(), gathered.missing), (0, [NodeId(1)].into()));
     }
 
     #[test]

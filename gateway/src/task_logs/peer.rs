@@ -9,7 +9,7 @@ use crate::task_logs::{FoundLine, LineFilter, Owner};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// The logs to read, with the byte offset after which to start.
+    /// The logs to read, with the byte offset at which to start.
     pub after: Vec<(Owner, u64)>,
     pub wanted: LineFilter,
     /// How long to wait for new lines if there are none.
@@ -25,6 +25,13 @@ pub enum Answer {
         upto: Vec<(Owner, u64)>,
         /// Whether there are more lines after the offsets in `upto`.
         more: bool,
+        /// For a read from the end: the offset in each log before which more lines match, or 0. Older nodes do
+        /// not send this field.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        earlier: Option<Vec<(Owner, u64)>>,
+        /// The number of all matching lines, if it was requested.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        total: Option<u64>,
     },
     /// The node could not read its disk.
     Failed,

@@ -152,16 +152,29 @@ impl LogStore {
     }
 
     fn read_now(&self, request: &Request) -> io::Result<Answer> {
-        let (mut sources, mut upto) = (Vec::new(), Vec::new());
-        for (owner, after) in &request.after {
-            let files = self.index.lock().files(*owner);
-            let lines = read::read(&self.folder, *owner, &files, *after, &request.wanted)?;
-            upto.push((*owner, lines.upto));
+        let (wanted, folder) = (&request.wanted, &self.folder);
+        let (mut sources, mut upto, mut earlier, mut total) = (Vec::new(), Vec::new(), Vec::new(), 0);
+        for &(owner, offset) in &request.after {
+            let files = self.index.lock().files(owner);
+            let lines = match (wanted.tail, wanted.before) {
+                (false, _) => read::forwards(folder, owner, &files, offset, wanted)?,
+                (true, false) => read::backwards(folder, owner, &files, u64::MAX, wanted)?,
+                (true, true) => read::backwards(folder, owner, &files, offset, wanted)?,
+            };
+            if wanted.count {
+                total += read::count(folder, owner, &files, wanted)?;
+            }
+            upto.push((owner, lines.upto));
+            earlier.push((owner, lines.earlier));
             sources.push(Source { lines: lines.found, more: lines.more });
         }
-        let limit = if request.wanted.tail { usize::MAX } else { request.wanted.limit };
+        let has_later = sources.iter().any(|source| source.more);
+        let limit = if wanted.tail { usize::MAX } else { wanted.limit };
+        // After a backward read, `more` does not mean that a source has lines missing from the merge.
+        sources.iter_mut().for_each(|source| source.more &= !wanted.tail);
         let (lines, more) = merge(sources, limit, |found| found.record.at);
-        Ok(Answer::Lines { lines, upto, more })
+        let (earlier, total) = (wanted.tail.then_some(earlier), wanted.count.then_some(total));
+        Ok(Answer::Lines { lines, upto, more: more || has_later, earlier, total })
     }
 }
 

@@ -1,12 +1,12 @@
 //! Tests of the log store: size limits, notices about deleted lines, restarts, and waiting readers.
 
 use orc_api::LogStream;
-use orc_domain::{RunId, StepIx};
+use orc_domain::{NodeId, RunId, StepIx};
 use tempfile::TempDir;
 use uuid::Uuid;
 
 use super::*;
-use crate::task_logs::{FoundLine, LineFilter, Owner, Record};
+use crate::task_logs::{FoundLine, LineFilter, LogCursor, Owner, Record, merge_nodes};
 
 const RUN: Owner = Owner::Run(RunId(Uuid::from_u128(1)));
 const OTHER: Owner = Owner::Run(RunId(Uuid::from_u128(2)));
@@ -35,7 +35,7 @@ fn wanted(limit: usize) -> LineFilter {
 async fn found(store: &Arc<LogStore>, after: u64, wanted: LineFilter) -> (Vec<FoundLine>, u64, bool) {
     let request = Request { after: vec![(RUN, after)], wanted, wait: Duration::ZERO };
     match store.read(request).await {
-        Answer::Lines { lines, upto, more } => (lines, upto[0].1, more),
+        Answer::Lines { lines, upto, more, .. } => (lines, upto[0].1, more),
         Answer::Failed => panic!("the log cannot be read"),
     }
 }
@@ -243,5 +243,61 @@ async fn a_follower_of_a_cut_or_deleted_log_waits_for_the_next_line() {
         for after in [0, upto] {
             assert_eq!(texts(&store, after, wanted(9)).await, ["next"], "deleted: {deleted}");
         }
+    }
+}
+
+/// Reads all pages of a log on several nodes. Returns the texts, oldest first, and the last page's total.
+async fn all_pages(stores: &[Arc<LogStore>], mut wanted: LineFilter) -> (Vec<String>, Option<u64>) {
+    let (mut pages, mut cursor) = (Vec::new(), LogCursor::default());
+    for _ in 0..10_000 {
+        let mut answers = Vec::new();
+        for (node, store) in (1..).map(NodeId).zip(stores) {
+            let request =
+                Request { after: cursor.on(node, &[RUN]), wanted: wanted.clone(), wait: Duration::ZERO };
+            answers.push((node, Some(store.read(request).await)));
+        }
+        let page = merge_nodes(answers, &wanted, &mut cursor);
+        assert!(page.lines.len() <= wanted.limit);
+        let texts: Vec<String> = page.lines.into_iter().map(|(_, found)| found.record.text).collect();
+        pages.insert(if wanted.tail { 0 } else { pages.len() }, texts);
+        match page.previous {
+            Some(previous) => (cursor, wanted.before) = (previous, true),
+            None if page.more && !wanted.tail => {}
+            None => return (pages.concat(), page.total),
+        }
+    }
+    panic!("the pages do not end");
+}
+
+#[tokio::test]
+async fn backward_pages_have_the_lines_of_forward_pages() {
+    for seed in 0..12 {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let folders = [(); 3].map(|()| tempfile::tempdir().expect("a folder"));
+        // The first node drops its oldest lines, and long lines fill pages before their limit.
+        let sizes = [200_000, 1 << 30, 1 << 30];
+        let stores: Vec<_> =
+            folders.iter().zip(sizes).map(|(folder, size)| store(folder, limits(size, 1 << 30))).collect();
+        for number in 0..600 {
+            let padding = if rng.u8(..4) == 0 { "x".repeat(rng.usize(..16_000)) } else { String::new() };
+            let text = format!("{number} {}{padding}", ["plain", "a \"quote\"", "stdout é"][rng.usize(..3)]);
+            let records = vec![record(number / 3, rng.u16(..2), &text)];
+            stores[rng.usize(..4).min(2)].append(Batch { owner: RUN, records }).expect("the queue has space");
+        }
+        let limit = [7, 100, 5_000][usize::try_from(seed % 3).expect("small")];
+        let text = [None, Some("\"quote"), Some("stdout"), Some("nowhere")]
+            [usize::try_from(seed % 4).expect("small")];
+        let filter =
+            LineFilter { text: text.map(String::from), steps: rng.bool().then(|| vec![1]), ..wanted(limit) };
+        let (forwards, _) = all_pages(&stores, filter.clone()).await;
+        let (backwards, total) = all_pages(&stores, LineFilter { tail: true, count: true, ..filter }).await;
+        assert!(backwards == forwards, "seed {seed}: {} lines, not {}", backwards.len(), forwards.len());
+        let stored: Vec<_> = forwards.iter().filter(|line| !line.contains("were dropped")).collect();
+        assert!(stored.iter().all(|line| line.contains(text.unwrap_or_default())), "seed {seed}");
+        assert_eq!(
+            (total, stored.is_empty()),
+            (Some(stored.len() as u64), text == Some("nowhere")),
+            "seed {seed}"
+        );
     }
 }
