@@ -57,6 +57,27 @@ open_enum! {
 }
 
 open_enum! {
+    /// A group of calls. Each route needs one permission.
+    #[non_exhaustive]
+    Permission {
+        /// Reads runs, workflows, tasks, state and the cluster.
+        Read => "read",
+        /// Starts and controls runs and tasks, stores workflows and writes state.
+        Write => "write",
+        /// Decides approvals.
+        Approve => "approve",
+        /// Executes tasks.
+        Work => "work",
+        /// Maintains the cluster, starts batches and deletes runs.
+        Operate => "operate",
+        /// Reads `/metrics`.
+        Metrics => "metrics",
+        /// Manages tokens and the access mode, and reads the audit log.
+        Admin => "admin",
+    }
+}
+
+open_enum! {
     /// The kind of credential with which a call was made.
     #[derive(Default)]
     #[non_exhaustive]
@@ -335,6 +356,9 @@ pub struct Identity {
     pub info: TokenInfo,
     /// The access mode of the cluster.
     pub mode: AccessMode,
+    /// The groups of calls that the caller may make in this mode. The limits of a token still apply.
+    #[serde(default)]
+    pub permissions: Vec<Permission>,
 }
 
 /// The body of `POST /access/invites`. It may be left out.

@@ -43,6 +43,7 @@ pub struct StartBatch {
     /// The action to apply to each run.
     pub action: BatchAction,
     /// Selects the runs that the action applies to. At least one field of the filter must be set.
+    #[cfg_attr(test, schemars(with = "BatchFilter"))]
     pub filter: RunFilter,
     /// If `true`, the node only counts the matching runs and does not change them.
     #[serde(default)]
@@ -50,6 +51,37 @@ pub struct StartBatch {
     /// A human-readable reason for starting the batch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+}
+
+/// The filter that selects the runs of a batch. Its fields work like the parameters of `GET /runs`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[cfg_attr(test, schemars(rename = "RunFilterInput"))]
+#[non_exhaustive]
+pub struct BatchFilter {
+    /// Selects the runs whose status is in this comma-separated list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<String>,
+    /// Selects the runs whose workflow is in this comma-separated list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<String>,
+    /// Selects the runs with one of these labels: a comma-separated list of `name:value`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// Selects the runs created at or after this time, or within an age such as `24h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<String>,
+    /// Selects the runs created before this time, or older than an age such as `24h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+    /// Selects the runs whose id or workflow contains this text, ignoring case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub q: Option<String>,
+    /// Selects the runs whose `startedBy` is in this comma-separated list: `api`, `cli`, `cron`, `webhook`,
+    /// `workflow`, `event` or `after`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_by: Option<String>,
 }
 
 /// The answer to `POST /batches`. The HTTP status is 202, or 200 for a dry run.
@@ -100,4 +132,27 @@ pub struct BatchView {
     /// The time at which the batch ended.
     #[serde(default)]
     pub ended_at: Option<Timestamp>,
+}
+
+/// A batch, as returned by `GET /batches/{id}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(test, schemars(rename = "BatchView"))]
+#[non_exhaustive]
+pub struct BatchReport {
+    /// The batch and its progress.
+    #[serde(flatten)]
+    pub batch: BatchView,
+    /// The `startedBy` of the request's filter. Older clients would refuse it inside `filter`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs_started_by: Option<String>,
+}
+
+impl BatchReport {
+    /// Combines a batch with the `startedBy` of its filter.
+    #[must_use]
+    pub fn new(batch: BatchView, runs_started_by: Option<String>) -> Self {
+        Self { batch, runs_started_by }
+    }
 }

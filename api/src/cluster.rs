@@ -100,6 +100,49 @@ pub struct ClusterNode {
     pub lag: Option<u64>,
 }
 
+/// A node with the details that `GET /cluster/nodes` adds. A node that does not answer has no details.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct NodeReport {
+    /// The role and progress of the node.
+    #[serde(flatten)]
+    pub node: ClusterNode,
+    /// Whether the node has a vote, even if it is down.
+    #[serde(default)]
+    pub voter: bool,
+    /// The Raft term of the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub term: Option<u64>,
+    /// The leader according to the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader: Option<String>,
+    /// The free space on the disk of the node's data folder, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_free_bytes: Option<u64>,
+    /// The size of that disk, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_total_bytes: Option<u64>,
+    /// How long one request from the responding node took, in milliseconds. Absent for the responding node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round_trip_ms: Option<f64>,
+}
+
+impl From<ClusterNode> for NodeReport {
+    fn from(node: ClusterNode) -> Self {
+        Self {
+            node,
+            voter: false,
+            term: None,
+            leader: None,
+            disk_free_bytes: None,
+            disk_total_bytes: None,
+            round_trip_ms: None,
+        }
+    }
+}
+
 /// The body of `POST /cluster/nodes`, which checks that a node has joined. Only `id` is used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

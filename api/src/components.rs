@@ -100,6 +100,47 @@ pub struct ComponentView {
     pub connected_at: Option<Timestamp>,
 }
 
+/// A component with its current load, as returned by `GET /components` and `GET /components/{id}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ComponentReport {
+    /// The registration and session of the component.
+    #[serde(flatten)]
+    pub component: ComponentView,
+    /// Its heartbeat, messages and attempts.
+    #[serde(flatten)]
+    pub load: ComponentLoad,
+}
+
+impl ComponentReport {
+    /// Combines a component with its load.
+    #[must_use]
+    pub fn new(component: ComponentView, load: ComponentLoad) -> Self {
+        Self { component, load }
+    }
+}
+
+/// The heartbeat, messages and attempts of a component.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ComponentLoad {
+    /// The time of the last heartbeat or poll. Absent if the component has no session, or its node did not
+    /// answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_heartbeat_at: Option<Timestamp>,
+    /// The number of durable messages in the component's queue.
+    pub messages_queued: u64,
+    /// The capacity of that queue, which is the setting `components.maxQueueSize`.
+    pub messages_queued_max: u64,
+    /// The number of attempts that the component has completed since the responding node started.
+    pub attempts_completed: u64,
+    /// The number of its attempts that failed, timed out or were lost in the same period.
+    pub attempts_failed: u64,
+}
+
 /// The body of `POST /components/{id}/drain`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

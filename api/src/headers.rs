@@ -40,6 +40,8 @@ pub const JSON: &str = "application/json";
 pub const PROBLEM_JSON: &str = "application/problem+json";
 /// The media type of a list of JSON documents, one per line.
 pub const NDJSON: &str = "application/x-ndjson";
+/// The media type of a workflow file in YAML.
+pub const YAML: &str = "application/yaml";
 /// The media type of event streams.
 pub const EVENT_STREAM: &str = "text/event-stream";
 

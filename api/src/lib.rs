@@ -68,6 +68,7 @@ macro_rules! open_enum {
 }
 
 mod access;
+mod activity;
 mod approvals;
 mod artifacts;
 mod batches;
@@ -101,11 +102,13 @@ pub mod session;
 pub mod setup;
 mod snapshots;
 mod state;
+mod step_report;
 mod tasks;
 mod workflows;
 mod workspaces;
 
 pub use access::*;
+pub use activity::*;
 pub use approvals::*;
 pub use artifacts::*;
 pub use batches::*;
@@ -129,6 +132,7 @@ pub use scheduling::*;
 pub use secrets::*;
 pub use snapshots::*;
 pub use state::*;
+pub use step_report::*;
 pub use tasks::*;
 pub use workflows::*;
 pub use workspaces::*;

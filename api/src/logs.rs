@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Timestamp;
+use super::{AddedQuery, Timestamp};
 
 /// The maximum length of a stored line in bytes. Longer lines are truncated.
 pub const LOG_LINE_BYTES_MAX: usize = 16 * 1024;
@@ -114,6 +114,32 @@ pub struct LogPage {
     pub missing: Vec<String>,
 }
 
+/// A page of log lines from all nodes, ordered by time. `GET …/logs` returns one page, and
+/// `GET …/logs/stream` sends one page per event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "LogPage"))]
+#[non_exhaustive]
+pub struct LogReport {
+    /// The lines, and the cursor for later lines.
+    #[serde(flatten)]
+    pub page: LogPage,
+    /// The cursor for earlier lines. Pass it in the `before` query parameter. Only pages that were requested
+    /// with `tail` or `before` have it, unless they reach the start of the log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<String>,
+    /// The number of stored lines that match the filters, on all pages. Present if `total=true` was requested
+    /// and every node has counted its lines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
+}
+
+impl From<LogPage> for LogReport {
+    fn from(page: LogPage) -> Self {
+        Self { page, previous: None, total: None }
+    }
+}
+
 /// The query parameters of `GET /runs/{id}/logs`, `GET /tasks/{id}/logs` and their streams.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -141,6 +167,25 @@ pub struct LogsQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(range(min = 1, max = 5000)))]
     pub limit: Option<u32>,
+}
+
+/// The query parameters that pages of logs accept in addition to [`LogsQuery`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct LogPagesQuery {
+    /// The `previous` cursor of a page. Returns the lines before that page. Cannot be combined with `from` or
+    /// `tail`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before: Option<String>,
+    /// Counts the matching lines, which reads the whole log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total: Option<bool>,
+}
+
+impl AddedQuery for LogPagesQuery {
+    const NAMES: &[&str] = &["before", "total"];
 }
 
 #[cfg(test)]

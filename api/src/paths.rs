@@ -38,6 +38,8 @@ pub const RUN_VARS: &str = "/api/v1/runs/{id}/vars";
 pub const RUN_CHILDREN: &str = "/api/v1/runs/{id}/children";
 /// `GET` reads the steps of a run and their dependencies as a graph.
 pub const RUN_GRAPH: &str = "/api/v1/runs/{id}/graph";
+/// `GET` reads the definition that a run executes.
+pub const RUN_DEFINITION: &str = "/api/v1/runs/{id}/definition";
 /// `GET` the steps of a run.
 pub const RUN_STEPS: &str = "/api/v1/runs/{id}/steps";
 /// `GET` reads one step of a run.
@@ -254,6 +256,8 @@ pub const CLUSTER_SNAPSHOT: &str = "/api/v1/cluster/snapshot";
 pub const CLUSTER_UPGRADE: &str = "/api/v1/cluster/upgrade";
 /// `GET` downloads a backup of the state as one file.
 pub const CLUSTER_BACKUP: &str = "/api/v1/cluster/backup";
+/// `GET` counts the runs and attempts of the last hour or day.
+pub const ACTIVITY: &str = "/api/v1/activity";
 /// `GET` reads the status of the system.
 pub const STATUS: &str = "/api/v1/status";
 

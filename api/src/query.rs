@@ -28,8 +28,14 @@ pub fn parse_query<Q: DeserializeOwned>(text: &str) -> Result<Q, String> {
 /// The filters that may be repeated in a query string. Each entry holds a filter's name and the separator
 /// used to join its values. Repeated `label` filters must all match. For the other filters, one matching
 /// value is enough.
-const REPEATABLE: [(&str, char); 5] =
-    [("status", ','), ("workflow", ','), ("action", ','), ("fields", ','), ("label", ';')];
+const REPEATABLE: [(&str, char); 6] = [
+    ("status", ','),
+    ("startedBy", ','),
+    ("workflow", ','),
+    ("action", ','),
+    ("fields", ','),
+    ("label", ';'),
+];
 
 /// Joins the values of repeated parameters. Returns whether any values were joined.
 fn merge(pairs: &mut Vec<(String, String)>) -> bool {
@@ -48,6 +54,13 @@ fn merge(pairs: &mut Vec<(String, String)>) -> bool {
         pairs.append(&mut rest);
     }
     pairs.len() < before
+}
+
+/// Parameters that a call accepts beside those of its main query struct. Programs build that struct field by
+/// field, so it cannot gain any.
+pub trait AddedQuery: DeserializeOwned {
+    /// The names of the parameters.
+    const NAMES: &[&str];
 }
 
 /// The query parameters of `GET /runs`.
@@ -88,6 +101,26 @@ pub struct RunsQuery {
     /// The fields to return for each item, separated by commas. Defaults to all fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fields: Option<String>,
+}
+
+/// The query parameters that `GET /runs` accepts in addition to [`RunsQuery`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RunCauseQuery {
+    /// Selects the runs whose `startedBy` is in this comma-separated list: `api`, `cli`, `cron`, `webhook`,
+    /// `workflow`, `event` or `after`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_by: Option<String>,
+    /// Selects the retries, reruns and detached runs whose `origin` is this run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::RunId>"))]
+    pub origin: Option<String>,
+}
+
+impl AddedQuery for RunCauseQuery {
+    const NAMES: &[&str] = &["startedBy", "origin"];
 }
 
 /// The filter that selects the runs of a batch. Its fields work like the parameters of `GET /runs`.
@@ -174,6 +207,18 @@ pub struct GraphQuery {
     pub version: Option<u64>,
 }
 
+/// The query parameters of `GET /runs/{id}/definition` and `GET /workflows/{name}/versions/{version}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DefinitionQuery {
+    /// The format of the answer: `json` (the default), or `yaml` for the text of the definition alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("enum" = ["json", "yaml"])))]
+    pub format: Option<String>,
+}
+
 /// The query parameters of `GET /schedules`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -244,6 +289,22 @@ pub struct TasksQuery {
     /// The fields to return for each item, separated by commas. Defaults to all fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fields: Option<String>,
+}
+
+/// The query parameter that `GET /tasks` accepts in addition to [`TasksQuery`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TaskComponentQuery {
+    /// Selects the tasks whose current or last attempt was assigned to this component.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Name>"))]
+    pub component: Option<String>,
+}
+
+impl AddedQuery for TaskComponentQuery {
+    const NAMES: &[&str] = &["component"];
 }
 
 /// The query parameters of `GET /tasks/dead`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::{Raw, RunView, StepView, WorkspaceView};
+use super::{Raw, RunView, StepView, Timestamp, WorkspaceView};
 
 /// A run with the details of its pipeline.
 #[derive(Clone, Debug, Serialize)]
@@ -20,13 +20,16 @@ pub struct RunReport {
     /// The run's page in the dashboard. Absent if the node runs a program without a dashboard.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
+    /// The start of each attempt that is running, keyed by the path of its step.
+    #[serde(default, rename = "runningSince", skip_serializing_if = "BTreeMap::is_empty")]
+    pub running_since: BTreeMap<String, Timestamp>,
 }
 
 impl RunReport {
     /// Combines a run with the details of its pipeline.
     #[must_use]
     pub fn new(run: RunView, pipeline: Option<PipelineView>) -> Self {
-        Self { run, pipeline, url: None }
+        Self { run, pipeline, url: None, running_since: BTreeMap::new() }
     }
 
     /// The steps of the run. Each block is followed by its inner steps.
@@ -52,10 +55,18 @@ impl<'de> Deserialize<'de> for RunReport {
         struct Added {
             pipeline: Option<PipelineView>,
             url: Option<String>,
+            #[serde(default, rename = "runningSince")]
+            running_since: BTreeMap<String, Timestamp>,
         }
         let text = Raw::deserialize(deserializer)?;
-        let Added { pipeline, url } = serde_json::from_str(text.get()).map_err(Error::custom)?;
-        Ok(Self { run: serde_json::from_str(text.get()).map_err(Error::custom)?, pipeline, url })
+        let Added { pipeline, url, running_since } =
+            serde_json::from_str(text.get()).map_err(Error::custom)?;
+        Ok(Self {
+            run: serde_json::from_str(text.get()).map_err(Error::custom)?,
+            pipeline,
+            url,
+            running_since,
+        })
     }
 }
 

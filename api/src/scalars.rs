@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 const DAY_MS: u64 = 86_400_000;
 
 /// A point in time. In JSON it is RFC 3339 text in UTC with milliseconds: `2026-11-22T04:11:08.250Z`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(
     /// Milliseconds since 1970-01-01T00:00:00Z.
     pub u64,

@@ -33,6 +33,7 @@ use orc_actors::{CoordinatorHandle, HealthHandle, NodeStatus, ProposerHandle, St
 use orc_domain::{ComponentId, Rules, Unavailable};
 use tokio::sync::{Semaphore, watch as tokio_watch};
 
+pub use crate::cluster::vitals::answer as answer_about_vitals;
 use crate::health::{DiskSpace, Memory, Report};
 pub use crate::http::body::BodyLimits;
 #[cfg(any(test, feature = "fuzzing"))]

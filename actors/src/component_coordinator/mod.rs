@@ -163,6 +163,12 @@ impl CoordinatorHandle {
         sessions.iter().map(|session| (session.component.clone(), waiting(session))).collect()
     }
 
+    /// The time since the last heartbeat of each component that is connected to this node.
+    pub fn silences(&self) -> BTreeMap<ComponentId, std::time::Duration> {
+        let (sessions, awake_for) = (self.registry.sessions.lock().all(), self.registry.state.awake_for());
+        sessions.iter().map(|session| (session.component.clone(), session.silent_for(awake_for))).collect()
+    }
+
     pub fn heartbeats(&self) -> Heartbeats {
         self.registry.heartbeats()
     }

@@ -138,10 +138,12 @@ impl Builder {
                 "schema": self.schemas.input(parameter.schema),
             }));
         }
-        let query = operation.query.map(|query| self.schemas.input(query)).unwrap_or_default();
-        for (name, schema) in query["properties"].as_object().cloned().unwrap_or_default() {
-            if !operation.unused_parameters.contains(&name.as_str()) {
-                all.push(query_parameter(&query, name, schema));
+        for query in &operation.queries {
+            let query = self.schemas.input(*query);
+            for (name, schema) in query["properties"].as_object().cloned().unwrap_or_default() {
+                if !operation.unused_parameters.contains(&name.as_str()) {
+                    all.push(query_parameter(&query, name, schema));
+                }
             }
         }
         for shared in &operation.shared {

@@ -16,7 +16,7 @@ pub struct Operation {
     pub id: &'static str,
     pub summary: &'static str,
     pub description: &'static str,
-    pub query: Option<SchemaFn>,
+    pub queries: Vec<SchemaFn>,
     /// Fields of the query's type that have no meaning for this operation.
     pub unused_parameters: &'static [&'static str],
     pub shared: Vec<Shared>,
@@ -76,8 +76,9 @@ impl Operation {
         Self { description, ..self }
     }
 
-    pub fn query<Q: JsonSchema>(self) -> Self {
-        Self { query: Some(Q::json_schema), ..self }
+    pub fn query<Q: JsonSchema>(mut self) -> Self {
+        self.queries.push(Q::json_schema);
+        self
     }
 
     pub fn without(self, unused_parameters: &'static [&'static str]) -> Self {

@@ -17,12 +17,13 @@ use warp::http::HeaderMap;
 use crate::{
     Gateway,
     access::{
-        Caller, Principal, Scope,
+        Caller, Need, Principal, Scope,
         authenticate::{has_bearer, presented},
         isolation::Isolation,
+        limits,
         refusals::{Reason, RefusalLog},
     },
-    http::problem::Refusal,
+    http::{problem::Refusal, routes::ROUTES},
 };
 
 /// This node's own part of access control. The rest is in the replicated state.
@@ -108,6 +109,16 @@ impl Gateway {
     /// Whether this call requires a credential now.
     pub(super) fn is_checked(&self, caller: &Caller) -> bool {
         !caller.is_on_open_route() && (caller.is_always_checked() || self.enforces())
+    }
+
+    /// Whether the caller could make some call that has exactly this need.
+    pub(super) fn permits(&self, caller: &Caller, need: Need) -> bool {
+        let endpoints = ROUTES.iter().flat_map(|route| route.endpoints);
+        endpoints.filter(|endpoint| endpoint.needs == [need]).any(|endpoint| {
+            let mut caller = caller.clone();
+            (caller.endpoint, caller.may_be_anonymous) = (endpoint, false);
+            !self.is_checked(&caller) || (check_need(&caller).is_ok() && limits::reaches_scope(&caller))
+        })
     }
 
     /// Handles a failed check of a handler. Returns the refusal only if access is on.

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use orc_api::{CallerKind, Identity, TokenRole};
+use orc_api::{CallerKind, Identity, Permission, TokenRole};
 use orc_domain::TokenKind;
 use orc_runtime::tls::Trust;
 
-use super::{Caller, Principal, mode::KEY_HINT, tokens};
+use super::{Caller, Need, Principal, mode::KEY_HINT, tokens};
 use crate::{
     Gateway,
     http::{
@@ -15,6 +15,16 @@ use crate::{
         reply::{Answered, Reply},
     },
 };
+
+const PERMISSIONS: [(Need, Permission); 7] = [
+    (Need::Read, Permission::Read),
+    (Need::Write, Permission::Write),
+    (Need::Approve, Permission::Approve),
+    (Need::Work, Permission::Work),
+    (Need::Operate, Permission::Operate),
+    (Need::Metrics, Permission::Metrics),
+    (Need::Admin, Permission::Admin),
+];
 
 /// `GET /access/me`
 pub async fn me(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -26,6 +36,8 @@ impl Gateway {
         let mut identity = Identity::default();
         identity.mode = self.cluster.access_mode().name().into();
         identity.info.name = caller.name().map(String::from).unwrap_or_default();
+        let permitted = PERMISSIONS.into_iter().filter(|(need, _)| self.permits(caller, *need));
+        identity.permissions = permitted.map(|(_, permission)| permission).collect();
         match caller.principal() {
             Principal::Anonymous => {}
             Principal::Token(row) => {

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use orc_api::{
-    EventsQuery, KeysQuery, PostEvent, RerunRun, RunsQuery, StartRun, StateTransaction, WatchQuery, codes,
+    EventsQuery, KeysQuery, PostEvent, RerunRun, RunCauseQuery, RunsQuery, StartRun, StateTransaction,
+    WatchQuery, codes,
 };
 use orc_domain::{Run, RunId, Text};
 use warp::http::Method;
@@ -69,6 +70,11 @@ impl<'a> Reach<'a> {
     }
 }
 
+/// Whether the caller's limits, if it has any, leave it some use of its route.
+pub(super) fn reaches_scope(caller: &Caller) -> bool {
+    !caller.is_limited() || Reach::of(caller).includes(caller.endpoint.scope, caller.task().is_some())
+}
+
 impl Gateway {
     /// Checks a call of a caller for which [`Caller::is_limited`] holds.
     pub(crate) async fn check_limits(&self, call: &Call) -> Result<(), Refusal> {
@@ -93,7 +99,7 @@ impl Gateway {
 
     async fn check_scope(&self, call: &Call) -> Result<(), Refusal> {
         let (caller, reach) = (&call.caller, Reach::of(&call.caller));
-        if !reach.includes(caller.endpoint.scope, caller.task().is_some()) {
+        if !reaches_scope(caller) {
             return Err(Reason::Limit.refusal(caller));
         }
         let workflows = if caller.endpoint.method == Method::GET { reach.started } else { reach.controlled };
@@ -117,7 +123,8 @@ impl Gateway {
                 self.check_run(call, query.run.and_then(|run| run.parse().ok()), workflows).await
             }
             Scope::RunList => {
-                check_list(call, &paging::words(call.query::<RunsQuery>()?.workflow.as_deref()), workflows)
+                let (query, _) = call.queries::<RunsQuery, RunCauseQuery>()?;
+                check_list(call, &paging::words(query.workflow.as_deref()), workflows)
             }
             Scope::ApprovalList => {
                 let pairs = call.query::<Vec<(String, String)>>()?.into_iter();

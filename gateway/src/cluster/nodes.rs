@@ -3,13 +3,20 @@
 
 use std::{sync::Arc, time::Duration};
 
-use orc_api::{AddNode, ClusterNode, LeadershipTransferred, Membership, Page, TransferLeadership, codes};
+use orc_api::{AddNode, LeadershipTransferred, Membership, NodeReport, Page, TransferLeadership, codes};
 use orc_domain::NodeId;
-use orc_raft::{membership::MembershipError, replica::TransferError};
+use orc_raft::{
+    membership::MembershipError,
+    replica::TransferError,
+    status::{NodeStatus, Role},
+};
 
 use crate::{
     Gateway,
-    cluster::{node_id, show_node},
+    cluster::{
+        node_id, show_node,
+        vitals::{self, Question},
+    },
     http::{
         call::Call,
         problem::Refusal,
@@ -19,20 +26,36 @@ use crate::{
 
 /// `GET /cluster/nodes`
 pub async fn list(gateway: Arc<Gateway>, _: Call) -> Answered {
-    let items = gateway.cluster_status().await.nodes;
+    let items = reports(&gateway).await;
     let total = u64::try_from(items.len()).ok();
-    Ok(Reply::json(&Page::<ClusterNode> { items, next_cursor: None, total, total_is_exact: None }))
+    Ok(Reply::json(&Page { items, next_cursor: None, total, total_is_exact: None }))
 }
 
 /// `GET /cluster/nodes/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
-    let seen = gateway.cluster.replica().status().await;
+    let report = reports(&gateway).await.into_iter().find(|report| report.node.id == id.to_string());
+    Ok(Reply::json(&report.ok_or(MembershipError::NotAMember { node: id.0 })?))
+}
+
+async fn reports(gateway: &Gateway) -> Vec<NodeReport> {
+    let disks = vitals::ask(gateway, gateway.cluster.members(), Question::DiskSpace);
+    let (seen, disks) = tokio::join!(gateway.cluster.replica().status(), disks);
     let leader_log =
         seen.nodes.iter().find(|node| Some(node.id) == seen.leader).and_then(|node| node.last_log);
-    let node = seen.nodes.iter().find(|node| node.id == id.0);
-    let node = node.ok_or_else(|| Refusal::from(MembershipError::NotAMember { node: id.0 }))?;
-    Ok(Reply::json(&show_node(node, leader_log)))
+    let report = |node: &NodeStatus| {
+        let mut report = NodeReport::from(show_node(node, leader_log));
+        report.voter = node.voter;
+        if node.role != Role::Down {
+            (report.term, report.leader) = (Some(node.term), node.leader.map(|id| NodeId(id).to_string()));
+        }
+        if let Some(vitals) = disks.get(&NodeId(node.id)) {
+            (report.disk_free_bytes, report.disk_total_bytes) = vitals.disk.unzip();
+            report.round_trip_ms = vitals.round_trip.map(|took| (took.as_secs_f64() * 1e6).round() / 1e3);
+        }
+        report
+    };
+    seen.nodes.iter().map(report).collect()
 }
 
 /// `POST /cluster/nodes`: this call cannot add a node. A node must join by itself, using the identity in its

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orc_api::{
-    ComponentCoordinatorStatus, HealthCheck, HealthState, HealthStatus, NodeInfo, StateManagerStatus,
-    StatusComponents, StatusWithAccess, SystemStatus, TaskSchedulerStatus, WorkflowManagerStatus, codes,
+    ActivityQuery, ComponentCoordinatorStatus, HealthCheck, HealthState, HealthStatus, NodeInfo,
+    StateManagerStatus, StatusComponents, StatusWithAccess, SystemStatus, TaskSchedulerStatus,
+    WorkflowManagerStatus, codes,
 };
 
 use crate::{
@@ -16,6 +17,7 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
+    metrics::activity::Window,
     render,
     settings::switched_off,
 };
@@ -72,6 +74,21 @@ pub async fn metrics(gateway: Arc<Gateway>, _: Call) -> Answered {
     }
     let text = gateway.metrics.render(&gateway).await;
     Ok(Reply::bytes(PROMETHEUS, Bytes::from(text)))
+}
+
+/// `GET /activity`
+pub async fn activity(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let window = match call.query::<ActivityQuery>()?.window.as_deref() {
+        None | Some("1h") => Window::HOUR,
+        Some("24h") => Window::DAY,
+        Some(other) => {
+            return Err(Refusal::bad_request(format!(
+                "in the query: `window` must be 1h or 24h, not `{other}`"
+            )));
+        }
+    };
+    let activity = gateway.metrics.activity().report(window, gateway.cluster.now());
+    Ok(Reply::json(&activity))
 }
 
 /// `GET /info`

@@ -3,6 +3,7 @@
 pub mod attempts;
 pub mod durable;
 mod frames;
+mod load;
 pub mod message_view;
 pub mod messages;
 pub mod orders;
@@ -13,7 +14,7 @@ pub mod view;
 
 use std::sync::Arc;
 
-use orc_api::{ComponentView, ComponentsQuery, DrainComponent, RegisterComponent as Body};
+use orc_api::{ComponentView, ComponentsQuery, DrainComponent, Page, RegisterComponent as Body};
 use orc_domain::{ActionName, Command, Component, ComponentId, Labels, RegisterComponent, Text};
 
 use crate::{
@@ -90,7 +91,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     gateway.await_consistency(&call).await?;
     let row = gateway.cluster.component(&id).ok_or_else(|| unknown(&id))?;
-    Ok(Reply::json(&gateway.show_component(&row).await?))
+    Ok(Reply::json(&gateway.component_reports(&[row]).await?[0]))
 }
 
 /// `GET /components`
@@ -98,7 +99,6 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: ComponentsQuery = call.query()?;
     let statuses = paging::words(query.status.as_deref());
     gateway.await_consistency(&call).await?;
-    let census = gateway.cluster.census().await?;
     let offers = |row: &Component, action: &str| row.capabilities.iter().any(|offered| **offered == *action);
     let fits = |row: &&Arc<Component>| {
         query.capability.as_deref().is_none_or(|action| offers(row, action))
@@ -106,12 +106,8 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
             && (statuses.is_empty() || statuses.iter().any(|status| status == row.status().name()))
     };
     let rows: Vec<Arc<Component>> = gateway.cluster.components().iter().filter(fits).cloned().collect();
-    let show = |row: &Arc<Component>| -> ComponentView {
-        crate::components::view::view(row, census.running_on(&row.id))
-    };
-    let mut page = paging::page(&rows, None::<String>, show);
-    page.total = u64::try_from(page.items.len()).ok();
-    Ok(Reply::json(&page))
+    let (items, total) = (gateway.component_reports(&rows).await?, u64::try_from(rows.len()).ok());
+    Ok(Reply::json(&Page { items, next_cursor: None, total, total_is_exact: None }))
 }
 
 /// `POST /components/{id}/drain`

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use orc_api::{self, codes, headers, paths};
+use orc_api::{self, AddedQuery, codes, headers, paths};
 use orc_domain::{
     BadId, ComponentId, Expect, Idempotency, IdempotencyKey, RunId, ScheduleId, StateKey, TaskId,
     WorkflowName,
@@ -178,12 +178,21 @@ impl Call {
 
     /// The query parameters that are specific to the route.
     pub fn query<Q: DeserializeOwned>(&self) -> Result<Q, Refusal> {
-        let name = |pair: &str| pair.split('=').next().unwrap_or(pair).to_owned();
-        let own: Vec<&str> = self
-            .query
-            .split('&')
-            .filter(|pair| !pair.is_empty() && !SHARED.contains(&name(pair).as_str()))
-            .collect();
+        self.parameters(|_| true)
+    }
+
+    /// Like [`Call::query`], for a call whose parameters are in two structs.
+    pub fn queries<Q: DeserializeOwned, A: AddedQuery>(&self) -> Result<(Q, A), Refusal> {
+        let is_added = |name: &str| A::NAMES.contains(&name);
+        Ok((self.parameters(|name| !is_added(name))?, self.parameters(is_added)?))
+    }
+
+    fn parameters<Q: DeserializeOwned>(&self, is_selected: impl Fn(&str) -> bool) -> Result<Q, Refusal> {
+        let is_own = |pair: &&str| {
+            let name = pair.split('=').next().unwrap_or(pair);
+            !pair.is_empty() && !SHARED.contains(&name) && is_selected(name)
+        };
+        let own: Vec<&str> = self.query.split('&').filter(is_own).collect();
         orc_api::parse_query(&own.join("&"))
             .map_err(|error| Refusal::bad_request(format!("in the query: {}", json::with_suggestion(&error))))
     }

@@ -1,10 +1,10 @@
 //! Turns the query parameters of a request for runs or tasks into a search, and renders one page of results.
 //! The cursor for the next page encodes the sort order, a hash of the filters, and the last row returned.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, str::FromStr, sync::Arc};
 
-use orc_api::{self, Page, RunFilter, RunsQuery, TasksQuery};
-use orc_domain::{Facet, Text, Timestamp};
+use orc_api::{self, BatchFilter, Page, RunCauseQuery, RunsQuery, TaskComponentQuery, TasksQuery};
+use orc_domain::{BadId, ComponentId, Facet, Run, RunId, Task, TaskId, Text, Timestamp};
 use orc_raft::store::{Found, Group, Order, Place, Query};
 use serde::Serialize;
 use serde_json::Value;
@@ -18,6 +18,8 @@ use orc_workflow::definition::{duration::parse_duration, suggest::did_you_mean};
 const WORDS_MAX: usize = 50;
 /// The maximum number of groups in the label filter. A row must match every group.
 const LABELS_MAX: usize = 5;
+/// The values of the filter `startedBy`.
+const STARTERS: [&str; 7] = ["api", "cli", "cron", "webhook", "workflow", "event", "after"];
 /// The sort orders, with the letter that represents each in a cursor.
 const SORTS: [(&str, char, Order); 4] = [
     ("-createdAt", 'n', Order::Newest),
@@ -37,14 +39,17 @@ pub struct Parameters<'a> {
     until: Option<&'a str>,
     q: Option<&'a str>,
     run: Option<&'a str>,
+    started_by: Option<&'a str>,
+    origin: Option<&'a str>,
+    component: Option<&'a str>,
     sort: Option<&'a str>,
     cursor: Option<&'a str>,
     fields: Option<&'a str>,
     limit: Option<u32>,
 }
 
-impl<'a> From<&'a RunsQuery> for Parameters<'a> {
-    fn from(query: &'a RunsQuery) -> Self {
+impl<'a> From<&'a (RunsQuery, RunCauseQuery)> for Parameters<'a> {
+    fn from((query, cause): &'a (RunsQuery, RunCauseQuery)) -> Self {
         Parameters {
             status: query.status.as_deref(),
             counted: query.workflow.as_deref(),
@@ -52,17 +57,19 @@ impl<'a> From<&'a RunsQuery> for Parameters<'a> {
             since: query.since.as_deref(),
             until: query.until.as_deref(),
             q: query.q.as_deref(),
-            run: None,
+            started_by: cause.started_by.as_deref(),
+            origin: cause.origin.as_deref(),
             sort: query.sort.as_deref(),
             cursor: query.cursor.as_deref(),
             fields: query.fields.as_deref(),
             limit: query.limit,
+            ..Parameters::default()
         }
     }
 }
 
-impl<'a> From<&'a TasksQuery> for Parameters<'a> {
-    fn from(query: &'a TasksQuery) -> Self {
+impl<'a> From<&'a (TasksQuery, TaskComponentQuery)> for Parameters<'a> {
+    fn from((query, added): &'a (TasksQuery, TaskComponentQuery)) -> Self {
         Parameters {
             status: query.status.as_deref(),
             counted: query.action.as_deref(),
@@ -71,16 +78,18 @@ impl<'a> From<&'a TasksQuery> for Parameters<'a> {
             until: query.until.as_deref(),
             q: query.q.as_deref(),
             run: query.run_id.as_deref(),
+            component: added.component.as_deref(),
             sort: query.sort.as_deref(),
             cursor: query.cursor.as_deref(),
             fields: query.fields.as_deref(),
             limit: query.limit,
+            ..Parameters::default()
         }
     }
 }
 
-impl<'a> From<&'a RunFilter> for Parameters<'a> {
-    fn from(filter: &'a RunFilter) -> Self {
+impl<'a> From<&'a BatchFilter> for Parameters<'a> {
+    fn from(filter: &'a BatchFilter) -> Self {
         Parameters {
             status: filter.status.as_deref(),
             counted: filter.workflow.as_deref(),
@@ -88,13 +97,48 @@ impl<'a> From<&'a RunFilter> for Parameters<'a> {
             since: filter.since.as_deref(),
             until: filter.until.as_deref(),
             q: filter.q.as_deref(),
+            started_by: filter.started_by.as_deref(),
             ..Parameters::default()
         }
     }
 }
 
 impl Parameters<'_> {
-    pub fn query<V: Searched>(&self, now: Timestamp) -> Result<Query<V::Key, V>, Refusal> {
+    pub fn runs(&self, now: Timestamp) -> Result<Query<RunId, Run>, Refusal> {
+        let mut query = self.query::<Run>(now)?;
+        let starters = words("startedBy", self.started_by)?.into_iter();
+        let starters =
+            starters.map(|word| place_of(word, &STARTERS, "`startedBy` value").map(|place| STARTERS[place]));
+        let starters = starters.collect::<Result<Vec<_>, _>>()?;
+        if !starters.is_empty() {
+            query = narrowed(query, move |run| starters.contains(&run.origin.by.name()));
+        }
+        if let Some(origin) = id::<RunId>(self.origin)? {
+            // Ids grow with time, so older runs need not be read.
+            query.from = query.from.max(Some(origin));
+            query = narrowed(query, move |run| run.earlier.is_some_and(|earlier| earlier.run == origin));
+        }
+        Ok(query)
+    }
+
+    pub fn tasks(&self, now: Timestamp) -> Result<Query<TaskId, Task>, Refusal> {
+        let mut query = self.query::<Task>(now)?;
+        if let Some(run) = id::<RunId>(self.run)? {
+            let (first, last) = (TaskId::Step(run, 0), TaskId::Step(run, u16::MAX));
+            query.from = query.from.max(Some(first));
+            query.before = Some(query.before.map_or(last, |before| before.min(last)));
+            query = narrowed(query, move |task| task.id.step().is_some_and(|(of, _)| of == run));
+        }
+        if let Some(component) = id::<ComponentId>(self.component)? {
+            query = narrowed(query, move |task| {
+                let current = task.assignment.as_ref().map(|assignment| &assignment.component);
+                current.or(task.history.last().map(|attempt| &attempt.component)) == Some(&component)
+            });
+        }
+        Ok(query)
+    }
+
+    fn query<V: Searched>(&self, now: Timestamp) -> Result<Query<V::Key, V>, Refusal> {
         let order = self.order()?.2;
         let statuses = statuses::<V>(self.status)?;
         let counted: Vec<Facet> = words("workflow", self.counted)?.into_iter().map(V::counted).collect();
@@ -110,7 +154,7 @@ impl Parameters<'_> {
             before: at("until", self.until)?.map(V::key_at),
             after: self.place::<V>()?,
             limit: paging::limit(self.limit)?,
-            is_plain: self.q.is_none() && self.run.is_none(),
+            is_plain: self.q.is_none(),
             filter: Arc::new(|_| true),
         };
         let text = self.q.map(str::to_ascii_lowercase);
@@ -131,7 +175,9 @@ impl Parameters<'_> {
     /// Whether no filter is set.
     pub fn is_everything(&self) -> bool {
         let given = [self.status, self.counted, self.label, self.since, self.until, self.q, self.run];
-        given.iter().flatten().all(|text| text.trim().is_empty())
+        let is_blank = |text: &str| text.trim().is_empty();
+        given.into_iter().flatten().all(is_blank)
+            && self.started_by.is_none_or(|list| list.split(',').all(is_blank))
     }
 
     fn order(&self) -> Result<(&'static str, char, Order), Refusal> {
@@ -152,6 +198,9 @@ impl Parameters<'_> {
             hash.update(text.unwrap_or_default());
             hash.update([0]);
         }
+        // These filters count only if they are set, so that cursors stay valid on nodes without them.
+        let added = [self.started_by, self.origin, self.component];
+        added.into_iter().flatten().for_each(|text| hash.update(text));
         let hash = hash.finalize();
         Ok(format!("{}{:02x}{:02x}{:02x}{:02x}", self.order()?.1, hash[0], hash[1], hash[2], hash[3]))
     }
@@ -203,6 +252,19 @@ impl Parameters<'_> {
     }
 }
 
+/// Adds a condition that the index cannot check.
+pub fn narrowed<K, V: 'static>(
+    query: Query<K, V>,
+    condition: impl Fn(&V) -> bool + Send + Sync + 'static,
+) -> Query<K, V> {
+    let filter = query.filter;
+    Query { filter: Arc::new(move |row| condition(row) && filter(row)), is_plain: false, ..query }
+}
+
+fn id<I: FromStr<Err = BadId>>(text: Option<&str>) -> Result<Option<I>, Refusal> {
+    text.map(str::parse).transpose().map_err(|error| Refusal::bad_request(format!("in the query: {error}")))
+}
+
 fn link(call: &Call, next: &str) -> String {
     let is_cursor = |pair: &&str| pair.is_empty() || *pair == "cursor" || pair.starts_with("cursor=");
     let rest: Vec<&str> = call.query.split('&').filter(|pair| !is_cursor(pair)).collect();
@@ -245,15 +307,18 @@ fn words<'a>(name: &str, text: Option<&'a str>) -> Result<Vec<&'a str>, Refusal>
 }
 
 fn statuses<V: Searched>(text: Option<&str>) -> Result<BTreeSet<u8>, Refusal> {
-    let number = |word: &str| {
-        let place = V::STATUSES.iter().position(|known| *known == word);
-        place.and_then(|place| u8::try_from(place).ok()).ok_or_else(|| {
-            let meant = did_you_mean(word, V::STATUSES.iter().copied());
-            Refusal::bad_request(format!("there is no status `{word}`{meant}"))
-                .hint(format!("there are {}", V::STATUSES.join(", ")))
-        })
-    };
+    let number =
+        |word| Ok(u8::try_from(place_of(word, V::STATUSES, "status")?).expect("there are few statuses"));
     words("status", text)?.into_iter().map(number).collect()
+}
+
+/// Finds a word among the values of a filter. `what` names such a value in the error message.
+fn place_of(word: &str, known: &[&'static str], what: &str) -> Result<usize, Refusal> {
+    known.iter().position(|known| *known == word).ok_or_else(|| {
+        let meant = did_you_mean(word, known.iter().copied());
+        Refusal::bad_request(format!("there is no {what} `{word}`{meant}"))
+            .hint(format!("there are {}", known.join(", ")))
+    })
 }
 
 fn labels(text: Option<&str>) -> Result<Vec<Vec<Facet>>, Refusal> {
@@ -286,14 +351,13 @@ fn moment(name: &str, text: &str, now: Timestamp) -> Result<Timestamp, Refusal> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orc_domain::{Run, RunId};
     use uuid::Uuid;
 
     const NOW: Timestamp = Timestamp(1_000_000_000_000);
 
     fn query(text: &str) -> Result<Query<RunId, Run>, String> {
-        let parsed: RunsQuery = orc_api::parse_query(text)?;
-        let query = Parameters::from(&parsed).query::<Run>(NOW);
+        let parsed: (RunsQuery, _) = (orc_api::parse_query(text)?, RunCauseQuery::default());
+        let query = Parameters::from(&parsed).runs(NOW);
         query.map_err(|refusal| refusal.detail().to_owned())
     }
 
@@ -333,7 +397,7 @@ mod tests {
     #[test]
     fn a_cursor_belongs_to_its_list() {
         let parsed = |text: &str| orc_api::parse_query::<RunsQuery>(text).expect("it reads");
-        let first = parsed("status=failed&sort=-endedAt");
+        let first = (parsed("status=failed&sort=-endedAt"), RunCauseQuery::default());
         let head = Parameters::from(&first).cursor_head().expect("the page has a cursor");
         let id = RunId(Uuid::from_u128(5));
         let with = |filters: &str| query(&format!("{filters}&cursor={head}.77.{id}"));

@@ -48,9 +48,9 @@ pub fn event(text: &mut String, event: &orc_api::Event) {
 
 /// Renders a page of log lines. The page's id records a position in each node's log, so a client can resume
 /// on any node.
-pub fn log_page(page: &orc_api::LogPage, id_suffix: &str) -> String {
-    let data = serde_json::to_string(page).expect("a page has string keys, so it serializes");
-    format!("id: {}{id_suffix}\ndata: {data}\n\n", page.next)
+pub fn log_page(report: &orc_api::LogReport, id_suffix: &str) -> String {
+    let data = serde_json::to_string(report).expect("a page has string keys, so it serializes");
+    format!("id: {}{id_suffix}\ndata: {data}\n\n", report.page.next)
 }
 
 /// Renders a heartbeat. It carries the sequence number of the last event that was sent or filtered out.

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use orc_api::{LogLine, LogPage, LogsQuery};
+use orc_api::{LogLine, LogPage, LogPagesQuery, LogReport, LogsQuery};
 use orc_domain::{
     BlockIx, Definition, NodeId, Role, Rules, Run, RunId, StepDef, StepIx, StepStatus, TaskId, Text,
 };
@@ -78,8 +78,8 @@ pub struct LogRequest {
 impl Gateway {
     pub async fn log_of_run(&self, call: &Call) -> Result<LogRequest, Refusal> {
         let id = call.run_id()?;
-        let query: LogsQuery = call.query()?;
-        let (mut wanted, cursor) = parse_query(&query)?;
+        let (query, pages): (LogsQuery, _) = call.queries()?;
+        let (mut wanted, cursor) = parse_query(&query, &pages)?;
         self.await_consistency(call).await?;
         let run = self.run(id).await?;
         let definition = self.cluster.find_definition(run.definition).await?;
@@ -110,12 +110,12 @@ impl Gateway {
     /// a task is deleted as soon as it ends.
     pub async fn log_of_task(&self, call: &Call) -> Result<LogRequest, Refusal> {
         let id = call.task_id()?;
-        let query: LogsQuery = call.query()?;
+        let (query, pages): (LogsQuery, _) = call.queries()?;
         if query.step.is_some() || query.failed.is_some() {
             let refusal = Refusal::bad_request("in the query: `step` and `failed` are about runs");
             return Err(refusal.hint("leave them out: a task is one step at most"));
         }
-        let (mut wanted, cursor) = parse_query(&query)?;
+        let (mut wanted, cursor) = parse_query(&query, &pages)?;
         self.await_consistency(call).await?;
         let (mut owner, mut definitions) = (Owner::from(id), BTreeMap::new());
         match id {
@@ -236,14 +236,17 @@ impl Gateway {
 }
 
 impl Log {
-    pub fn show(&self, gathered: &Gathered, cursor: &LogCursor, ended: bool) -> LogPage {
-        LogPage {
+    pub fn show(&self, gathered: &Gathered, cursor: &LogCursor, ended: bool) -> LogReport {
+        let mut report = LogReport::from(LogPage {
             items: gathered.lines.iter().map(|(node, found)| self.line(*node, found)).collect(),
             next: cursor.to_string(),
             more: gathered.more,
             ended: ended && !gathered.more,
             missing: gathered.missing.iter().map(ToString::to_string).collect(),
-        }
+        });
+        (report.previous, report.total) =
+            (gathered.previous.as_ref().map(ToString::to_string), gathered.total);
+        report
     }
 
     fn line(&self, node: NodeId, found: &FoundLine) -> LogLine {
@@ -292,7 +295,7 @@ fn round_name(step: &StepDef, index: u32) -> String {
 }
 
 /// Extracts the line filter and the cursor from a query. The caller adds the steps to the filter.
-fn parse_query(query: &LogsQuery) -> Result<(LineFilter, LogCursor), Refusal> {
+fn parse_query(query: &LogsQuery, pages: &LogPagesQuery) -> Result<(LineFilter, LogCursor), Refusal> {
     let bad = |detail: &str| Refusal::bad_request(format!("in the query: {detail}"));
     let count = |name: &str, asked: Option<u32>| match asked {
         Some(count) if !(1..=PAGE_MAX).contains(&count) => {
@@ -304,14 +307,33 @@ fn parse_query(query: &LogsQuery) -> Result<(LineFilter, LogCursor), Refusal> {
     if tail.is_some() && (query.from.is_some() || limit.is_some()) {
         return Err(bad("`tail` excludes `from` and `limit`: it returns the last lines as one page"));
     }
+    let before = pages.before.as_deref();
+    if before.is_some() && (query.from.is_some() || tail.is_some()) {
+        return Err(bad("`before` excludes `from` and `tail`: use `limit` for the size of the page"));
+    }
     if query.q.as_ref().is_some_and(|text| text.len() > SEARCH_MAX) {
         return Err(bad(&format!("`q` has at most {SEARCH_MAX} bytes")));
     }
     let lines = tail.or(limit).unwrap_or(PAGE);
     let text = query.q.clone().filter(|text| !text.is_empty());
-    let wanted = LineFilter { text, limit: lines as usize, tail: tail.is_some(), ..LineFilter::default() };
-    let cursor = query.from.as_deref().unwrap_or_default().parse();
-    Ok((wanted, cursor.map_err(|()| bad("`from` is not the `next` of a page"))?))
+    let wanted = LineFilter {
+        text,
+        limit: lines as usize,
+        tail: tail.is_some() || before.is_some(),
+        before: before.is_some(),
+        count: pages.total == Some(true),
+        ..LineFilter::default()
+    };
+    let cursor = match before {
+        Some(before) => before.parse().map_err(|()| bad("`before` is not the `previous` of a page")),
+        None => query
+            .from
+            .as_deref()
+            .unwrap_or_default()
+            .parse()
+            .map_err(|()| bad("`from` is not the `next` of a page")),
+    };
+    Ok((wanted, cursor?))
 }
 
 fn failed_steps(run: &Run) -> Vec<StepIx> {

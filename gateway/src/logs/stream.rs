@@ -222,9 +222,9 @@ impl Follower {
         if self.gateway.load_part_names(&mut self.log, &gathered).await.is_err() {
             return Err(StreamEnd);
         }
-        let page = self.log.show(&gathered, &self.cursor, ended);
-        let id_suffix = if page.ended && self.is_event_source { END_MARK } else { "" };
-        self.send(sse::log_page(&page, id_suffix)).await
+        let report = self.log.show(&gathered, &self.cursor, ended);
+        let id_suffix = if report.page.ended && self.is_event_source { END_MARK } else { "" };
+        self.send(sse::log_page(&report, id_suffix)).await
     }
 
     async fn send(&mut self, text: String) -> Result<(), StreamEnd> {

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use orc_domain::{RunStatus, StepOutcome};
+use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec};
 
-use crate::metrics::{factory::MetricFactory, label_values::LabelValues};
+use crate::metrics::{activity::ActivityCounts, factory::MetricFactory, label_values::LabelValues};
 
 pub(super) struct EventCounters {
+    pub(super) activity: Mutex<ActivityCounts>,
     workflows: LabelValues,
     actions: LabelValues,
     runs: IntCounterVec,
@@ -25,6 +27,7 @@ pub(super) struct EventCounters {
 impl EventCounters {
     pub(super) fn new(make: &MetricFactory, actions: LabelValues) -> Self {
         EventCounters {
+            activity: Mutex::default(),
             workflows: LabelValues::default(),
             actions,
             runs: make.counters("orc_workflow_runs_total", "Ended runs.", &["workflow", "status"]),

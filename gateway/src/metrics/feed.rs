@@ -22,6 +22,7 @@ impl Metrics {
         cluster: Cluster,
         mut events: broadcast::Receiver<Arc<[Arc<Recorded>]>>,
     ) {
+        self.activity().begin(cluster.now());
         let mut tracker = Tracker::default();
         loop {
             match events.recv().await {
@@ -63,6 +64,7 @@ pub(super) fn count_event(
             if seen.as_ref().is_none_or(|seen| seen.counts) {
                 let took = seen.as_ref().and_then(|seen| Some(at.since(seen.started?)));
                 event_counters.run_ended(seen.as_ref().and_then(|seen| seen.workflow()), *status, took);
+                event_counters.activity.lock().run_ended(at, *status);
             }
         }
         Event::EvaluationAwaited { run, point: EvalPoint::Step(step) } => {
@@ -79,9 +81,9 @@ pub(super) fn count_event(
                 task.queue(at);
             }
         }
-        Event::TaskAssigned { task, .. } => {
+        Event::TaskAssigned { task, component, .. } => {
             if let Some(task) = tracker.task(*task, rows) {
-                task.assign(at, event_counters);
+                task.assign(component, at, event_counters);
             }
         }
         Event::AttemptFailed { task, retry_at, .. } => {
@@ -96,6 +98,7 @@ pub(super) fn count_event(
             event_counters.task_ended(outcome);
             tracker.task_ended(task, outcome, at, event_counters);
         }
+        Event::ComponentDeregistered(component) => event_counters.activity.lock().forget(component),
         Event::StateChanged(_) => event_counters.state_written(),
         _ => {}
     }

@@ -1,6 +1,7 @@
 //! The Prometheus metrics of this node. `docs/reference/metrics.md` describes each one. Labels contain no
 //! ids, and the number of values per label is limited.
 
+pub(crate) mod activity;
 mod artifacts;
 mod collect;
 mod counters;
@@ -28,8 +29,8 @@ use tokio::sync::{Mutex, watch};
 use warp::http::Method;
 
 use crate::metrics::{
-    collect::Gauges, counters::EventCounters, factory::MetricFactory, label_values::LabelValues,
-    storage::Storage,
+    activity::ActivityCounts, collect::Gauges, counters::EventCounters, factory::MetricFactory,
+    label_values::LabelValues, storage::Storage,
 };
 
 pub struct Metrics {
@@ -163,6 +164,10 @@ impl Metrics {
     pub fn replied(&self, component: &ComponentId, took: Duration) {
         let component = self.components.label(component.as_str());
         self.replies.with_label_values(&[component]).observe(took.as_secs_f64());
+    }
+
+    pub(crate) fn activity(&self) -> parking_lot::MutexGuard<'_, ActivityCounts> {
+        self.event_counters.activity.lock()
     }
 
     /// Counts the leader changes that this node observes.

@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use orc_domain::{
-    ActionName, BlockIx, CreateRun, Definition, DefinitionId, Parent, Role, Run, RunId, StepDef, StepIx,
-    StepKind, StepOutcome, Task, TaskId, Timestamp,
+    ActionName, BlockIx, ComponentId, CreateRun, Definition, DefinitionId, Parent, Role, Run, RunId, StepDef,
+    StepIx, StepKind, StepOutcome, Task, TaskId, Timestamp,
 };
 
 use crate::{metrics::counters::EventCounters, replica::Cluster};
@@ -63,7 +63,8 @@ struct TrackedStep {
 pub(super) struct TrackedTask {
     action: ActionName,
     queued: Timestamp,
-    assigned: Option<Timestamp>,
+    /// The component and the start of the running attempt.
+    assigned: Option<(ComponentId, Timestamp)>,
     failed: bool,
 }
 
@@ -117,7 +118,7 @@ impl TrackedTask {
         TrackedTask {
             action: row.action.clone(),
             queued: row.queued_at,
-            assigned: row.assignment.as_ref().map(|assignment| assignment.assigned_at),
+            assigned: row.assignment.as_ref().map(|running| (running.component.clone(), running.assigned_at)),
             failed: row.failures + row.lost > 0,
         }
     }
@@ -126,27 +127,30 @@ impl TrackedTask {
         self.queued = at;
     }
 
-    pub(super) fn assign(&mut self, at: Timestamp, event_counters: &EventCounters) {
+    pub(super) fn assign(&mut self, component: &ComponentId, at: Timestamp, event_counters: &EventCounters) {
         event_counters.assigned(&self.action, at.since(self.queued));
-        self.assigned = Some(at);
+        event_counters.activity.lock().attempt_started(at, at.since(self.queued));
+        self.assigned = Some((component.clone(), at));
     }
 
     pub(super) fn attempt_failed(&mut self, at: Timestamp, event_counters: &EventCounters) {
-        self.attempt_ended(at, event_counters);
+        self.attempt_ended(End::Failed, at, event_counters);
         self.failed = true;
         self.queued = at;
     }
 
-    fn attempt_ended(&mut self, at: Timestamp, event_counters: &EventCounters) {
-        if let Some(assigned) = self.assigned.take() {
-            event_counters.attempt_ended(&self.action, at.since(assigned));
+    fn attempt_ended(&mut self, how: End, at: Timestamp, event_counters: &EventCounters) {
+        let Some((component, assigned)) = self.assigned.take() else { return };
+        event_counters.attempt_ended(&self.action, at.since(assigned));
+        if how != End::Abandoned {
+            event_counters.activity.lock().attempt_ended(component, how == End::Succeeded);
         }
     }
 
     /// Counts an ended task that either recovered from a failed attempt or failed for good. Cancelled tasks
     /// count as neither.
     fn ended(mut self, how: End, at: Timestamp, event_counters: &EventCounters) {
-        self.attempt_ended(at, event_counters);
+        self.attempt_ended(how, at, event_counters);
         match how {
             End::Succeeded if self.failed => event_counters.recovery(true),
             End::Failed if self.failed => event_counters.recovery(false),
@@ -155,7 +159,7 @@ impl TrackedTask {
     }
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
     Succeeded,
     Failed,

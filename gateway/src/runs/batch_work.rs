@@ -11,7 +11,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use orc_api::{BatchAction, BatchStatus, BatchView, RunFilter, codes};
+use orc_api::{BatchAction, BatchFilter, BatchReport, BatchStatus, BatchView, RunFilter, codes};
 use orc_domain::{Command, CreateRun, Idempotency, IdempotencyKey, RunId, Text, Timestamp};
 use orc_raft::error::ReadError;
 use parking_lot::Mutex;
@@ -41,7 +41,7 @@ pub struct BatchRequest {
     pub caller: Caller,
     pub action: BatchAction,
     /// The filter that selected the runs, for display.
-    pub filter: RunFilter,
+    pub filter: BatchFilter,
     pub reason: Option<Text>,
     pub idempotency: Option<Idempotency>,
     /// Whether the filter matched more runs than fit into one batch.
@@ -108,13 +108,15 @@ impl Batches {
 }
 
 impl Batch {
-    pub fn view(&self) -> BatchView {
+    pub fn report(&self) -> BatchReport {
+        let BatchFilter { status, workflow, label, since, until, q, started_by, .. } =
+            self.wanted.filter.clone();
         let progress = self.progress.lock();
-        BatchView {
+        let view = BatchView {
             id: self.id.clone(),
             action: self.wanted.action.clone(),
             status: progress.end.as_ref().map_or(BatchStatus::Running, |(status, _)| status.clone()),
-            filter: self.wanted.filter.clone(),
+            filter: RunFilter { status, workflow, label, since, until, q },
             reason: self.wanted.reason.as_ref().map(ToString::to_string),
             matched: self.matched,
             changed: progress.changed,
@@ -123,7 +125,8 @@ impl Batch {
             last_error: progress.last_error.clone(),
             created_at: time(self.created_at),
             ended_at: progress.end.as_ref().map(|(_, at)| time(*at)),
-        }
+        };
+        BatchReport::new(view, started_by)
     }
 
     /// Stops the batch. Commands that were already proposed still take effect.

@@ -2,9 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use orc_api::{BatchAction, BatchStarted, BatchView, Page, Reason, StartBatch, codes};
+use orc_api::{BatchAction, BatchFilter, BatchReport, BatchStarted, Page, Reason, codes};
 use orc_domain::{Listed, Run, RunId};
 use orc_raft::store::{Order, Query};
+use serde::Deserialize;
 use warp::http::{StatusCode, header};
 
 use crate::{
@@ -25,6 +26,17 @@ use orc_workflow::definition::suggest::did_you_mean;
 /// The maximum number of runs in one batch.
 const MATCHED_MAX: usize = 100_000;
 const PAGE: usize = 500;
+
+/// Like [`orc_api::StartBatch`], whose filter lacks `startedBy`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct StartBatch {
+    action: BatchAction,
+    filter: BatchFilter,
+    #[serde(default)]
+    dry_run: bool,
+    reason: Option<String>,
+}
 
 /// `POST /batches`
 pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -56,7 +68,7 @@ pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
 }
 
 fn accepted(batch: &Batch, more: bool) -> Answered {
-    let view = batch.view();
+    let view = batch.report().batch;
     let started = BatchStarted { id: Some(view.id.clone()), matched: view.matched, more };
     let location = orc_api::paths::fill(orc_api::paths::BATCH, &view.id);
     Ok(Reply::json(&started).status(StatusCode::ACCEPTED).header(header::LOCATION, &location))
@@ -64,23 +76,23 @@ fn accepted(batch: &Batch, more: bool) -> Answered {
 
 /// `GET /batches`: the batches of this node, newest first.
 pub async fn list(gateway: Arc<Gateway>, _: Call) -> Answered {
-    let items: Vec<BatchView> = gateway.batches.all().iter().map(|batch| batch.view()).collect();
+    let items: Vec<BatchReport> = gateway.batches.all().iter().map(|batch| batch.report()).collect();
     let total = Some(u64::try_from(items.len()).unwrap_or(u64::MAX));
     Ok(Reply::json(&Page { items, next_cursor: None, total, total_is_exact: Some(true) }))
 }
 
 /// `GET /batches/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
-    Ok(Reply::json(&gateway.batch_of(&call.param("id")?)?.view()))
+    Ok(Reply::json(&gateway.batch_of(&call.param("id")?)?.report()))
 }
 
 /// `POST /batches/{id}/cancel`: runs that were already changed stay changed.
 pub async fn cancel(gateway: Arc<Gateway>, call: Call) -> Answered {
     let _: Reason = call.json_or_default()?;
     let batch = gateway.batch_of(&call.param("id")?)?;
-    gateway.note(&call, "batch.cancel", &batch.view().id).await?;
+    gateway.note(&call, "batch.cancel", &batch.report().batch.id).await?;
     batch.stop();
-    Ok(Reply::json(&batch.view()))
+    Ok(Reply::json(&batch.report()))
 }
 
 /// The run statuses in which an action is possible.
@@ -111,9 +123,9 @@ fn query(gateway: &Gateway, body: &StartBatch) -> Result<Query<RunId, Run>, Refu
     let parameters = Parameters::from(&body.filter);
     if parameters.is_everything() {
         return Err(Refusal::invalid("/filter", "an empty filter would mean every run")
-            .hint("name at least one of status, workflow, label, since, until, q"));
+            .hint("name at least one of status, workflow, label, since, until, q, startedBy"));
     }
-    let mut query = parameters.query::<Run>(gateway.cluster.now())?;
+    let mut query = parameters.runs(gateway.cluster.now())?;
     query.statuses = match query.statuses.is_empty() {
         true => possible,
         false => query.statuses.intersection(&possible).copied().collect(),

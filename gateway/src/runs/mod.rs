@@ -20,6 +20,7 @@ pub mod repeat;
 pub mod report;
 pub mod reuse;
 pub mod start;
+mod step_task;
 pub mod steps;
 pub mod view;
 pub mod waiters;
@@ -28,8 +29,10 @@ pub mod waiting_view;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
-use orc_api::{Page, Raw, Reason, RunChanged, RunReport, RunSummary, RunsQuery, WaitQuery, codes};
-use orc_domain::{Answer, Command, Json, Run, RunId, RunStatus, StepStatus, TaskId, Text, Work};
+use orc_api::{
+    Page, Raw, Reason, RunCauseQuery, RunChanged, RunReport, RunSummary, RunsQuery, WaitQuery, codes,
+};
+use orc_domain::{Answer, Command, Definition, Json, Run, RunId, RunStatus, StepStatus, TaskId, Text, Work};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -39,11 +42,12 @@ use crate::{
         call::Call,
         problem::Refusal,
         reply::{Answered, Reply},
-        search::Parameters,
+        search::{Parameters, narrowed},
     },
     render,
     runs::{view::summary, waiters::Subject, waiting_view::WaitContext},
     tasks::create::PAYLOAD_MAX,
+    workflows::versions,
 };
 
 /// The default and the maximum time that a call waits.
@@ -66,6 +70,18 @@ pub async fn steps(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&Page { items, next_cursor: None, total: None, total_is_exact: None }))
 }
 
+/// `GET /runs/{id}/definition`
+pub async fn definition(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let (id, is_yaml) = (call.run_id()?, versions::asks_for_yaml(&call)?);
+    gateway.await_consistency(&call).await?;
+    let definition = gateway.run_definition(&*gateway.run(id).await?).await?;
+    Ok(if is_yaml {
+        versions::yaml_reply(&definition)
+    } else {
+        Reply::json(&render::raw(&definition.source))
+    })
+}
+
 /// `GET /runs/{id}/wait`: answers when the run has ended.
 pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
@@ -85,15 +101,13 @@ pub fn wait_time(asked_ms: Option<u64>) -> Duration {
 
 /// `GET /runs`: newest first by default.
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let query: RunsQuery = call.query()?;
+    let query: (RunsQuery, RunCauseQuery) = call.queries()?;
     let (parameters, now) = (Parameters::from(&query), gateway.cluster.now());
     parameters.check::<Run>()?;
-    let mut search = parameters.query::<Run>(now)?;
+    let mut search = parameters.runs(now)?;
     if call.caller.is_limited() && gateway.enforces() {
         // The filter `workflow` also selects runs of files that have the name of a stored workflow.
-        let asked = search.filter;
-        search.filter = Arc::new(move |run: &Run| run.origin.workflow.is_some() && asked(run));
-        search.is_plain = false;
+        search = narrowed(search, |run| run.origin.workflow.is_some());
     }
     gateway.await_consistency(&call).await?;
     let (found, total) = gateway.cluster.list_runs(search).await?;
@@ -238,6 +252,11 @@ impl Gateway {
         run.ok_or_else(|| {
             Refusal::not_found(format!("there is no run {id}")).hint("GET /api/v1/runs lists runs")
         })
+    }
+
+    pub async fn run_definition(&self, run: &Run) -> Result<Arc<Definition>, Refusal> {
+        let gone = || Refusal::not_found(format!("the definition of run {} is not kept any more", run.id));
+        self.cluster.find_definition(run.definition).await?.ok_or_else(gone)
     }
 
     /// Whether a run makes no progress because no connected worker can take its tasks.

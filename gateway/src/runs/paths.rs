@@ -77,9 +77,7 @@ impl Gateway {
         run: Arc<Run>,
         path: &str,
     ) -> Result<(Arc<Run>, Arc<Definition>, StepIx), Refusal> {
-        let id = run.id;
-        let gone = || Refusal::not_found(format!("the definition of run {id} is not kept any more"));
-        let definition = self.cluster.find_definition(run.definition).await?.ok_or_else(gone)?;
+        let definition = self.run_definition(&run).await?;
         let (run, place) = self.resolve_path(run, Some(&definition), path, Refusal::not_found).await?;
         let place =
             place.ok_or_else(|| Refusal::not_found(format!("`{path}` is an item or a round, not a step")))?;

@@ -55,14 +55,22 @@ fn add_inner_steps(view: &mut PipelineView, def: &StepDef, child: &RunReport) ->
             own = details;
             continue;
         }
-        let has_prefix = wrapped.is_some() && step.id.split('.').next() == Some(&def.id);
-        let path = if has_prefix { step.id.clone() } else { format!("{}.{}", def.id, step.id) };
+        let path = inner_path(def, child, &step.id);
         details.run_id.get_or_insert_with(|| child.run.id.clone());
         view.details.insert(path.clone(), details);
         view.inner_steps.push(StepView { id: path, ..step.clone() });
     }
     own.stopped_by = child.pipeline.as_ref().and_then(|pipeline| pipeline.stopped_by.clone());
     own
+}
+
+/// The path that a step of a block's child run has in the parent run.
+pub fn inner_path(def: &StepDef, child: &RunReport, path: &str) -> String {
+    match wrapped(def, child) {
+        Some(wrapped) if wrapped.id == path => def.id.to_string(),
+        Some(_) if path.split('.').next() == Some(&def.id) => path.to_owned(),
+        Some(_) | None => format!("{}.{path}", def.id),
+    }
 }
 
 fn add_flow(details: &mut StepDetails, def: &StepDef, step: &Step, latest: Option<&Round>) {

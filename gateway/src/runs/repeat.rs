@@ -96,9 +96,8 @@ impl Gateway {
             let refusal = Refusal::new(codes::INVALID_TRANSITION, detail);
             return Err(refusal.hint(format!("wait for its end: GET /api/v1/runs/{id}/wait")));
         }
-        let definition = self.cluster.find_definition(run.definition).await?;
-        let gone = || Refusal::not_found(format!("the definition of run {id} is not kept any more"));
-        Ok((run, definition.ok_or_else(gone)?))
+        let definition = self.run_definition(&run).await?;
+        Ok((run, definition))
     }
 
     /// Prepares the new run for a retry. With `failed_only`, the run reuses the completed steps.

@@ -76,10 +76,10 @@ impl Gateway {
                     blocks: &blocks,
                 };
                 let definition = details.definition.filter(|_| reading.is_pipeline);
-                RunReport::new(
-                    details.view(),
-                    definition.map(|definition| pipeline_view::of(&details, definition)),
-                )
+                let pipeline = definition.map(|definition| pipeline_view::of(&details, definition));
+                let mut report = RunReport::new(details.view(), pipeline);
+                report.running_since = details.running_since();
+                report
             };
             for (step_index, step) in (0..).zip(&mut report.run.steps) {
                 if let Some(items) = step.items.as_mut().filter(|items| items.failed > 0) {

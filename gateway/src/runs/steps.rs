@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_api::{ItemView, ItemsQuery, Page};
+use orc_api::{ItemView, ItemsQuery, Page, StepReport};
 use orc_domain::{CHUNK_ITEMS, Run, RunId, StepIx, StepKind};
 
 use crate::{
@@ -25,8 +25,9 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
         (run, ..) = gateway.find_step(run, &wanted).await?;
     }
     let steps = gateway.show_run(&run).await?.steps;
-    let found = steps.into_iter().find(|step| wanted.rsplit('.').next() == Some(&step.id));
-    Ok(Reply::json(&found.ok_or_else(|| no_step(&run, &wanted))?))
+    let found = (0..).zip(steps).find(|(_, step)| wanted.rsplit('.').next() == Some(&step.id));
+    let (place, step) = found.ok_or_else(|| no_step(&run, &wanted))?;
+    Ok(Reply::json(&StepReport::new(step, gateway.step_task(run, place).await?)))
 }
 
 /// `GET /runs/{id}/steps/{step}/items`: sorted by index.

@@ -11,7 +11,7 @@ use crate::{
     render::{duration_ms, error, labels, priority, raw, time},
     runs::{
         family_view as family,
-        pipeline_view::wrapped,
+        pipeline_view::{inner_path, wrapped},
         waiting_view::{self, WaitContext},
     },
 };
@@ -70,6 +70,24 @@ impl RunDetails<'_> {
             group: run.group.as_ref().map(|group| group.name.to_string()),
             dedupe: run.dedupe.as_ref().map(ToString::to_string),
         }
+    }
+
+    /// The start of each running attempt, by the path of its step.
+    pub fn running_since(&self) -> BTreeMap<String, orc_api::Timestamp> {
+        let mut starts = BTreeMap::new();
+        let defs = self.definition.map_or(&[][..], |definition| definition.block(self.run.block));
+        for ((place, def), step) in (0..).zip(defs).zip(&self.run.steps) {
+            let task =
+                (step.status == StepStatus::Running).then(|| (self.task)(TaskId::Step(self.run.id, place)));
+            if let Some(assignment) = task.flatten().as_ref().and_then(|task| task.assignment.as_ref()) {
+                starts.insert(def.id.to_string(), time(assignment.assigned_at));
+            }
+            if let Some((_, child)) = self.blocks.get(&place) {
+                starts
+                    .extend(child.running_since.iter().map(|(path, at)| (inner_path(def, child, path), *at)));
+            }
+        }
+        starts
     }
 
     fn waiting_for(&self, steps: &[Option<WaitingFor>], working: bool) -> Option<WaitingFor> {

@@ -11,8 +11,8 @@ pub mod workspaces;
 
 use std::sync::Arc;
 
-use orc_api::{TaskChanged, TaskView, TasksQuery, WaitQuery};
-use orc_domain::{Answer, BlockIx, Command, Definition, RunId, StepIx, Task, TaskId};
+use orc_api::{TaskChanged, TaskComponentQuery, TaskView, TasksQuery, WaitQuery};
+use orc_domain::{Answer, BlockIx, Command, Definition, StepIx, Task, TaskId};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -70,19 +70,10 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 /// `GET /tasks`: newest first by default.
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let query: TasksQuery = call.query()?;
-    let run = query.run_id.as_deref().map(str::parse::<RunId>).transpose();
-    let run = run.map_err(|error| Refusal::bad_request(format!("in the query: {error}")))?;
+    let query: (TasksQuery, TaskComponentQuery) = call.queries()?;
     let parameters = Parameters::from(&query);
     parameters.check::<Task>()?;
-    let mut search = parameters.query::<Task>(gateway.cluster.now())?;
-    if let Some(run) = run {
-        let filter = search.filter;
-        let (first, last) = (TaskId::Step(run, 0), TaskId::Step(run, u16::MAX));
-        search.from = Some(search.from.map_or(first, |from| from.max(first)));
-        search.before = Some(search.before.map_or(last, |before| before.min(last)));
-        search.filter = Arc::new(move |task| task.id.step().is_some_and(|(of, _)| of == run) && filter(task));
-    }
+    let search = parameters.tasks(gateway.cluster.now())?;
     gateway.await_consistency(&call).await?;
     let (found, total) = gateway.cluster.list_tasks(search).await?;
     let wait_context = gateway.wait_context().await?;

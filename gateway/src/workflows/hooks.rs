@@ -7,8 +7,8 @@ mod signature;
 
 use std::{sync::Arc, time::UNIX_EPOCH};
 
-use orc_api::{self, HookAnswered, HookNotStarted, RunsQuery, codes, paths};
-use orc_domain::{Answer, Command, Idempotency, Json, Run, RunId, StartedBy, WorkflowName};
+use orc_api::{self, HookAnswered, HookNotStarted, RunCauseQuery, RunsQuery, codes, paths};
+use orc_domain::{Answer, Command, Idempotency, Json, RunId, StartedBy, WorkflowName};
 use orc_workflow::{
     definition::triggers::WebhookTrigger,
     expression::{self, ExpressionError},
@@ -177,7 +177,7 @@ impl Gateway {
             limit: Some(1),
             ..RunsQuery::default()
         };
-        let query = Parameters::from(&wanted).query::<Run>(self.cluster.now())?;
+        let query = Parameters::from(&(wanted, RunCauseQuery::default())).runs(self.cluster.now())?;
         let (found, _) = self.cluster.list_runs(query).await?;
         Ok(found.rows.first().map(|run| run_reply(run.id).rev(run.created_rev).replayed(true)))
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use orc_api::{GraphQuery, WorkflowDiff, WorkflowsQuery, headers};
+use orc_api::{DefinitionQuery, GraphQuery, WorkflowDiff, WorkflowsQuery, headers};
 use orc_domain::{Definition, WorkflowVersion};
 use similar::TextDiff;
 use warp::http::{StatusCode, header};
@@ -42,12 +42,16 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /workflows/{name}/versions/{version}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (name, number) = (call.workflow_name()?, number(&call, "version")?);
+    let is_yaml = asks_for_yaml(&call)?;
     gateway.await_consistency(&call).await?;
     let tag = headers::entity_tag(number);
     let known = call.text_header(headers::IF_NONE_MATCH)?;
     let definition = gateway.stored(&name, Some(number)).await?.definition;
     if known.is_some_and(|known| known.split(',').any(|one| one.trim() == tag)) {
         return Ok(Reply::nothing().status(StatusCode::NOT_MODIFIED).header(header::ETAG, &tag));
+    }
+    if is_yaml {
+        return Ok(yaml_reply(&definition).header(header::ETAG, &tag));
     }
     let row = gateway.cluster.find_workflow_version(name.clone(), number).await?;
     let row = row.ok_or_else(|| Refusal::not_found(format!("workflow {name} has no version {number}")))?;
@@ -102,7 +106,21 @@ fn number(call: &Call, name: &str) -> Result<u64, Refusal> {
     text.parse().map_err(|_| Refusal::bad_request(format!("`{text}` is not a version")))
 }
 
-/// Formats a definition as YAML, so that a diff has one line for each value.
+pub fn asks_for_yaml(call: &Call) -> Result<bool, Refusal> {
+    match call.query::<DefinitionQuery>()?.format.as_deref() {
+        None | Some("json") => Ok(false),
+        Some("yaml") => Ok(true),
+        Some(other) => {
+            Err(Refusal::bad_request(format!("in the query: `format` must be json or yaml, not `{other}`")))
+        }
+    }
+}
+
+pub fn yaml_reply(definition: &Definition) -> Reply {
+    Reply::bytes(headers::YAML, yaml(definition).into())
+}
+
+/// Formats a definition as YAML, which has one line for each value.
 fn yaml(definition: &Definition) -> String {
     let value: serde_json::Value = serde_json::from_str(definition.source.as_str()).unwrap_or_default();
     serde_saphyr::to_string(&value).unwrap_or_else(|_| definition.source.as_str().to_owned())

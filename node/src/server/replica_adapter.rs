@@ -17,7 +17,7 @@ use tokio::sync::{broadcast, watch};
 use orc_gateway::dashboard::Links;
 use orc_gateway::replica::{Catalog, Cluster, answer_about_rules};
 use orc_gateway::settings::Secrets;
-use orc_gateway::{Gateway, access::members, progress, secrets, task_logs};
+use orc_gateway::{Gateway, access::members, answer_about_vitals, progress, secrets, task_logs};
 
 /// The replica as the actors see it.
 pub struct ReplicaAdapter {
@@ -67,7 +67,9 @@ impl ReplicaAdapter {
                     return answer;
                 }
                 if let Some(gateway) = gateway
-                    && let Some(answer) = members::answer(&gateway, &request).await
+                    && let Some(answer) = members::answer(&gateway, &request)
+                        .await
+                        .or_else(|| answer_about_vitals(&gateway, &request))
                 {
                     return answer;
                 }

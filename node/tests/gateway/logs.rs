@@ -99,6 +99,41 @@ async fn log_lines_sent_over_http_record_their_source() {
 }
 
 #[tokio::test]
+async fn a_log_is_paged_backwards_and_its_matches_are_counted() {
+    let node = shared().await;
+    let run = start_run(&node, json!([{"id": "a", "action": "log-back"}])).await;
+    let (task, token) = polled(&node, "log-back", "log-back").await;
+    let written: Vec<String> = (0..2_500).map(|number| format!("line {number}")).collect();
+    let body: Vec<String> = written.iter().map(|text| json!({ "text": text }).to_string()).collect();
+    assert_eq!(post_lines(&node, &task, token, &body.join("\n")).await.status, 204);
+    let read = async |query: &str| node.read(&format!("/runs/{run}/logs?{query}")).await.ok(200);
+    let before = async |page: &Value, query: &str| {
+        read(&format!("before={}&{query}", page["previous"].as_str().expect("a cursor"))).await
+    };
+
+    let last = read("tail=1000").await;
+    let middle = before(&last, "limit=1000").await;
+    let first = before(&middle, "limit=1000").await;
+    assert_eq!([texts(&first), texts(&middle), texts(&last)].concat(), written);
+    assert!(first["previous"].is_null() && last["total"].is_null());
+    assert_eq!((&middle["more"], &last["more"]), (&json!(true), &json!(false)));
+    let (start, end) =
+        (middle["previous"].as_str().expect("a cursor"), middle["next"].as_str().expect("a cursor"));
+    for query in [format!("from={start}&limit=1000"), format!("before={end}&limit=1000")] {
+        assert_eq!(texts(&read(&query).await), texts(&middle), "a cursor works in both directions");
+    }
+
+    let found = read("q=e%2024&tail=2&total=true").await;
+    assert_eq!((texts(&found), &found["total"]), (vec!["line 2498", "line 2499"], &json!(111)));
+    assert_eq!(texts(&before(&found, "q=e%2024&limit=1").await), ["line 2497"]);
+    assert_eq!(read("limit=1&total=true").await["total"], 2_500);
+    assert_eq!(read("q=stdout&total=true").await["total"], 0, "only the text of a line is searched");
+    for query in ["?before=x", "?before=&tail=1", "?before=&from=", "?total=1", "/stream?total=true"] {
+        node.read(&format!("/runs/{run}/logs{query}")).await.problem(400, "BAD_REQUEST");
+    }
+}
+
+#[tokio::test]
 async fn invalid_log_requests_are_refused() {
     let node = shared().await;
     let run = start_run(&node, json!([{"name": "Wait", "type": "delay", "delay": 1}])).await;

@@ -43,8 +43,8 @@ fn whole() -> Vec<Operation> {
 fn members() -> Vec<Operation> {
     let changed = |operation: Operation| operation.ok::<Membership>("The members.").fails(&[409]);
     vec![
-        get(CLUSTER_NODES, "listNodes", "List nodes").ok::<Page<ClusterNode>>("All nodes, on one page."),
-        get(CLUSTER_NODE, "getNode", "Get a node").ok::<ClusterNode>("The node."),
+        get(CLUSTER_NODES, "listNodes", "List nodes").ok::<Page<NodeReport>>("All nodes, on one page."),
+        get(CLUSTER_NODE, "getNode", "Get a node").ok::<NodeReport>("The node."),
         changed(post(CLUSTER_NODES, "addNode", "Check that a node has joined"))
             .about("A node joins by itself when it starts with `--join`. Until then, the response is 409.")
             .body::<AddNode>(r#"{"id": "node-3", "peerAddr": "10.0.0.3:7520", "httpAddr": "10.0.0.3:7420"}"#),

@@ -27,11 +27,11 @@ fn registry() -> Vec<Operation> {
             )
             .ok::<ComponentView>("The component."),
         get(COMPONENTS, "listComponents", "List components").query::<ComponentsQuery>().reads().ok::<Page<
-            ComponentView,
+            ComponentReport,
         >>(
             "All matching components, on one page.",
         ),
-        get(COMPONENT, "getComponent", "Get a component").reads().ok::<ComponentView>("The component."),
+        get(COMPONENT, "getComponent", "Get a component").reads().ok::<ComponentReport>("The component."),
         get(COMPONENT_CONNECT, "connectComponent", "Open a session").websocket(
             "The connection is now a [session](/docs/reference/worker-protocol#websocket-session).",
         ),

@@ -2,7 +2,7 @@
 
 use super::Area;
 use crate::{
-    openapi::{Object, Partial, operation::*, parameters::Shared, schemas::of},
+    openapi::{Object, Partial, WorkflowDefinition, operation::*, parameters::Shared, schemas::of},
     paths::*,
     *,
 };
@@ -31,6 +31,7 @@ fn start_and_read() -> Vec<Operation> {
             .fails(&[404]),
         get(RUNS, "listRuns", "List runs")
             .query::<RunsQuery>()
+            .query::<RunCauseQuery>()
             .reads()
             .example_query("status=running,queued&since=24h")
             .ok::<Page<Partial<RunSummary>>>("One page of runs."),
@@ -57,7 +58,7 @@ fn inspect() -> Vec<Operation> {
                  counts all rounds and attempts from 0.",
             )
             .reads()
-            .ok::<StepView>("The step."),
+            .ok::<StepReport>("The step, with the input of its task."),
         get(RUN_ITEMS, "listItems", "List the items of a step")
             .about("The step must have a `foreach`.")
             .query::<ItemsQuery>()
@@ -69,15 +70,23 @@ fn inspect() -> Vec<Operation> {
             .reads()
             .ok::<Page<ChildView>>("One page of child runs, newest first."),
         get(RUN_GRAPH, "getRunGraph", "Get the graph").reads().ok::<RunGraph>("The steps and their dependencies."),
+        get(RUN_DEFINITION, "getRunDefinition", "Get the definition")
+            .about("A child run for a block, an item or a handler has the definition of the whole workflow.")
+            .query::<DefinitionQuery>()
+            .reads()
+            .example_query("format=yaml")
+            .ok::<WorkflowDefinition>("The stored version or the inline definition that the run executes.")
+            .or(headers::YAML, of::<String>),
         get(RUN_EXPLAIN, "explainRun", "Explain a run")
             .reads()
             .ok::<Explanation>("Why the run waits or how it ended, and what to do."),
         get(RUN_LOGS, "getRunLogs", "Read the logs")
             .about("Collects the [log lines](/docs/reference/http-api#logs) from all nodes.")
             .query::<LogsQuery>()
+            .query::<LogPagesQuery>()
             .reads()
             .example_query("step=build&tail=20")
-            .ok::<LogPage>("One page of lines."),
+            .ok::<LogReport>("One page of lines."),
         get(RUN_LOGS_STREAM, "streamRunLogs", "Follow the logs")
             .query::<LogsQuery>()
             .without(&["failed", "limit"])
@@ -145,12 +154,12 @@ pub fn decisions() -> Area {
             .body::<StartBatch>(r#"{"action": "cancel", "filter": {"workflow": "release"}, "dryRun": true}"#)
             .answers::<BatchStarted>(202, "The batch has started.")
             .ok::<BatchStarted>("The result of a dry run."),
-        get(BATCHES, "listBatches", "List batches").ok::<Page<BatchView>>("The batches of this node."),
-        get(BATCH, "getBatch", "Get a batch").ok::<BatchView>("The progress of the batch."),
+        get(BATCHES, "listBatches", "List batches").ok::<Page<BatchReport>>("The batches of this node."),
+        get(BATCH, "getBatch", "Get a batch").ok::<BatchReport>("The progress of the batch."),
         post(BATCH_CANCEL, "cancelBatch", "Cancel a batch")
             .about("Runs that the batch has changed stay changed.")
             .optional_body::<Reason>("")
-            .ok::<BatchView>("The batch."),
+            .ok::<BatchReport>("The batch."),
     ];
     Area {
         name: "approvals-and-batches",

@@ -12,6 +12,11 @@ pub fn system() -> Area {
         get(STATUS, "getStatus", "Get the status")
             .reads()
             .ok::<StatusWithAccess>("The health of this node and the counts of the cluster."),
+        get(ACTIVITY, "getActivity", "Get the throughput")
+            .about("Every node counts the work of the whole cluster in memory, from its own start.")
+            .query::<ActivityQuery>()
+            .example_query("window=24h")
+            .ok::<Activity>("Ended runs and started attempts over time."),
         get(INFO, "getInfo", "Get the version").ok::<NodeInfo>("The program, the node and its cluster."),
         get(HEALTHZ, "checkLiveness", "Check that the node is alive")
             .text("text/plain", "The process is alive."),

@@ -27,6 +27,7 @@ fn single() -> Vec<Operation> {
             .or(headers::JSON, of::<TasksScheduled>),
         get(TASKS, "listTasks", "List tasks")
             .query::<TasksQuery>()
+            .query::<TaskComponentQuery>()
             .reads()
             .example_query("status=queued&action=train_model")
             .ok::<Page<Partial<TaskView>>>("One page of tasks."),
@@ -50,10 +51,11 @@ fn single() -> Vec<Operation> {
         get(TASK_LOGS, "getTaskLogs", "Read the logs")
             .about("Collects the [log lines](/docs/reference/http-api#logs) from all nodes.")
             .query::<LogsQuery>()
+            .query::<LogPagesQuery>()
             .without(&["step", "failed"])
             .reads()
             .example_ids(&["$DEAD_TASK"])
-            .ok::<LogPage>("One page of lines."),
+            .ok::<LogReport>("One page of lines."),
         get(TASK_LOGS_STREAM, "streamTaskLogs", "Follow the logs")
             .query::<LogsQuery>()
             .without(&["step", "failed", "limit"])

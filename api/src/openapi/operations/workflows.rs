@@ -7,7 +7,6 @@ use crate::{
     *,
 };
 
-const YAML: &str = "application/yaml";
 const EXAMPLE: &str = r#"{"name": "Release", "steps": [{"id": "build", "action": "build"}]}"#;
 
 pub fn workflows() -> Area {
@@ -24,7 +23,7 @@ fn stored() -> Vec<Operation> {
     let applied = |operation: Operation| {
         let operation = operation.adds_data().conditional().body::<WorkflowDefinition>(EXAMPLE);
         operation
-            .body_as(YAML, of::<WorkflowDefinition>)
+            .body_as(headers::YAML, of::<WorkflowDefinition>)
             .answers::<WorkflowApplied>(201, "The new version.")
             .ok::<WorkflowApplied>("The latest version has the same content.")
     };
@@ -37,7 +36,7 @@ fn stored() -> Vec<Operation> {
             .about("The body is a workflow file. A body that is no workflow at all also gets a report.")
             .query::<ValidateQuery>()
             .optional_body::<Raw>(EXAMPLE)
-            .body_as(YAML, of::<Raw>)
+            .body_as(headers::YAML, of::<Raw>)
             .ok::<ValidationReport>("The graph, or all errors with `valid: false`. Nothing is stored."),
         get(WORKFLOWS, "listWorkflows", "List workflows")
             .query::<WorkflowsQuery>()
@@ -69,9 +68,11 @@ fn versions() -> Vec<Operation> {
             .reads()
             .ok::<Page<WorkflowVersionView>>("One page of versions, newest first."),
         get(WORKFLOW_VERSION, "getWorkflowVersion", "Get a version")
+            .query::<DefinitionQuery>()
             .reads()
             .takes(Shared::IfChanged)
             .ok::<WorkflowVersionView>("The version with its definition.")
+            .or(headers::YAML, of::<String>)
             .empty(304, "The caller has this version."),
         get(WORKFLOW_DIFF, "diffWorkflowVersions", "Compare two versions")
             .reads()

@@ -23,7 +23,7 @@ read         wp  GET        runs?workflow=:workflow
 read         wtp GET        runs/:run runs/:run/wait?timeout=1 runs/:run/children runs/:run/graph
 read         wtp GET        runs/:run/explain runs/:run/events runs/:run/logs runs/:run/logs/stream
 read         wtp GET        runs/:run/steps runs/:run/steps/:step runs/:run/steps/:step/items runs/:run/artifacts
-read         wtp GET        events?run=:run events/stream?run=:run
+read         wtp GET        runs/:run/definition events?run=:run events/stream?run=:run
 read         wtp GET        artifacts/:artifact artifacts/:artifact/content
 read         wp  GET        workflows/:workflow workflows/:workflow/graph workflows/:workflow/versions
 read         wp  GET        workflows/:workflow/versions/:number workflows/:workflow/versions/:number/diff/:number
@@ -37,7 +37,7 @@ read         -   GET        components components/:component components/:compone
 read         -   GET        messages/:none messages/dead events events/:number events/stream
 read         -   GET        state/export state/snapshots state/snapshots/:snapshot
 read         -   GET        state/snapshots/:snapshot/keys state/snapshots/:snapshot/diff
-read         -   GET        cluster cluster/nodes cluster/nodes/:node cluster/config status
+read         -   GET        cluster cluster/nodes cluster/nodes/:node cluster/config status activity
 read         -   GET        actions/limits caches secrets workspaces
 read         -   POST       workflows/validate
 read|work    -   GET        workspaces?disk=:none
