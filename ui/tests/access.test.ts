@@ -8,7 +8,7 @@ import { useDashboard } from './support/dashboard';
 const dashboard = useDashboard(3, '--access', 'on');
 
 /** Buttons that change nothing in the cluster. */
-const HARMLESS = /^(copy|export|download|log|select)-|-events$|^(save-view|sign-out|show-shortcuts)$/;
+const HARMLESS = /^(copy|export|download|log|select)-|-events?$|^(save-view|sign-out|show-shortcuts)$/;
 
 let waiting: string;
 let ended: string;

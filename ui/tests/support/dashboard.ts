@@ -11,7 +11,7 @@ const PATIENCE_MS = Number(process.env.PATIENCE_MS ?? 60_000);
 
 export const PHONE = { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
 
-export interface OpenOptions extends BrowserContextOptions {
+interface OpenOptions extends BrowserContextOptions {
   /** The address of the node that serves the page. Default: the first node. */
   node?: string;
   /** Signs in with this token. */
@@ -119,8 +119,8 @@ function watchForFaults(page: Page, urls: string[]): string[] {
     if (/Content Security Policy|Trusted/i.test(message.text())) faults.push(message.text());
   });
   page.on('request', (request) => {
-    const { origin } = new URL(request.url());
-    if (!urls.includes(origin)) faults.push(`a request left the cluster: ${request.url()}`);
+    const { host } = new URL(request.url().replace(/^blob:/, ''));
+    if (!urls.some((url) => new URL(url).host === host)) faults.push(`a request left the cluster: ${request.url()}`);
   });
   return faults;
 }
