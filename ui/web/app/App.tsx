@@ -10,8 +10,9 @@ import { Time } from '../kit/Time';
 import { Toasts } from '../kit/Toasts';
 import { address, link, segments } from './location';
 import { Navigation } from './Navigation';
-import { allowedSections, SECTIONS } from './routes';
+import { VIEWS } from './routes';
 import { SignIn } from './SignIn';
+import { allowedSections, SECTIONS } from './sections';
 
 export function App() {
   const caller = useLoad([], loadIdentity, { everyMs: 30_000, live: false });
@@ -50,14 +51,15 @@ function View() {
   const allowed = allowedSections();
   // The start page of a limited token is its first section.
   const section = path === '' ? allowed[0] : SECTIONS.find((section) => section.path === path);
+  const views = section && VIEWS[section.path];
   if (error) return <Unavailable title="This view failed" reason={`${error}. Load the page again`} />;
-  if (!section || rest.length > 0 || (id && !section.Detail)) {
+  if (!section || !views || rest.length > 0 || (id && !views.Detail)) {
     return <Unavailable title="Page not found" reason="the dashboard has no view with this address" />;
   }
   if (!allowed.includes(section)) {
     return <Unavailable title={section.title} reason="your token does not allow this view" />;
   }
-  return id && section.Detail ? <section.Detail id={id} /> : <section.List />;
+  return id && views.Detail ? <views.Detail id={id} /> : <views.List />;
 }
 
 function Unavailable({ title, reason }: { title: string; reason: string }) {

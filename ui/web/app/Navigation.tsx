@@ -4,9 +4,10 @@ import { identity, may } from '../api/session';
 import type { Api } from '../api/types';
 import { count } from '../format/text';
 import { openDialog } from '../kit/Dialog';
+import { isUp } from '../views/cluster/agreement';
 import { link, segments } from './location';
 import { Palette } from './Palette';
-import { allowedSections } from './routes';
+import { allowedSections } from './sections';
 
 export function Navigation({ onSkip }: { onSkip: () => void }) {
   // This call also notices a node that has fallen silent, long before the stream would.
@@ -53,6 +54,6 @@ function countsOf({ components, cluster }: Api<'Status'>): Record<string, string
     tasks: unlessZero(tasks.queuedTasks + tasks.runningTasks),
     components: unlessZero(components.componentCoordinator.connectedComponents),
     state: unlessZero(components.stateManager.keys),
-    cluster: `${cluster.nodes.filter((node) => node.role !== 'down').length}/${cluster.nodes.length}`,
+    cluster: `${cluster.nodes.filter(isUp).length}/${cluster.nodes.length}`,
   };
 }

@@ -6,7 +6,7 @@ import { may } from '../api/session';
 import { closeDialog, Dialog } from '../kit/Dialog';
 import { link, navigate } from './location';
 import { theme } from './preferences';
-import { allowedSections } from './routes';
+import { allowedSections } from './sections';
 
 const ENTRIES_MAX = 12;
 

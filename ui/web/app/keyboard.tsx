@@ -5,7 +5,7 @@ import { Facts } from '../kit/Layout';
 import { link, navigate } from './location';
 import { Palette } from './Palette';
 import { shortcuts } from './preferences';
-import { allowedSections } from './routes';
+import { allowedSections } from './sections';
 
 /** The keys with their descriptions and actions. */
 const KEYS: Record<string, [string, () => void]> = {

@@ -1,5 +1,4 @@
 import type { Signal } from '@preact/signals';
-// The shortcuts list the views, including this one. The cycle is safe while only a click uses the import.
 import { showShortcuts } from '../../app/keyboard';
 import { density, shortcuts, theme, timeZone } from '../../app/preferences';
 import { Button } from '../../kit/Button';
