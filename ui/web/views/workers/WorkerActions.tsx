@@ -33,7 +33,10 @@ function openDrain({ id }: Component): void {
   const submit = (value: (name: string) => string) => drain(id, value('deadline').trim() || undefined);
   openDialog(
     <FormDialog title={`Drain ${id}`} submit="Drain" onSubmit={submit}>
-      <p>The worker receives no more tasks, finishes the running ones and exits.</p>
+      <p>
+        The worker receives no more tasks, and finishes the running ones. Then it exits, unless it polls for
+        its tasks.
+      </p>
       <Field label="Deadline (optional)" hint="Such as 10m. Tasks that still run then go to other workers.">
         <input name="deadline" autocapitalize="none" />
       </Field>
@@ -45,7 +48,7 @@ function openDrain({ id }: Component): void {
 function openEvict({ id, running }: Component): void {
   openDialog(
     <FormDialog title={`Evict ${id}`} submit="Evict" danger onSubmit={() => drain(id, 0)}>
-      <p>The worker stops at once and exits.</p>
+      <p>The worker receives no more tasks. It exits at once, unless it polls for its tasks.</p>
       {running > 0 && <p>It loses {counted(running, 'running task')}, which other workers can take.</p>}
     </FormDialog>,
   );
