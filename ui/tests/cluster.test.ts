@@ -14,7 +14,7 @@ const dashboard = useDashboard();
 const card = (page: Page, id: string) => page.getByRole('region', { name: id });
 const status = () => dashboard.call('GET', '/cluster');
 
-test('the page says which node speaks, and shows the members, the checks and the JSON', async () => {
+test('the page names the node that answers, and shows the members, the checks and the JSON', async () => {
   const leader = await dashboard.cluster.leader();
   const page = await dashboard.open('cluster', { node: dashboard.cluster.nodes.get('node-2').url });
   await page.getByText(/as seen by node-2, \d+ s ago/).waitFor();

@@ -1,15 +1,14 @@
-import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { TaskError } from '../../client/js/src/orchestrator/index.js';
 import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
-import { newWorker, rowOf, submit, untilStopped } from './support/workers';
+import { panelOf, rowOf, submit } from './support/steps';
+import { newWorker, untilStopped } from './support/workers';
 
 const dashboard = useDashboard();
 
 const get = (path: string) => dashboard.call('GET', path);
 const idsOfComponents = async () => (await get('/components')).items.map(({ id }) => id);
-const panelOf = (page: Page) => page.getByRole('region', { name: 'Component', exact: true });
 const sendDurable = (id: string, type: string, payload?: unknown) =>
   dashboard.call('POST', `/components/${id}/messages`, { type, payload, durable: true });
 
@@ -137,7 +136,7 @@ test('durable messages wait in the queue, die with their component, and are requ
   await newWorker(dashboard, { id: 'search', type: 'service', slots: 0 }).start();
   for (const type of ['receipt', 'reminder', 'survey']) await sendDurable('mailer', type, { order: 1042 });
   const page = await dashboard.open('components');
-  const panel = panelOf(page);
+  const panel = panelOf(page, 'Component');
   await page.getByRole('link', { name: 'Mailer' }).click();
   await page.getByTestId('send-message').click();
   expect(await page.getByLabel('Durable').isChecked()).toBe(true);
@@ -193,7 +192,7 @@ test('the texts of a component stay text, also on a phone', async () => {
   await dashboard.call('PUT', '/components/markup', { ...texts, capabilities: [MARKUP] });
   await sendDurable('markup', MARKUP, MARKUP);
   const page = await dashboard.open('components?component=markup', PHONE);
-  await panelOf(page).getByRole('listitem').getByText(MARKUP).first().waitFor();
+  await panelOf(page, 'Component').getByRole('listitem').getByText(MARKUP).first().waitFor();
   await expectMarkupAsText(page);
   await expectAccessible(page, 'component-phone');
   await page.getByRole('link', { name: 'Message log' }).click();

@@ -7,6 +7,7 @@ import type { Page } from 'playwright-core';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
 import { type Dashboard, PHONE, useDashboard } from './support/dashboard';
+import { shownRunId } from './support/steps';
 
 const figure = (page: Page, name: string) => page.getByRole('link', { name: new RegExp(`^${name} `) });
 const approvalOf = (page: Page, prompt: string) => page.getByTestId('approval').filter({ hasText: prompt });
@@ -20,8 +21,8 @@ async function decisionOf(dashboard: Dashboard, runId: string, status: string) {
   return (await dashboard.call('GET', `/runs/${runId}`)).steps[0];
 }
 
-describe('with open access', () => {
-  const dashboard = useDashboard(3, '--restart-delay', '10m');
+describe('on a new cluster', () => {
+  const dashboard = useDashboard(1);
 
   test('a new cluster offers commands that work, and a demo', async () => {
     const page = await dashboard.open('');
@@ -31,16 +32,23 @@ describe('with open access', () => {
     const commands = await page.locator('.command code').allTextContents();
     expect(commands).toHaveLength(3);
     await page.getByTestId('run-demo').click();
-    await page.waitForURL('**/ui/runs/run_*');
+    const demo = await shownRunId(page);
     const cwd = await mkdtemp(join(tmpdir(), 'orc-overview-'));
     onTestFinished(() => rm(cwd, { recursive: true }));
     const script = [`orc() { command "\${ORC_BIN:-orc}" "$@"; }`, ...commands].join('\n');
     const { stdout } = await promisify(execFile)('sh', ['-ec', script], { cwd });
     expect(stdout).toContain('Hello');
-    await expect.poll(() => dashboard.statusOf(page.url().split('/').pop() ?? '')).toBe('completed');
+    await expect.poll(() => dashboard.statusOf(demo)).toBe('completed');
   });
+});
+
+describe('with known counts', () => {
+  const dashboard = useDashboard();
 
   test('the figures, charts and failures follow the cluster', async () => {
+    const definition = { name: 'Hello', steps: [{ id: 'greet', action: 'echo' }] };
+    await dashboard.run({ definition }, 'completed');
+    await dashboard.run({ definition }, 'completed');
     const page = await dashboard.open('');
     await page.getByText('No run has failed').waitFor();
     const failing = { name: 'Nightly import', steps: [{ id: 'check', condition: 'false', onFalse: 'fail' }] };
@@ -76,6 +84,10 @@ describe('with open access', () => {
     await figure(page, 'Oldest waiting task').click();
     await page.waitForURL('**/ui/tasks?*action=gpu*');
   });
+});
+
+describe('with open access', () => {
+  const dashboard = useDashboard(1);
 
   test('an approval takes its form, a name and a comment, on a phone', async () => {
     const properties = {
@@ -129,10 +141,13 @@ describe('with open access', () => {
     await page.getByRole('dialog').getByLabel('Workflow').selectOption('open');
     await page.getByLabel('Inputs').fill('{"any": [1]}');
     await page.getByTestId('submit').click();
-    await page.waitForURL('**/ui/runs/run_*');
-    const run = await dashboard.call('GET', `/runs/${page.url().split('/').pop()}`);
+    const run = await dashboard.call('GET', `/runs/${await shownRunId(page)}`);
     expect(run).toMatchObject({ workflowVersion: 'open@1', inputs: { any: [1] } });
   });
+});
+
+describe('with a node that stays down', () => {
+  const dashboard = useDashboard(3, '--restart-delay', '10m');
 
   test('the banner names a node that is down', async () => {
     const page = await dashboard.open('');

@@ -3,12 +3,12 @@ import { expect, test } from 'vitest';
 import { TaskError } from '../../client/js/src/orchestrator/index.js';
 import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
-import { newWorker, rowOf, submit, untilStopped } from './support/workers';
+import { panelOf, rowOf, submit } from './support/steps';
+import { newWorker, untilStopped } from './support/workers';
 
 const dashboard = useDashboard();
 
 const taskOf = (id: string) => dashboard.call('GET', `/tasks/${id}`);
-const panelOf = (page: Page) => page.getByRole('region', { name: 'Task', exact: true });
 const selectedId = (page: Page) => new URL(page.url()).searchParams.get('task') as string;
 const deadOf = async (action: string) => (await dashboard.call('GET', `/tasks/dead?action=${action}`)).items;
 
@@ -61,7 +61,7 @@ test('the list and the panel say what tasks wait for, and why a task failed', as
   expect(await rowOf(page, 'Nightly').textContent()).toMatch(/Starts in [78] h/);
   await expectAccessible(page, 'tasks');
 
-  const panel = panelOf(page);
+  const panel = panelOf(page, 'Task');
   await page.getByRole('link', { name: 'Resize the banner' }).click();
   expect(await panel.getByRole('group', { name: 'Payload' }).textContent()).toContain('"width": 1200');
   expect(await panel.getByRole('group', { name: 'Output' }).textContent()).toContain('"width": 600');
@@ -139,7 +139,7 @@ test('a link keeps the filters, the page and the panel', async () => {
   await page.getByRole('link', { name: 'Next page' }).click();
   await page.getByRole('link', { name: 'Page 51' }).click();
   await page.reload();
-  await panelOf(page).getByRole('heading', { name: 'Page 51' }).waitFor();
+  await panelOf(page, 'Task').getByRole('heading', { name: 'Page 51' }).waitFor();
   await expect.poll(() => page.locator('[data-row] a').allTextContents()).toEqual(['Page 50', 'Page 51']);
   expect(await page.getByLabel('Status').inputValue()).toBe('queued');
 });
@@ -194,7 +194,7 @@ test('dead letters are retried, requeued and dropped, one or all of an action', 
   const retried = await idOf('ocr 0');
   await page.getByRole('link', { name: 'ocr 0' }).click();
   await page.getByTestId('retry-task').click();
-  await panelOf(page).getByRole('link', { name: retried }).waitFor();
+  await panelOf(page, 'Task').getByRole('link', { name: retried }).waitFor();
   expect((await taskOf(selectedId(page))).requeuedFrom).toBe(retried);
   await page.keyboard.press('Escape');
 
@@ -253,11 +253,11 @@ test('the texts of a task stay text, also on a phone', async () => {
   const id = await schedule({ name: MARKUP, action: MARKUP, payload: MARKUP }, 'failed');
   await dashboard.call('POST', `/actions/${encodeURIComponent(MARKUP)}/pause`);
   const page = await dashboard.open(`tasks?task=${id}`, PHONE);
-  await panelOf(page).getByTestId('explanation').waitFor();
+  await panelOf(page, 'Task').getByTestId('explanation').waitFor();
   await expectAccessible(page, 'task-phone');
   for (const part of ['Details', 'Attempts', 'Log']) {
     await page.getByRole('link', { name: part, exact: true }).click();
-    await panelOf(page).locator('.card-body').getByText(MARKUP).first().waitFor();
+    await panelOf(page, 'Task').locator('.card-body').getByText(MARKUP).first().waitFor();
     await expectMarkupAsText(page);
   }
   await page.getByRole('link', { name: 'Close' }).click();

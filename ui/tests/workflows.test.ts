@@ -2,6 +2,7 @@ import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
 import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
+import { rowOf, shownRunId } from './support/steps';
 
 const dashboard = useDashboard();
 
@@ -25,12 +26,10 @@ steps:
 const plain = (id: string, text = 'one') =>
   `{ id: ${id}, name: ${id}, steps: [{ id: say, action: echo, with: { text: ${text} } }] }`;
 const stored = (name: string) => dashboard.call('GET', `/workflows/${name}`);
-const rowOf = (page: Page, text: string) => page.getByRole('row').filter({ hasText: text });
 
 /** The run that the page has gone to. */
 async function shownRun(page: Page) {
-  await page.waitForURL('**/ui/runs/run_*');
-  return dashboard.call('GET', new URL(page.url()).pathname.slice('/ui'.length));
+  return dashboard.call('GET', `/runs/${await shownRunId(page)}`);
 }
 
 beforeAll(async () => {

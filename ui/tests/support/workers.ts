@@ -1,6 +1,5 @@
-// Real workers, and the steps that the tests of tasks and components share.
+// Real workers for the tests of tasks and components.
 
-import type { Page } from 'playwright-core';
 import { onTestFinished } from 'vitest';
 import { Worker } from '../../../client/js/src/orchestrator/index.js';
 import type { Dashboard } from './dashboard';
@@ -19,15 +18,4 @@ export function newWorker(dashboard: Dashboard, options: ConstructorParameters<t
 /** A handler that works until its attempt is stopped. */
 export function untilStopped(_task: unknown, { signal }: { signal: AbortSignal }): Promise<never> {
   return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
-}
-
-/** Submits the open dialog, and waits for the toast with this text. */
-export async function submit(page: Page, result: string): Promise<void> {
-  await page.getByTestId('submit').click();
-  await page.getByTestId('toasts').getByText(result).waitFor();
-  await page.getByRole('dialog').waitFor({ state: 'detached' });
-}
-
-export function rowOf(page: Page, text: string) {
-  return page.locator('[data-row]', { hasText: text });
 }
