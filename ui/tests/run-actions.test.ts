@@ -6,6 +6,7 @@ import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
 import { expectAccessible } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
+import { shownRunId } from './support/steps';
 
 const dashboard = useDashboard();
 
@@ -52,16 +53,10 @@ async function open(workflow: string, status: string, query = ''): Promise<[Page
   return [await dashboard.open(`runs/${id}${query}`), id];
 }
 
-/** Waits until the page has left the run `old` for another one. */
-async function nextRun(page: Page, old: string): Promise<string> {
-  await page.waitForURL((url) => !url.pathname.endsWith(old));
-  return new URL(page.url()).pathname.replace(/.*\//, '');
-}
-
 test('a run is paused, resumed, played and signalled', async () => {
   const [page, id] = await open('release', 'waiting');
   expect(await page.getByTestId('explanation').textContent()).toContain('tested');
-  expect(await page.getByTestId('rerun-from-step').getAttribute('title')).toContain('only an ended run');
+  expect(await page.getByTestId('rerun-from-step').getAttribute('title')).toContain('Only an ended run');
   await expectAccessible(page, 'run-waiting');
   await page.getByTestId('pause').click();
   await shows(page, 'Paused');
@@ -81,7 +76,7 @@ test('a run is paused, resumed, played and signalled', async () => {
   await submit(page);
   await shows(page, 'Completed');
   expect((await step(id, 'tests')).output).toEqual({ passed: 41 });
-  expect(await page.getByTestId('retry').getAttribute('title')).toContain('nothing failed');
+  expect(await page.getByTestId('retry').getAttribute('title')).toContain('Nothing failed');
 });
 
 test('a manual step of an ended run is played in a new run', async () => {
@@ -91,7 +86,7 @@ test('a manual step of an ended run is played in a new run', async () => {
   await shows(page, 'Completed');
   await page.getByRole('link', { name: 'Preview, skipped' }).click();
   await page.getByTestId('step-play').click();
-  const played = await nextRun(page, id);
+  const played = await shownRunId(page, id);
   await expect.poll(async () => (await step(played, 'preview')).status).toBe('completed');
 });
 
@@ -112,7 +107,7 @@ test.each([
 test('a retry reuses results, and the two runs link to each other', async () => {
   const [page, id] = await open('import', 'failed');
   await page.getByTestId('retry').click();
-  const retry = await nextRun(page, id);
+  const retry = await shownRunId(page, id);
   await shows(page, 'Failed');
   expect((await report(retry)).origin).toEqual({ runId: id, how: 'retry' });
   expect(await page.getByRole('link', { name: 'Convert, completed' }).textContent()).toContain('reused');
@@ -128,7 +123,7 @@ test('a rerun starts from the beginning with other inputs', async () => {
   await page.getByRole('dialog').getByRole('alert').waitFor();
   await page.getByRole('dialog').getByLabel('limit').fill('500');
   await submit(page);
-  const rerun = await nextRun(page, id);
+  const rerun = await shownRunId(page, id);
   await shows(page, 'Completed');
   expect((await report(rerun)).inputs).toEqual({ region: 'eu', limit: 500 });
   expect((await step(rerun, 'convert')).output).toEqual({ limit: 500 });
@@ -141,7 +136,7 @@ test('a rerun starts from the failed step with other inputs, or from any step wi
   await page.getByRole('dialog').getByLabel('limit').first().fill('500');
   await page.getByText('Change the input of this step').waitFor();
   await submit(page);
-  const second = await nextRun(page, id);
+  const second = await shownRunId(page, id);
   await shows(page, 'Completed');
   expect((await step(second, 'convert')).output).toEqual({ limit: 100 });
 
@@ -151,7 +146,7 @@ test('a rerun starts from the failed step with other inputs, or from any step wi
   await page.getByRole('dialog').getByLabel('Input of the step').fill('{"limit": 7}');
   await expectAccessible(page, 'run-rerun');
   await submit(page);
-  const third = await nextRun(page, second);
+  const third = await shownRunId(page, second);
   await expect.poll(async () => (await step(third, 'convert')).output).toEqual({ limit: 7 });
   expect(await dashboard.statusOf(id)).toBe('failed');
 });
@@ -161,7 +156,7 @@ test('a rerun repeats one item', async () => {
   await page.getByTestId('step-rerun').click();
   await page.getByLabel('Only this item').fill('1');
   await submit(page);
-  const rerun = await nextRun(page, id);
+  const rerun = await shownRunId(page, id);
   await shows(page, 'Failed');
   expect((await dashboard.call('GET', `/runs/${rerun}/children`)).items).toMatchObject([{ index: 1 }]);
 });

@@ -52,7 +52,7 @@ async function apply(page: Page, action: string, result: string, word?: string):
 
 test('an empty list says what to do, and shows the first run by itself', async () => {
   const page = await dashboard.open('runs');
-  await page.getByText('There are no runs yet').waitFor();
+  await page.getByText('No runs yet').waitFor();
   const ids = await startRuns('Nightly evaluation', 'completed');
   await expect.poll(() => shownIds(page)).toEqual(ids);
 });

@@ -4,7 +4,7 @@ import { signal } from '@preact/signals';
 
 const BASE = new URL(document.baseURI).pathname;
 
-export type Params = Record<string, string | number | boolean | null | undefined>;
+type Params = Record<string, string | number | boolean | null | undefined>;
 
 export const address = signal(new URL(location.href));
 

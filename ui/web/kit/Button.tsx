@@ -1,6 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { may, type Need, type Scope } from '../api/session';
+import { capitalized } from '../format/text';
 import { toastError } from './Toasts';
 
 interface Props {
@@ -41,7 +42,7 @@ export function Button({ id, need, scope, unavailable, kind, label, onClick, chi
       data-testid={id}
       aria-label={label}
       aria-disabled={Boolean(unavailable) || isBusy}
-      title={unavailable || undefined}
+      title={unavailable ? capitalized(unavailable) : undefined}
       onClick={click}
     >
       {children}

@@ -3,6 +3,7 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { capitalized } from '../format/text';
 import { Field } from './Field';
 import { ErrorNotice } from './Notice';
 
@@ -95,7 +96,7 @@ export function FormDialog(props: FormProps) {
             class={`button primary ${props.danger ? 'danger' : ''}`}
             data-testid="submit"
             aria-disabled={Boolean(isBusy || unavailable)}
-            title={unavailable || undefined}
+            title={unavailable ? capitalized(unavailable) : undefined}
           >
             {props.submit}
           </button>

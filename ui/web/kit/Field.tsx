@@ -21,6 +21,15 @@ export function Field(props: { label: string; hint?: ComponentChildren; children
   );
 }
 
+/** The field `reason` of a dialog that stops work. */
+export function ReasonField() {
+  return (
+    <Field label="Reason (optional)">
+      <input name="reason" autocomplete="off" />
+    </Field>
+  );
+}
+
 /** A text area for JSON. Read it with `jsonValue`. */
 export function JsonField(props: { label: string; name: string; value?: unknown; hint?: string }) {
   const text = props.value === undefined ? '' : prettyJson(props.value);

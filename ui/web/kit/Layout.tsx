@@ -69,15 +69,8 @@ export function currentTab<Id extends string>(tabs: Partial<Record<Id, string>>,
 }
 
 /** Links that select a part of the view. `tabs` maps their ids to their labels. */
-export function Tabs({
-  tabs,
-  name = 'tab',
-  label,
-}: {
-  tabs: Record<string, string>;
-  name?: string;
-  label: string;
-}) {
+export function Tabs(props: { tabs: Record<string, string>; name?: string; label: string }) {
+  const { tabs, name = 'tab', label } = props;
   const current = currentTab(tabs, name);
   return (
     <nav class="tabs" aria-label={label}>
@@ -113,4 +106,9 @@ export function Labels({ labels }: { labels: Record<string, unknown> }) {
       ))}
     </span>
   );
+}
+
+/** Leaves out the labels that orc sets, which would crowd out the user's. */
+export function userLabels(labels: Record<string, unknown>): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(labels).filter(([name]) => !name.startsWith('orc.')));
 }

@@ -41,6 +41,15 @@ export function ErrorNotice({ error }: { error: unknown }) {
   );
 }
 
+/** The error of an attempt or of a message. */
+export function Failure({ error }: { error: { code: string; message: string } }) {
+  return (
+    <p>
+      <code>{error.code}</code> {error.message}
+    </p>
+  );
+}
+
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
@@ -65,11 +74,15 @@ export function Loaded<T>({
     <>
       {error !== undefined && <ErrorNotice error={error} />}
       {data !== undefined && children(data)}
-      {data === undefined && error === undefined && (
-        <p class="empty loading" aria-busy="true">
-          Loading…
-        </p>
-      )}
+      {data === undefined && error === undefined && <Loading />}
     </>
+  );
+}
+
+export function Loading() {
+  return (
+    <p class="empty loading" aria-busy="true">
+      Loading…
+    </p>
   );
 }

@@ -3,7 +3,7 @@
 import { words } from '../format/text';
 
 /** The class `tone-…` sets the CSS variables `--tone` and `--tone-bg`. */
-export type Tone = 'ok' | 'run' | 'fail' | 'warn' | 'wait' | 'idle';
+type Tone = 'ok' | 'run' | 'fail' | 'warn' | 'wait' | 'idle';
 
 const RING = 'M6 1.5a4.5 4.5 0 1 0 0 9 4.5 4.5 0 0 0 0-9';
 

@@ -1,12 +1,18 @@
 // Tables of moderate length. Lists without a limit use `useVirtualRows`.
 
 import type { ComponentChildren } from 'preact';
+import type { Query } from '../api/query';
 import { linkHere, param } from '../app/location';
+import { Loaded } from './Notice';
+import { HOLDS_ROWS, useSteady } from './steady';
 
 export interface Column<T> {
   title: string;
   cell: (row: T) => ComponentChildren;
-  /** `number` aligns to the right, `wide-only` hides the column on a phone, `wrap` allows several lines. */
+  /**
+   * `number` aligns to the right, `wide-only` hides the column on a phone, `wrap` allows several lines,
+   * `name` limits the width, and `rest` takes the remaining width.
+   */
   class?: string;
 }
 
@@ -18,14 +24,17 @@ interface Props<T> {
   /** The key of the row that is shown in detail. */
   selected?: string | number;
   /** Says why there are no rows, and how to get some. */
-  empty: ComponentChildren;
+  empty?: ComponentChildren;
 }
 
-export function Table<T>({ label, columns, rows, rowKey, selected, empty }: Props<T>) {
+/** The rows keep their places while the pointer aims at one. Their cells still change. */
+export function Table<T>({ label, columns, rows: latest, rowKey, selected, empty }: Props<T>) {
+  const byKey = new Map(latest.map((row) => [rowKey(row), row]));
+  const rows = useSteady(latest, [...byKey.keys()].join()).map((row) => byKey.get(rowKey(row)) ?? row);
   if (rows.length === 0) return <div class="empty">{empty}</div>;
   return (
     <Scrollable label={label}>
-      <table aria-label={label}>
+      <table aria-label={label} {...HOLDS_ROWS}>
         <thead>
           <tr>
             {columns.map((column) => (
@@ -48,6 +57,27 @@ export function Table<T>({ label, columns, rows, rowKey, selected, empty }: Prop
         </tbody>
       </table>
     </Scrollable>
+  );
+}
+
+interface PagedProps<T> extends Omit<Props<T>, 'rows'> {
+  query: Query<{ items: T[]; nextCursor?: string | null }>;
+  /** The parameter of the address that holds the cursor. */
+  cursorName?: string;
+  arrange?: (rows: T[]) => T[];
+}
+
+/** One page of a list of the API. */
+export function PagedTable<T>({ query, cursorName, arrange, ...table }: PagedProps<T>) {
+  return (
+    <Loaded query={query}>
+      {({ items, nextCursor }) => (
+        <div>
+          <Table {...table} rows={arrange?.(items) ?? items} />
+          <Pager next={nextCursor} name={cursorName} />
+        </div>
+      )}
+    </Loaded>
   );
 }
 

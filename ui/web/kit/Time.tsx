@@ -21,6 +21,15 @@ export function absoluteTime(at: string | number): string {
   return clockTime(at).slice(0, -4) + (timeZone.value === 'utc' ? ' UTC' : '');
 }
 
+/** The time of day to the millisecond, with the date as its tooltip. */
+export function ClockTime({ at }: { at: string }) {
+  return (
+    <time class="number muted" dateTime={at} title={absoluteTime(at)}>
+      {clockTime(at).slice(11)}
+    </time>
+  );
+}
+
 /** A relative time that ticks, with the absolute time as its tooltip. */
 export function Time({ at }: { at: Instant }) {
   if (!at) return <span class="muted">–</span>;

@@ -8,6 +8,7 @@ import { link } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { openDialog } from '../../kit/Dialog';
 import { Time } from '../../kit/Time';
+import { scopeOf } from '../runs/permissions';
 import { Decision } from './Decision';
 import './approvals.css';
 
@@ -15,7 +16,7 @@ export function Approval({ approval }: { approval: Api<'ApprovalView'> }) {
   const { runId, step, workflow, stepName, approvers, since, until } = approval;
   const { prompt, form, selfApproval } = isObject(approval.request) ? approval.request : {};
   const caller = identity.value;
-  // Only the run tells who started it, and which stored workflow the limits of a token apply to.
+  // Only the run has its user, and the stored workflow that the limits of a token apply to.
   const needsRun = caller?.mode === 'on' && (selfApproval === false || !may('read'));
   const run = useQuery('/runs/{id}', needsRun && { path: { id: runId } }, { live: false }).data;
   const isOwnRun = selfApproval === false && run && run.labels['orc.user'] === caller?.name;
@@ -24,7 +25,7 @@ export function Approval({ approval }: { approval: Api<'ApprovalView'> }) {
       id={verdict}
       kind={verdict === 'approve' ? 'primary' : 'danger'}
       need="approve"
-      scope={{ workflow: run?.workflowVersion?.split('@')[0] }}
+      scope={run && scopeOf(run)}
       unavailable={isOwnRun && 'you started this run, so another person must decide'}
       onClick={() =>
         openDialog(<Decision approval={approval} verdict={verdict} prompt={String(prompt)} schema={form} />)

@@ -1,10 +1,11 @@
 // The dialog that approves or rejects.
 
-import { ApiError, api } from '../../api/client';
+import { api } from '../../api/client';
 import { identity } from '../../api/session';
 import type { Api } from '../../api/types';
 import { remembered } from '../../app/preferences';
 import { words } from '../../format/text';
+import { hasCode } from '../../kit/answers';
 import { Json } from '../../kit/Code';
 import { FormDialog } from '../../kit/Dialog';
 import { Field } from '../../kit/Field';
@@ -54,14 +55,14 @@ export function Decision({ approval, verdict, prompt, schema }: Props) {
 
 /** The hint says how to get the form from the API, and this dialog already shows it. */
 function dropHintAboutForm(error: unknown): never {
-  if (error instanceof ApiError && error.problem.code === 'VALIDATION_FAILED') error.problem.hint = undefined;
+  if (hasCode(error, 'VALIDATION_FAILED')) error.problem.hint = undefined;
   throw error;
 }
 
 function NameField({ approvers }: { approvers: string[] }) {
   const name = identity.value?.name ?? lastName.peek();
   return (
-    <Field label="Your name" hint="Access is not on, so the cluster records this name without proof.">
+    <Field label="Your name" hint="Access is open, so the cluster records this name without proof.">
       {approvers.length === 0 ? (
         <input name="by" defaultValue={name} placeholder="anonymous" />
       ) : (

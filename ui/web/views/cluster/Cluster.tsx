@@ -1,5 +1,3 @@
-import './cluster.css';
-
 import { useLoad } from '../../api/query';
 import { counted, duration } from '../../format/text';
 import { Button } from '../../kit/Button';
@@ -12,11 +10,12 @@ import { now } from '../../kit/Time';
 import { AddNode } from './AddNode';
 import { openTransfer, takeSnapshot, whyNoTransfer } from './actions';
 import { disagreements, isUp, isVoter, quorumStatement, spareVoters } from './agreement';
-import { Health } from './Health';
+import { failedChecks, Health } from './Health';
 import { NodeCard } from './NodeCard';
 import { Replication } from './Replication';
 import { type Survey, survey } from './survey';
 import { Terms, useTerms } from './Terms';
+import './cluster.css';
 
 const TABS = { nodes: 'Nodes', health: 'Health checks', json: 'JSON' };
 
@@ -28,7 +27,7 @@ export function Cluster() {
   const tab = currentTab(TABS);
   return (
     <>
-      <PageHeader title="Cluster" status={seen && statusOf(seen)} details={seen && <Speaker seen={seen} />}>
+      <PageHeader title="Cluster" status={seen && statusOf(seen)} details={seen && <SeenBy seen={seen} />}>
         {seen && <Actions seen={seen} />}
       </PageHeader>
       <Loaded query={query}>
@@ -67,7 +66,7 @@ function statusOf({ cluster, nodes, health }: Survey): string {
   return health.healthy && nodes.every(isUp) ? 'healthy' : 'degraded';
 }
 
-function Speaker({ seen }: { seen: Survey }) {
+function SeenBy({ seen }: { seen: Survey }) {
   const age = duration(Math.max(now.value - seen.at, 1000)).replace(/\.\d s/, ' s');
   return (
     <span class="muted">
@@ -132,13 +131,14 @@ function Summary({ seen }: { seen: Survey }) {
 
 function warningsOf({ cluster, nodes, cutOff, health }: Survey): string[] {
   const { seenBy, leader } = cluster;
-  const failed = health.checks.filter((check) => check.status !== 'ok');
   return [
-    ...(leader ? [] : [`${seenBy} knows no leader. Nothing can be written until one is elected.`]),
+    ...(leader ? [] : [`${seenBy} has no leader. Nothing can be written until one is elected.`]),
     ...cutOff.map(
       ({ id }) => `${id} answers this browser, but not ${seenBy}. Check the network between them.`,
     ),
     ...disagreements([...nodes, ...cutOff]),
-    ...failed.map(({ name, message }) => `The check \`${name}\` fails on ${seenBy}: ${message}`),
+    ...failedChecks(health).map(
+      ({ name, message }) => `The check \`${name}\` fails on ${seenBy}: ${message}`,
+    ),
   ];
 }

@@ -35,6 +35,10 @@ export function Health({ health, node }: { health: Api<'HealthStatus'>; node: st
   );
 }
 
+export function failedChecks({ checks }: Api<'HealthStatus'>): Api<'HealthCheck'>[] {
+  return checks.filter(({ status }) => status !== 'ok');
+}
+
 function amount(number: number | null | undefined, unit: string): string {
   if (number == null) return '–';
   if (unit === 'bytes') return bytes(number);

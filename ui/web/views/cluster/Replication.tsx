@@ -1,5 +1,6 @@
 import { count, counted } from '../../format/text';
 import { Card } from '../../kit/Layout';
+import { Meter } from '../../kit/Meter';
 import type { Node } from './agreement';
 
 /** The bars show only the end of the log. Against its whole length, no lag would be visible. */
@@ -17,9 +18,7 @@ export function Replication({ nodes, leader }: { nodes: Node[]; leader?: string 
         return (
           <div key={node.id} class="cluster-progress">
             <span>{node.id}</span>
-            <div class="cluster-bar" aria-hidden="true">
-              <div style={{ width: `${100 * (1 - (lag ?? window) / window)}%` }} />
-            </div>
+            <Meter share={1 - (lag ?? window) / window} />
             <span class="number">{describe(lag, Boolean(leader))}</span>
           </div>
         );

@@ -36,7 +36,7 @@ export function useTerms(seen: Survey | undefined): Term[] {
 export function Terms({ terms }: { terms: Term[] }) {
   return (
     <Card title="Terms since this view was opened" flush>
-      <Table label="Terms" columns={COLUMNS} rows={terms} rowKey={(term) => term.number} empty="" />
+      <Table label="Terms" columns={COLUMNS} rows={terms} rowKey={(term) => term.number} />
     </Card>
   );
 }

@@ -21,9 +21,9 @@ export function whyNoTransfer(seen: Survey): string | false {
 }
 
 export function openTransfer(seen: Survey): void {
-  const transfer = async (field: (name: string) => string) => {
+  const transfer = async (value: (name: string) => string) => {
     const { leader } = await api.post('/cluster/transfer-leadership', {
-      body: { to: field('to') || undefined },
+      body: { to: value('to') || undefined },
     });
     toast(`${leader} is the leader now`);
   };

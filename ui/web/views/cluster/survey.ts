@@ -1,4 +1,4 @@
-// Asks the cluster about itself. None of these calls needs a leader.
+// Loads the status of the cluster and its nodes. None of these calls needs a leader.
 
 import { api, send } from '../../api/client';
 import { NODES } from '../../api/nodes';
@@ -28,7 +28,7 @@ export async function survey(signal: AbortSignal): Promise<Survey> {
   return { at, cluster, health, nodes, cutOff: reports.flat().filter((node) => down.includes(node.id)) };
 }
 
-/** What the node at an address says about itself. The list is empty if it does not answer. */
+/** The report of the node at an address about itself. The list is empty if it does not answer. */
 async function ownReport(address: string, closed: AbortSignal): Promise<Node[]> {
   const signal = AbortSignal.any([closed, AbortSignal.timeout(DIRECT_CALL_MAX_MS)]);
   try {

@@ -3,15 +3,14 @@ import { link, linkHere } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { CopyId } from '../../kit/Copy';
 import { currentTab, Facts, Tabs } from '../../kit/Layout';
+import { Usage } from '../../kit/Meter';
 import { Loaded } from '../../kit/Notice';
-import { Status } from '../../kit/Status';
-import { Panel } from '../tasks/Panel';
+import { Panel } from '../../kit/Panel';
 import { type Component, factsOf, HEARTBEAT_REFRESH } from './component';
 import { Deregister } from './Deregister';
 import { MessageLog } from './MessageLog';
 import { DeadMessages, QueuedMessages } from './Messages';
 import { openSend } from './SendMessage';
-import { Usage } from './Usage';
 
 const PARTS = { queue: 'Queue', dead: 'Dead messages', log: 'Message log' };
 const CLOSED = { component: '', part: '', queueCursor: '', deadCursor: '' };
@@ -21,7 +20,12 @@ export function ComponentPanel({ id }: { id: string }) {
   const part = currentTab(PARTS, 'part');
   // The dead messages and the log outlast the component, so they do not depend on its query.
   return (
-    <Panel label="Component" title={component.data?.name ?? id} close={linkHere(CLOSED)}>
+    <Panel
+      label="Component"
+      title={component.data?.name ?? id}
+      status={component.data?.status}
+      close={linkHere(CLOSED)}
+    >
       <Loaded query={component}>{(component) => <Summary component={component} />}</Loaded>
       <Tabs label="Messages of the component" name="part" tabs={PARTS} />
       {part === 'queue' && component.data && <QueuedMessages component={id} />}
@@ -34,18 +38,15 @@ export function ComponentPanel({ id }: { id: string }) {
 function Summary({ component }: { component: Component }) {
   const { id, capabilities, slots } = component;
   const facts = {
+    Id: <CopyId id={id} />,
     Type: component.type,
     Capabilities: capabilities.length > 0 && <code>{capabilities.join(', ')}</code>,
     ...factsOf(component),
     Queue: <Usage used={component.messagesQueued} total={component.messagesQueuedMax} />,
+    Tasks: slots > 0 && <a href={link(['workers', id])}>Show its tasks</a>,
   };
   return (
     <>
-      <div class="row">
-        <Status status={component.status} />
-        <CopyId id={id} />
-        {slots > 0 && <a href={link(['workers', id])}>Show its tasks</a>}
-      </div>
       <div class="row">
         <Button id="send-message" need="write" onClick={() => openSend(component)}>
           Send a message

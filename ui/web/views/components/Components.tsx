@@ -3,16 +3,15 @@ import { useQuery } from '../../api/query';
 import { linkHere, param } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { Card, currentTab, PageHeader, Tabs } from '../../kit/Layout';
+import { Usage } from '../../kit/Meter';
 import { Loaded } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
-import type { Column } from '../../kit/Table';
+import { type Column, Table } from '../../kit/Table';
 import { Time } from '../../kit/Time';
-import { SteadyTable } from '../tasks/SteadyTable';
 import { ComponentPanel } from './ComponentPanel';
 import { type Component, ComponentFilters, HEARTBEAT_REFRESH, matchesFilters } from './component';
 import { DeadMessages } from './Messages';
 import { openSend } from './SendMessage';
-import { Usage } from './Usage';
 
 const TABS = { list: 'All components', dead: 'Dead messages' };
 
@@ -20,10 +19,10 @@ const COLUMNS: Column<Component>[] = [
   { title: 'Status', cell: ({ status }) => <Status status={status} /> },
   {
     title: 'Component',
-    class: 'components-names',
+    class: 'name',
     cell: ({ id, name }) => <a href={linkHere({ component: id, queueCursor: '', deadCursor: '' })}>{name}</a>,
   },
-  { title: 'Type', class: 'components-names wide-only', cell: ({ type }) => type },
+  { title: 'Type', class: 'name wide-only', cell: ({ type }) => type },
   { title: 'Heartbeat', class: 'wide-only', cell: ({ lastHeartbeatAt }) => <Time at={lastHeartbeatAt} /> },
   {
     title: 'Queue',
@@ -36,10 +35,10 @@ const COLUMNS: Column<Component>[] = [
 const MORE_COLUMNS: Column<Component>[] = [
   {
     title: 'Capabilities',
-    class: 'components-names wide-only',
+    class: 'name wide-only',
     cell: (row) => <code>{row.capabilities.join(', ')}</code>,
   },
-  { title: 'Version', class: 'components-names wide-only', cell: ({ version }) => version },
+  { title: 'Version', class: 'name wide-only', cell: ({ version }) => version },
   { title: 'Node', class: 'wide-only', cell: ({ node }) => node },
 ];
 
@@ -78,7 +77,7 @@ function ComponentList({ selected }: { selected: string }) {
       <Card flush>
         <Loaded query={components}>
           {({ items }) => (
-            <SteadyTable
+            <Table
               label="Components"
               columns={selected ? COLUMNS : [...COLUMNS, ...MORE_COLUMNS]}
               rows={items.filter(matchesFilters)}

@@ -9,7 +9,7 @@ import { Button } from '../../kit/Button';
 import { Json } from '../../kit/Code';
 import { CopyId } from '../../kit/Copy';
 import { FormDialog, openDialog } from '../../kit/Dialog';
-import { Loaded } from '../../kit/Notice';
+import { Failure, Loaded } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
 import { Pager } from '../../kit/Table';
 import { Time } from '../../kit/Time';
@@ -58,7 +58,7 @@ function Messages(props: { query: Query<Api<'DurableMessagePage'>>; cursorName: 
           {items.length === 0 ? (
             <p class="empty">{props.empty}</p>
           ) : (
-            <ul class="components-list">
+            <ul class="list">
               {items.map((message) => (
                 <Message key={message.id} message={message} />
               ))}
@@ -108,11 +108,7 @@ function Message({ message }: { message: Api<'DurableMessage'> }) {
           </>
         )}
       </div>
-      {error && (
-        <p>
-          <code>{error.code}</code> {error.message}
-        </p>
-      )}
+      {error && <Failure error={error} />}
       <details>
         <summary class="muted">
           Sent <Time at={message.sentAt} />, {counted(message.deliveries, 'delivery', 'deliveries')}

@@ -4,6 +4,7 @@ import { counted, duration } from '../../format/text';
 import { Json } from '../../kit/Code';
 import { Dialog, FormDialog, openDialog } from '../../kit/Dialog';
 import { Field, JsonField, jsonValue } from '../../kit/Field';
+import { Failure } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
 import { toast } from '../../kit/Toasts';
 import type { Component } from './component';
@@ -56,20 +57,14 @@ function Replies({ replies, elapsedMs }: { replies: Api<'MessageReply'>[]; elaps
         <p class="muted">
           {replies.length > 0 ? `${result} in ${duration(elapsedMs)}` : 'No component is connected.'}
         </p>
-        <ul class="components-list">
+        <ul class="list">
           {replies.map(({ componentId, error, payload }) => (
             <li key={componentId} class="stack">
               <div class="row">
                 <Status status={error ? 'failed' : 'ok'} label={error ? 'Error' : 'Replied'} />
                 <strong>{componentId}</strong>
               </div>
-              {error ? (
-                <p>
-                  <code>{error.code}</code> {error.message}
-                </p>
-              ) : (
-                <Json label={`Reply of ${componentId}`} value={payload} />
-              )}
+              {error ? <Failure error={error} /> : <Json label={`Reply of ${componentId}`} value={payload} />}
             </li>
           ))}
         </ul>

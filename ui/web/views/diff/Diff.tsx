@@ -1,9 +1,8 @@
-import './diff.css';
-
 import { useMemo, useState } from 'preact/hooks';
 import { count } from '../../format/text';
 import { Scrollable } from '../../kit/Table';
 import { blocksOf, type Line } from './blocks';
+import './diff.css';
 
 const LINES_AT_ONCE = 1000;
 
@@ -21,14 +20,14 @@ export function Diff({ label, diff }: { label: string; diff: string }) {
           {isChange ? (
             <>
               <del class="tone-fail">{numbered(before, '−')}</del>
-              <ins class="tone-ok">{numbered(after, '+')}</ins>
+              <ins class="diff-after tone-ok">{numbered(after, '+')}</ins>
             </>
           ) : (
             <>
               <div class="diff-copy" aria-hidden="true">
                 {numbered(before, '')}
               </div>
-              <div>{numbered(after, '')}</div>
+              <div class="diff-after">{numbered(after, '')}</div>
             </>
           )}
         </div>

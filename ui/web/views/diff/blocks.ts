@@ -1,7 +1,7 @@
 // Differences between two texts, as blocks that can stand side by side.
 
 /** Lines that both texts have, or lines of the old text with the lines that replace them. */
-export interface Block {
+interface Block {
   isChange: boolean;
   /** Whether unchanged lines are left out before this block. */
   followsGap: boolean;

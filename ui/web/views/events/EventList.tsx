@@ -7,9 +7,10 @@ import { may } from '../../api/session';
 import type { Api } from '../../api/types';
 import { linkHere, param } from '../../app/location';
 import { Json } from '../../kit/Code';
-import { Card, Facts } from '../../kit/Layout';
+import { Facts } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
-import { absoluteTime, clockTime } from '../../kit/Time';
+import { Panel } from '../../kit/Panel';
+import { absoluteTime, ClockTime } from '../../kit/Time';
 import { type Column, VirtualTable } from '../runs/VirtualTable';
 import { subjectLink } from './subject';
 import './events.css';
@@ -44,7 +45,7 @@ export function EventList({ label, events, box }: Props) {
     <div class="split">
       <div class="card">
         {events.length === 0 ? (
-          <p class="empty">No events match. Every change in the cluster is recorded as an event.</p>
+          <p class="empty">No event matches. Every change in the cluster is recorded as an event.</p>
         ) : (
           <VirtualTable
             label={label}
@@ -66,14 +67,9 @@ function Details({ seq, listed }: { seq: number; listed?: Event }) {
   const stored = useQuery('/events/{seq}', !listed && may('read') && { path: { seq } }, {
     everyMs: Infinity,
   });
-  const close = (
-    <a href={linkHere({ event: '' })} data-close>
-      Close
-    </a>
-  );
   if (!listed && !may('read')) return null;
   return (
-    <Card title={`Event ${seq}`} actions={close}>
+    <Panel label="Event" title={`Event ${seq}`} close={linkHere({ event: '' })}>
       <Loaded query={listed ? { data: listed } : stored}>
         {(event) => (
           <>
@@ -84,20 +80,11 @@ function Details({ seq, listed }: { seq: number; listed?: Event }) {
           </>
         )}
       </Loaded>
-    </Card>
+    </Panel>
   );
 }
 
-// Rows are not rendered again. These components follow the time zone and the address by themselves.
-
-function ClockTime({ at }: { at: string }) {
-  return (
-    <time class="number muted" dateTime={at} title={absoluteTime(at)}>
-      {clockTime(at).slice(11)}
-    </time>
-  );
-}
-
+/** Rows are not rendered again, so this link follows the address by itself. */
 function DetailsLink({ event }: { event: Event }) {
   return <a href={linkHere({ event: event.seq })}>{event.type}</a>;
 }

@@ -1,9 +1,10 @@
-// Says in words why a run or a task waits or how it ended, with the causes and what would help.
+// Explains why a run or a task waits or how it ended, with the causes and what would help.
 
 import type { Api } from '../../api/types';
 import { capitalized, count } from '../../format/text';
 import { Notice, Prose } from '../../kit/Notice';
 import { lookOf } from '../../kit/Status';
+import { afterName, headingOf } from './wording';
 import './explain.css';
 
 type Explained = Api<'Explanation'>;
@@ -11,12 +12,13 @@ type Explained = Api<'Explanation'>;
 const CAUSES_AT_FIRST = 3;
 
 interface Props {
+  subject: 'run' | 'task';
   explanation: Explained;
   /** The link to the step or task with this id. */
   hrefOf?: (id: string) => string;
 }
 
-export function Explanation({ explanation, hrefOf }: Props) {
+export function Explanation({ subject, explanation, hrefOf }: Props) {
   const { tone } = lookOf(explanation.status);
   const causes = rootCauses(explanation);
   const hints = new Set([explanation, ...causes].flatMap(({ unblock }) => unblock ?? []));
@@ -33,7 +35,7 @@ export function Explanation({ explanation, hrefOf }: Props) {
       <div class="explain" data-testid="explanation">
         <p>
           <strong>
-            <Prose text={capitalized(explanation.summary.replace(/^it waits: /, ''))} />
+            <Prose text={capitalized(headingOf(subject, explanation))} />
           </strong>
         </p>
         {lines.slice(0, shown)}
@@ -51,13 +53,6 @@ export function Explanation({ explanation, hrefOf }: Props) {
       </div>
     </Notice>
   );
-}
-
-/** A summary as the rest of a sentence that starts with a name, without the words that the heading has. */
-function afterName(summary: string, { summary: heading, error }: Explained): string {
-  const repeated = error ? `: ${error.code}: ${error.message}` : heading.replace(/^[^:]*/, '');
-  const own = repeated && summary.endsWith(repeated) ? summary.slice(0, -repeated.length) : summary;
-  return own.startsWith('it ') ? own.slice('it'.length) : `: ${own}`;
 }
 
 /** The ends of the chains of causes. The links between them only repeat their words. */

@@ -81,7 +81,7 @@ function readField(field: FormField, text: string): unknown {
   try {
     return parseJson(text);
   } catch (error) {
-    // `any` accepts plain text. For a number, the cluster says which type it expects.
+    // `any` accepts plain text. For a number, the cluster's error names the expected type.
     if (field.type !== 'object' && field.type !== 'array') return text;
     throw new Error(`\`${field.label}\` must be a JSON ${field.type}: ${(error as Error).message}`);
   }

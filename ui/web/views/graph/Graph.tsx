@@ -2,6 +2,7 @@
 
 import { useLayoutEffect } from 'preact/hooks';
 import { words } from '../../format/text';
+import { Loading } from '../../kit/Notice';
 import { lookOf, StatusIcon } from '../../kit/Status';
 import { type Edge, type Layout, NODE, nodeBeside, type Point } from './layout';
 import { useLayout } from './use-layout';
@@ -10,7 +11,7 @@ import './graph.css';
 
 const ZOOM_FACTOR = 1.4;
 
-export interface GraphNode {
+interface GraphNode {
   id: string;
   name: string;
   status?: string;
@@ -29,12 +30,7 @@ interface Props {
 export function Graph(props: Props) {
   const ids = props.nodes.map(({ id }) => id);
   const layout = useLayout(ids, props.edges);
-  if (layout) return <Canvas {...props} layout={layout} />;
-  return (
-    <p class="empty loading" aria-busy="true">
-      Loading…
-    </p>
-  );
+  return layout ? <Canvas {...props} layout={layout} /> : <Loading />;
 }
 
 function Canvas({ label, nodes, selected, hrefOf, layout }: Props & { layout: Layout }) {

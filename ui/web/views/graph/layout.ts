@@ -13,7 +13,7 @@ export interface Point {
 }
 
 /** The centre of each node, and for each edge the points that lead it around other nodes. */
-export interface Placement {
+interface Placement {
   centres: Map<string, Point>;
   detours?: Point[][];
 }

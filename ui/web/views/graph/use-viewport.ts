@@ -38,7 +38,7 @@ export function useViewport({ width, height, centres }: Layout) {
     return { x: scrollLeft / zoom + reachX, y: scrollTop / zoom + reachY, reachX, reachY };
   };
   const zoomTo = (wanted: number) => {
-    // While the whole graph is shown, its middle says less than the last point of interest.
+    // While the whole graph is shown, its middle is less useful than the last point of interest.
     if (zoom > fitting) anchor.current = visible();
     setChosen(Math.min(Math.max(wanted, fitting), ZOOM_MAX));
   };

@@ -1,9 +1,9 @@
 // Lines over time. The legend shows the values under the pointer.
 
-import { signal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Api } from '../../api/types';
 import { theme, timeZone } from '../../app/preferences';
+import { prefersDark } from '../../kit/media';
 import { ErrorNotice } from '../../kit/Notice';
 import type { Plot } from './plot';
 import { minuteOf } from './totals';
@@ -12,18 +12,12 @@ const loadPlot = () => import('./plot');
 // The node that served the page may be gone by the time a chart is shown.
 setTimeout(() => loadPlot().catch(() => {}), 2000);
 
-const darkQuery = matchMedia('(prefers-color-scheme: dark)');
-const prefersDark = signal(darkQuery.matches);
-darkQuery.addEventListener('change', () => {
-  prefersDark.value = darkQuery.matches;
-});
-
 export interface Line {
   field: Exclude<keyof Api<'ActivityBucket'>, 'at'>;
   label: string;
   /** The name of a CSS variable. */
   colour: string;
-  /** Tells the lines apart without colour. */
+  /** Distinguishes the lines without colour. */
   dash: number[];
 }
 

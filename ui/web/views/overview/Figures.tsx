@@ -6,6 +6,8 @@ import type { Api } from '../../api/types';
 import { link } from '../../app/location';
 import { count, counted } from '../../format/text';
 import { Elapsed } from '../../kit/Time';
+import { isUp } from '../cluster/agreement';
+import { ACTIVE } from '../runs/run-list';
 import { periodOf, totalsOf } from './totals';
 
 /** Tasks cause too many events to follow them here. */
@@ -21,15 +23,12 @@ export function Figures({ status: { components, cluster } }: { status: Api<'Stat
     .filter(({ oldestAt }) => oldestAt)
     .sort((one, other) => (other.oldestAgeMs ?? 0) - (one.oldestAgeMs ?? 0));
   const { completed, failed } = totalsOf(day);
-  const lag = Math.max(
-    0,
-    ...cluster.nodes.filter(({ role }) => role !== 'down').map((node) => node.lag ?? 0),
-  );
+  const lag = Math.max(0, ...cluster.nodes.filter(isUp).map((node) => node.lag ?? 0));
   return (
     <div class="overview-figures">
       <Figure
         name="Active runs"
-        href={link(['runs'], { status: 'queued,running,paused,waiting,cancelling' })}
+        href={link(['runs'], { status: ACTIVE.join() })}
         value={count(runs.activeWorkflows)}
         note={`${count(runs.queuedWorkflows)} queued · ${count(runs.waitingWorkflows)} waiting`}
       />

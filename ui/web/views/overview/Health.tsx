@@ -4,15 +4,16 @@ import type { Api } from '../../api/types';
 import { link } from '../../app/location';
 import { capitalized, counted } from '../../format/text';
 import { Notice } from '../../kit/Notice';
+import { failedChecks } from '../cluster/Health';
 
 type Status = Api<'Status'>;
 
-/** Shows only what needs attention. The heading of the page says that all is well. */
+/** Shows only what needs attention. The heading of the page shows a healthy status. */
 export function Health({ status }: { status: Status }) {
   const condition = conditionOf(status);
   const { deadlocks, pausedActions, deadTasks } = status.components.taskScheduler;
   const down = downNodes(status);
-  const checks = failedChecks(status).filter(({ name }) => name !== 'nodes' || down.length === 0);
+  const checks = failedChecks(status.health).filter(({ name }) => name !== 'nodes' || down.length === 0);
   const taskNotes = [
     deadlocks.length > 0 && `Deadlock: ${deadlocks.join(', ')}.`,
     pausedActions.length > 0 && `Paused actions: ${pausedActions.join(', ')}.`,
@@ -31,12 +32,12 @@ export function Health({ status }: { status: Status }) {
               <code>{name}</code> {capitalized(message)}
             </p>
           ))}
-          <a href={link(['cluster'])}>See the nodes</a>
+          <a href={link(['cluster'])}>Show the nodes</a>
         </Notice>
       )}
       {taskNotes.length > 0 && (
         <Notice tone="warn">
-          {taskNotes.join(' ')} <a href={link(['tasks'])}>See the tasks</a>
+          {taskNotes.join(' ')} <a href={link(['tasks'])}>Show the tasks</a>
         </Notice>
       )}
       {status.access && status.access !== 'on' && (
@@ -51,13 +52,9 @@ export function Health({ status }: { status: Status }) {
 
 /** A cluster that only misses nodes still works, with less redundancy. */
 export function conditionOf(status: Status): 'healthy' | 'degraded' | 'unhealthy' {
-  const failed = failedChecks(status);
+  const failed = failedChecks(status.health);
   if (failed.length === 0 ? !status.healthy : failed.some(({ name }) => name !== 'nodes')) return 'unhealthy';
   return failed.length + downNodes(status).length > 0 ? 'degraded' : 'healthy';
-}
-
-function failedChecks({ health }: Status): Api<'HealthCheck'>[] {
-  return health.checks.filter(({ status }) => status !== 'ok');
 }
 
 function downNodes({ cluster }: Status): string[] {

@@ -2,7 +2,7 @@ import { duration } from '../../format/text';
 import { Status } from '../../kit/Status';
 import { type Column, Table } from '../../kit/Table';
 import { Elapsed } from '../../kit/Time';
-import { type Attempt, attemptsOf } from './spans';
+import { type Attempt, attemptsOf } from '../tasks/attempts';
 import type { Step } from './steps';
 
 export function Attempts({ step }: { step: Step }) {
@@ -20,11 +20,9 @@ export function Attempts({ step }: { step: Step }) {
     { title: 'Worker', cell: ({ worker }) => worker },
     {
       title: 'Error',
-      class: 'run-rest',
+      class: 'rest',
       cell: ({ error }) => <span title={error?.message}>{error?.message}</span>,
     },
   ];
-  return (
-    <Table label="Attempts" columns={columns} rows={attempts} rowKey={({ number }) => number} empty="" />
-  );
+  return <Table label="Attempts" columns={columns} rows={attempts} rowKey={({ number }) => number} />;
 }

@@ -2,9 +2,8 @@ import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
 import { param } from '../../app/location';
 import { Card } from '../../kit/Layout';
-import { Loaded } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
-import { type Column, Pager, Table } from '../../kit/Table';
+import { type Column, PagedTable } from '../../kit/Table';
 import { Elapsed, Time } from '../../kit/Time';
 import { roleOf } from './RunFacts';
 import { RunLink } from './RunLink';
@@ -26,21 +25,16 @@ export function ChildrenTab({ id }: { id: string }) {
   const children = useQuery('/runs/{id}/children', { path: { id }, query: { cursor: param('children') } });
   return (
     <Card flush>
-      <Loaded query={children}>
-        {({ items, nextCursor }) => (
-          <>
-            <Table
-              label="Child runs"
-              columns={COLUMNS}
-              // The API lists the newest first, which would move all rows whenever a child starts.
-              rows={items.toReversed()}
-              rowKey={(child) => child.id}
-              empty="No child runs. Blocks, items, called workflows and cleanup steps run as children."
-            />
-            <Pager name="children" next={nextCursor} />
-          </>
-        )}
-      </Loaded>
+      <PagedTable
+        label="Child runs"
+        query={children}
+        cursorName="children"
+        columns={COLUMNS}
+        // The API lists the newest first, which would move all rows whenever a child starts.
+        arrange={(rows) => rows.toReversed()}
+        rowKey={(child) => child.id}
+        empty="No child runs. Blocks, items, called workflows and cleanup steps run as children."
+      />
     </Card>
   );
 }

@@ -7,8 +7,8 @@ import { param } from '../../app/location';
 import { bytes } from '../../format/text';
 import { Json } from '../../kit/Code';
 import { Card } from '../../kit/Layout';
-import { Loaded } from '../../kit/Notice';
-import { type Column, Pager, Table } from '../../kit/Table';
+import { Prose } from '../../kit/Notice';
+import { type Column, PagedTable } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 import type { Report } from './steps';
 
@@ -52,24 +52,14 @@ export function DataTab({ run }: { run: Report }) {
         )}
       </div>
       <Card title="Artifacts" flush>
-        <Loaded query={artifacts}>
-          {({ items, nextCursor }) => (
-            <>
-              <Table
-                label="Artifacts"
-                columns={COLUMNS}
-                rows={items}
-                rowKey={({ id }) => id}
-                empty={
-                  <>
-                    No artifacts. A step keeps files with its field <code>artifacts</code>.
-                  </>
-                }
-              />
-              <Pager name="artifacts" next={nextCursor} />
-            </>
-          )}
-        </Loaded>
+        <PagedTable
+          label="Artifacts"
+          query={artifacts}
+          cursorName="artifacts"
+          columns={COLUMNS}
+          rowKey={({ id }) => id}
+          empty={<Prose text="No artifacts. A step keeps files with its field `artifacts`." />}
+        />
       </Card>
     </>
   );

@@ -6,26 +6,19 @@ import { Json } from '../../kit/Code';
 import { Card } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
 import { type Column, Pager, Table } from '../../kit/Table';
-import { absoluteTime, clockTime } from '../../kit/Time';
+import { ClockTime } from '../../kit/Time';
 
 const PAGE_SIZE = 100;
 /** The page or the row already shows these fields. */
 const REPEATED = ['runId', 'workflow', 'workflowId', 'step', 'stepId'];
 
 const COLUMNS: Column<Api<'Event'>>[] = [
-  {
-    title: 'Time',
-    cell: ({ at }) => (
-      <span class="mono" title={absoluteTime(at)}>
-        {clockTime(at).slice(11)}
-      </span>
-    ),
-  },
+  { title: 'Time', cell: ({ at }) => <ClockTime at={at} /> },
   { title: 'Type', cell: ({ type }) => type },
   { title: 'Step', cell: ({ data }) => isObject(data) && data.stepId?.toString() },
   {
     title: 'Data',
-    class: 'run-rest',
+    class: 'rest',
     cell: (event) => (
       <details>
         <summary class="mono muted clip">{summaryOf(event.data)}</summary>

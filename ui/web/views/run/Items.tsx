@@ -3,9 +3,8 @@
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
 import { param, setParams } from '../../app/location';
-import { Loaded } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
-import { type Column, Pager, Table } from '../../kit/Table';
+import { type Column, PagedTable } from '../../kit/Table';
 import { RunLink } from './RunLink';
 import { itemCounts, type Report, type Step } from './steps';
 
@@ -24,7 +23,7 @@ const COLUMNS: Column<Api<'ItemView'>>[] = [
   { title: 'Status', cell: ({ status }) => <Status status={status} /> },
   {
     title: 'Result',
-    class: 'run-rest',
+    class: 'rest',
     cell: ({ error, output }) => error?.message ?? JSON.stringify(output)?.slice(0, 200),
   },
 ];
@@ -55,20 +54,14 @@ export function Items({ run, step, counts }: { run: Report; step: Step; counts: 
           ))}
         </select>
       </div>
-      <Loaded query={page}>
-        {({ items, nextCursor }) => (
-          <div>
-            <Table
-              label="Items"
-              columns={COLUMNS}
-              rows={items}
-              rowKey={({ index }) => index}
-              empty={status ? 'No item has this status.' : 'The list has no items.'}
-            />
-            <Pager name="items" next={nextCursor} />
-          </div>
-        )}
-      </Loaded>
+      <PagedTable
+        label="Items"
+        query={page}
+        cursorName="items"
+        columns={COLUMNS}
+        rowKey={({ index }) => index}
+        empty={status ? 'No item has this status.' : 'The list has no items.'}
+      />
     </>
   );
 }

@@ -47,7 +47,7 @@ export function whyNotRepeatable(run: Report): string | false {
 
 export function showStarted({ runId, deduplicated }: Api<'RunStarted'>): void {
   navigate(link(['runs', runId]));
-  toast(deduplicated ? 'This equal run was already active, so none was started' : 'Started a new run');
+  toast(deduplicated ? 'An equal run is already active, so none was started' : 'Started a new run');
 }
 
 export function RerunDialog({ run, steps, from: suggested = '' }: Props) {
@@ -72,7 +72,7 @@ export function RerunDialog({ run, steps, from: suggested = '' }: Props) {
     showStarted(await api.post('/runs/{id}/rerun', { path, body }));
   };
   return (
-    <FormDialog title="Rerun" submit="Start new run" onSubmit={start}>
+    <FormDialog title="Rerun" submit="Start a new run" onSubmit={start}>
       <Field
         label="Start from"
         hint="The new run reuses the results before this point. This run stays as it is."

@@ -6,6 +6,7 @@ import { useLoad } from '../../api/query';
 import { linkHere, param, setParams } from '../../app/location';
 import { CopyId } from '../../kit/Copy';
 import { Card, currentTab, PageHeader, Tabs } from '../../kit/Layout';
+import { isNarrow } from '../../kit/media';
 import { Loaded } from '../../kit/Notice';
 import { Approval } from '../approvals/Approval';
 import { Explanation } from '../explain/Explanation';
@@ -15,7 +16,6 @@ import { DataTab } from './DataTab';
 import { DefinitionTab } from './DefinitionTab';
 import { EventsTab } from './EventsTab';
 import { type LoadedRun, loadRun } from './load';
-import { isNarrow } from './narrow';
 import { RunActions } from './RunActions';
 import { RunFacts } from './RunFacts';
 import { StepsTab } from './StepsTab';
@@ -77,7 +77,7 @@ function Body({ run, steps, explanation, approvals }: LoadedRun) {
   return (
     <>
       <RunFacts run={run} />
-      {explanation && <Explanation explanation={explanation} hrefOf={hrefOf} />}
+      {explanation && <Explanation subject="run" explanation={explanation} hrefOf={hrefOf} />}
       {approvals.map((approval) => (
         <Card key={approval.id}>
           <Approval approval={approval} />

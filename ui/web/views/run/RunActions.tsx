@@ -4,11 +4,11 @@ import { api } from '../../api/client';
 import { link, navigate } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { FormDialog, openDialog } from '../../kit/Dialog';
-import { Field } from '../../kit/Field';
+import { ReasonField } from '../../kit/Field';
+import { isNarrow } from '../../kit/media';
 import { toast } from '../../kit/Toasts';
 import { scopeOf } from '../runs/permissions';
 import { CommandsDialog } from './CommandsDialog';
-import { isNarrow } from './narrow';
 import { RerunButton, RerunDialog, showStarted, whyNotRepeatable } from './Rerun';
 import { SignalButton } from './Signal';
 import type { Report, Step } from './steps';
@@ -136,11 +136,9 @@ function StopDialog({ id, how }: { id: string; how: keyof typeof STOPS }) {
     toast(`The run is ${status}`);
   };
   return (
-    <FormDialog title={`${verb} this run?`} submit={`${verb} run`} danger onSubmit={stop}>
+    <FormDialog title={`${verb} this run?`} submit={`${verb} the run`} danger onSubmit={stop}>
       <p>{effect}</p>
-      <Field label="Reason (optional)">
-        <input name="reason" autocomplete="off" />
-      </Field>
+      <ReasonField />
     </FormDialog>
   );
 }
@@ -152,7 +150,7 @@ function DeleteDialog({ id }: { id: string }) {
     toast('Deleted the run');
   };
   return (
-    <FormDialog title="Delete this run?" submit="Delete run" danger onSubmit={remove}>
+    <FormDialog title="Delete this run?" submit="Delete the run" danger onSubmit={remove}>
       <p>The run and its child runs are deleted. This cannot be undone.</p>
     </FormDialog>
   );

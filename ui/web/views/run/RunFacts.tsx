@@ -3,11 +3,12 @@
 import { useQuery } from '../../api/query';
 import { link, linkHere } from '../../app/location';
 import { words } from '../../format/text';
-import { Facts, Labels } from '../../kit/Layout';
+import { Facts, Labels, userLabels } from '../../kit/Layout';
+import { isNarrow } from '../../kit/media';
 import { Status } from '../../kit/Status';
 import { Elapsed, Time } from '../../kit/Time';
+import { TRIGGERS } from '../runs/columns';
 import { scopeOf } from '../runs/permissions';
-import { isNarrow } from './narrow';
 import { RunLink } from './RunLink';
 import type { Report } from './steps';
 
@@ -19,17 +20,17 @@ export function RunFacts({ run }: { run: Report }) {
   const { workflow } = scopeOf(run);
   const query = { origin: run.id, workflow, sort: 'createdAt', limit: REPEATS_MAX } as const;
   const repeats = useQuery('/runs', Boolean(run.endedAt) && !parent && { query }).data?.items ?? [];
-  const labels = Object.entries(run.labels).filter(([name]) => !name.startsWith('orc.'));
+  const labels = userLabels(run.labels);
   const hasChildren = run.steps.some((step) => step.childRunId || step.items?.total);
   const facts = {
     Workflow: workflow ? <a href={link(['workflows', workflow])}>{run.workflowVersion}</a> : run.workflow,
     [run.startedAt ? 'Started' : 'Created']: <Time at={run.startedAt ?? run.createdAt} />,
     Duration: run.startedAt && <Elapsed from={run.startedAt} to={run.endedAt} />,
-    Trigger: run.startedBy,
+    Trigger: TRIGGERS[run.startedBy] ?? run.startedBy,
     User: run.labels['orc.user'],
     Group: run.group,
     'Stored signals': run.signals || undefined,
-    Labels: labels.length > 0 && <Labels labels={Object.fromEntries(labels)} />,
+    Labels: Object.keys(labels).length > 0 && <Labels labels={labels} />,
     Parent: parent && <RunLink id={parent.runId} step={parent.step} />,
     'Started for': parent && roleOf(parent),
     [ORIGINS[origin?.how ?? ''] ?? 'Started by']: origin && <RunLink id={origin.runId} />,
@@ -63,15 +64,8 @@ export function RunFacts({ run }: { run: Report }) {
 }
 
 /** What a child run does for its parent: `evaluate[7]`, `On failure`, `Compensate deploy`. */
-export function roleOf({
-  handler,
-  step,
-  index,
-}: {
-  handler?: string;
-  step?: string;
-  index?: number;
-}): string {
+export function roleOf(child: { handler?: string; step?: string; index?: number }): string {
+  const { handler, step, index } = child;
   const path = index === undefined ? step : `${step}[${index}]`;
   return [handler && words(handler), path].filter(Boolean).join(' ');
 }

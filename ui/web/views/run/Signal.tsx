@@ -17,7 +17,7 @@ export function SignalButton({ id, run, steps }: { id: string; run: Report; step
       kind={awaited.length > 0 ? 'primary' : undefined}
       onClick={() => openDialog(<SignalDialog id={run.id} awaited={awaited} />)}
     >
-      Send signal
+      Send a signal
     </Button>
   );
 }

@@ -1,25 +1,26 @@
 // Everything about one step: its error, attempts, items, log, input and output.
 
-import { useEffect, useRef } from 'preact/hooks';
 import { useQuery } from '../../api/query';
 import { may } from '../../api/session';
 import type { Api } from '../../api/types';
-import { link, linkHere } from '../../app/location';
+import { linkHere } from '../../app/location';
 import { capitalized, duration, words } from '../../format/text';
 import { Json } from '../../kit/Code';
 import { CopyId } from '../../kit/Copy';
 import { Facts } from '../../kit/Layout';
 import { ErrorNotice, Loaded, Notice, Prose } from '../../kit/Notice';
-import { Status } from '../../kit/Status';
+import { Panel } from '../../kit/Panel';
 import { now, Time } from '../../kit/Time';
 import { LogViewer } from '../logs/LogViewer';
+import { attemptsOf } from '../tasks/attempts';
+import { WorkerLink } from '../tasks/links';
 import { Attempts } from './Attempts';
 import { Items } from './Items';
 import { RerunButton } from './Rerun';
 import { PlayButton } from './RunActions';
 import { RunLink } from './RunLink';
 import { SignalButton } from './Signal';
-import { attemptsOf, spansOf, timeIn } from './spans';
+import { spansOf, timeIn } from './spans';
 import { hasFailed, outermost, type Report, type Step, titleOf } from './steps';
 
 interface Props {
@@ -29,28 +30,23 @@ interface Props {
 
 export function StepPanel({ run, steps, path }: Props & { path: string }) {
   const step = steps.find(({ id }) => id === path);
-  const header = useRef<HTMLDivElement>(null);
-  useEffect(() => {
-    // A step that a person picked may open off the screen. One from the address leaves the page at its top.
-    if (document.activeElement?.matches('main a')) header.current?.scrollIntoView({ block: 'nearest' });
-  }, []);
   return (
-    <section class="card run-panel" aria-label="Step" data-testid="step-panel">
-      <div ref={header} class="card-header row">
-        <h2>{step ? titleOf(step) : path}</h2>
-        {step && <StepActions run={run} steps={steps} step={step} />}
-        <a class="close" href={linkHere({ step: '' })} aria-label="Close the step" data-close>
-          ×
-        </a>
-      </div>
-      <div class="card-body stack">
-        {step ? (
-          <StepBody run={run} step={step} />
-        ) : (
-          <ErrorNotice error="this run has no such step now: pick one from the list" />
-        )}
-      </div>
-    </section>
+    <Panel
+      label="Step"
+      title={step ? titleOf(step) : path}
+      status={step?.status}
+      actions={step && <StepActions run={run} steps={steps} step={step} />}
+      close={linkHere({ step: '' })}
+      closeLabel="Close the step"
+      testId="step-panel"
+      class="run-panel"
+    >
+      {step ? (
+        <StepBody run={run} step={step} />
+      ) : (
+        <ErrorNotice error="this run has no such step now: pick one from the list" />
+      )}
+    </Panel>
   );
 }
 
@@ -58,9 +54,6 @@ function StepActions({ run, steps, step }: Props & { step: Step }) {
   const from = outermost(step.id);
   return (
     <>
-      <span class="grow">
-        <Status status={step.status} />
-      </span>
       {step.details.playable && <PlayButton id="step-play" run={run} step={step} />}
       {step.signal && !step.endedAt && <SignalButton id="step-signal" run={run} steps={[step]} />}
       <RerunButton id="step-rerun" run={run} steps={steps} from={from}>
@@ -138,7 +131,7 @@ function factsOf(step: Step, report: Api<'StepReport'> | undefined) {
     'Queue wait': spans[0]?.kind === 'queue' && duration(timeIn(spans, 'queue')),
     [step.type === 'task' ? 'Run time' : 'Duration']:
       spans.some(({ kind }) => kind === 'work') && duration(timeIn(spans, 'work')),
-    Worker: worker && (may('read') ? <a href={link(['workers', worker])}>{worker}</a> : worker),
+    Worker: worker && (may('read') ? <WorkerLink id={worker} /> : worker),
     Condition: typeof decision === 'boolean' && String(decision),
     Round: position(details.round),
     Attempt: position(details.attempt),

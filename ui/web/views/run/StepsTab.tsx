@@ -3,9 +3,9 @@
 import { useQuery } from '../../api/query';
 import { linkHere, param } from '../../app/location';
 import { Card } from '../../kit/Layout';
+import { isNarrow } from '../../kit/media';
 import { Loaded } from '../../kit/Notice';
 import { Graph } from '../graph/Graph';
-import { isNarrow } from './narrow';
 import { StepPanel } from './StepPanel';
 import { noteOf, outermost, type Report, type Step, titleOf } from './steps';
 import { Timeline } from './Timeline';

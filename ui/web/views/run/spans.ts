@@ -1,5 +1,6 @@
 // Divides the time of a step into attempts and the waits before them.
 
+import { attemptsOf } from '../tasks/attempts';
 import type { Step } from './steps';
 
 export interface Span {
@@ -36,31 +37,4 @@ export function spansOf(step: Step, now: number): Span[] {
 
 export function timeIn(spans: Span[], kind: Span['kind']): number {
   return spans.reduce((sum, span) => sum + (span.kind === kind ? span.to - span.from : 0), 0);
-}
-
-export interface Attempt {
-  number: number;
-  status: string;
-  worker?: string | null;
-  startedAt: string;
-  endedAt?: string;
-  error?: Step['error'];
-}
-
-/** The running attempt, after the latest ones that have ended. */
-export function attemptsOf(step: Step): Attempt[] {
-  const known: Omit<Attempt, 'number'>[] = (step.history ?? []).map((attempt) => ({
-    ...attempt,
-    worker: attempt.component,
-    status: attempt.lost ? 'lost' : statusOf(attempt.error),
-  }));
-  if (step.runningSince)
-    known.push({ status: 'running', worker: step.component, startedAt: step.runningSince });
-  const forgotten = Math.max(0, step.attempts - known.length);
-  return known.map((attempt, index) => ({ ...attempt, number: forgotten + index + 1 }));
-}
-
-function statusOf(error: Step['error'] | undefined): string {
-  if (!error) return 'completed';
-  return error.code === 'CANCELLED' ? 'cancelled' : 'failed';
 }

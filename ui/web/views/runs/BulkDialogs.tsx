@@ -5,7 +5,7 @@ import { link } from '../../app/location';
 import { capitalized, count, counted, words } from '../../format/text';
 import { Button } from '../../kit/Button';
 import { closeDialog, Dialog, FormDialog, openDialog } from '../../kit/Dialog';
-import { Field } from '../../kit/Field';
+import { ReasonField } from '../../kit/Field';
 import { Facts } from '../../kit/Layout';
 import { Notice, Prose } from '../../kit/Notice';
 import { toast, toastError } from '../../kit/Toasts';
@@ -33,11 +33,7 @@ export function DryRun({ action, plan, onEnd }: { action: Action; plan: Plan; on
         A dry run found <strong>{runs}</strong> to {action}. {plan.matched > 0 && ACTIONS[action].effect}
       </p>
       {plan.note && <p class="muted">{plan.note}</p>}
-      {hasReason && (
-        <Field label="Reason (optional)">
-          <input name="reason" autocomplete="off" />
-        </Field>
-      )}
+      {hasReason && <ReasonField />}
     </FormDialog>
   );
 }

@@ -78,7 +78,7 @@ function Empty() {
   if (isFiltered()) return <p>No run matches these filters. Change or reset them.</p>;
   return (
     <div class="stack">
-      <p>There are no runs yet. Start a stored workflow, or run a file from a terminal:</p>
+      <p>No runs yet. Start a stored workflow, or run a file from a terminal:</p>
       <Command text="orc run workflow.yaml" />
     </div>
   );

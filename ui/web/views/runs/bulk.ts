@@ -148,7 +148,7 @@ async function endOfList({ filter, newest }: RunList): Promise<string> {
   throw new Error('the list has changed. Go back and show the new runs first');
 }
 
-/** Only the node that accepted a batch knows it, so these calls never move to another node. */
+/** Only the node that accepted a batch stores it, so these calls never move to another node. */
 function watchBatch(id: string, matched: number): Job {
   const node = currentNode.peek();
   const url = `${node}batches/${id}`;

@@ -53,13 +53,13 @@ export function NewToken() {
   );
 }
 
-async function create(field: (name: string) => string, form: FormData): Promise<void> {
+async function create(value: (name: string) => string, form: FormData): Promise<void> {
   const { name, token } = await api.post('/access/tokens', {
     body: {
-      name: field('name').trim(),
+      name: value('name').trim(),
       roles: form.getAll('roles') as Api<'TokenRole'>[],
-      ttl: field('ttl').trim() || undefined,
-      ...Object.fromEntries(LIMITS.map((kind) => [kind, field(kind).match(/[^\s,]+/g) ?? []])),
+      ttl: value('ttl').trim() || undefined,
+      ...Object.fromEntries(LIMITS.map((kind) => [kind, value(kind).match(/[^\s,]+/g) ?? []])),
     },
   });
   openDialog(

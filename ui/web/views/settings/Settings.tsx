@@ -1,10 +1,9 @@
-import './settings.css';
-
 import { may } from '../../api/session';
 import { Card, PageHeader } from '../../kit/Layout';
 import { Account } from './Account';
 import { Preferences } from './Preferences';
 import { Tokens } from './Tokens';
+import './settings.css';
 
 /** The addresses are relative to `/ui/`. */
 const LINKS = {

@@ -7,8 +7,7 @@ import { Button } from '../../kit/Button';
 import { CopyId } from '../../kit/Copy';
 import { FormDialog, openDialog } from '../../kit/Dialog';
 import { Card } from '../../kit/Layout';
-import { Loaded } from '../../kit/Notice';
-import { type Column, Pager, Table } from '../../kit/Table';
+import { type Column, PagedTable } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 import { toast } from '../../kit/Toasts';
 import { limitsOf } from './limits';
@@ -25,7 +24,7 @@ const COLUMNS: Column<Token>[] = [
   { title: 'By', class: 'wide-only', cell: ({ createdBy }) => createdBy },
   { title: 'Expires', cell: ({ expiresAt }) => (expiresAt ? <Time at={expiresAt} /> : 'Never') },
   {
-    title: 'Action',
+    title: 'Change',
     cell: (token) => (
       <Button
         id="revoke-token"
@@ -48,18 +47,14 @@ export function Tokens() {
   );
   return (
     <Card title="Tokens" actions={create} flush>
-      <Loaded query={query}>
-        {({ items }) => (
-          <Table
-            label="Tokens"
-            columns={COLUMNS}
-            rows={items.toSorted((left, right) => left.name.localeCompare(right.name))}
-            rowKey={({ id = '' }) => id}
-            empty="No tokens. Create one for each person and program."
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.nextCursor} />
+      <PagedTable
+        label="Tokens"
+        query={query}
+        columns={COLUMNS}
+        arrange={(rows) => rows.toSorted((one, other) => one.name.localeCompare(other.name))}
+        rowKey={({ id = '' }) => id}
+        empty="No tokens yet. Create one for each person and program."
+      />
     </Card>
   );
 }

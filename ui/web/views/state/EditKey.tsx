@@ -1,9 +1,10 @@
 import { useState } from 'preact/hooks';
+import { hasCode } from '../../kit/answers';
 import { FormDialog } from '../../kit/Dialog';
 import { Field, JsonField, jsonValue } from '../../kit/Field';
 import { absoluteTime } from '../../kit/Time';
 import { ValueDiff } from './ValueDiff';
-import { type Entry, hasCode, readKey, remainingTtl, writeKey } from './writes';
+import { type Entry, readKey, remainingTtl, writeKey } from './writes';
 
 interface Props {
   /** The entry to edit. Without it, the dialog creates a key. */

@@ -3,22 +3,26 @@ import { useLoad } from '../../api/query';
 import { may } from '../../api/session';
 import { linkHere } from '../../app/location';
 import { count } from '../../format/text';
+import { ignoreNotFound } from '../../kit/answers';
 import { Button } from '../../kit/Button';
 import { Json } from '../../kit/Code';
 import { CopyId } from '../../kit/Copy';
 import { openDialog } from '../../kit/Dialog';
-import { Card, Facts } from '../../kit/Layout';
+import { Facts } from '../../kit/Layout';
 import { ErrorNotice, Loaded } from '../../kit/Notice';
+import { Panel } from '../../kit/Panel';
+import { useSteady } from '../../kit/steady';
 import { Time } from '../../kit/Time';
 import { EditKey } from './EditKey';
-import { useSteady } from './steady-rows';
 import { VersionDiff } from './VersionDiff';
 import { Versions } from './Versions';
-import { deleteKey, type Entry, ignoreNotFound, readKey } from './writes';
+import { deleteKey, type Entry, readKey } from './writes';
 
 export function KeyDetails({ name }: { name: string }) {
   const isAllowed = may('read', { key: name });
-  const query = useSteady(useLoad(isAllowed && [name], (signal) => load(name, signal)));
+  const latest = useLoad(isAllowed && [name], (signal) => load(name, signal));
+  // A longer value would push the table of versions down.
+  const query = useSteady(latest, latest.data);
   if (!isAllowed) return <ErrorNotice error={`your token does not allow the key \`${name}\``} />;
   return (
     <div class="stack">
@@ -62,13 +66,10 @@ function Value({ name, entry }: { name: string; entry: Entry | undefined }) {
           Delete
         </Button>
       )}
-      <a class="button" href={linkHere({ key: '', from: '', to: '' })} data-close>
-        Close
-      </a>
     </>
   );
   return (
-    <Card title={name} actions={actions}>
+    <Panel label="Key" title={name} actions={actions} close={linkHere({ key: '', from: '', to: '' })}>
       {entry ? (
         <>
           <Facts
@@ -85,6 +86,6 @@ function Value({ name, entry }: { name: string; entry: Entry | undefined }) {
       ) : (
         <p class="empty">This key has no value.</p>
       )}
-    </Card>
+    </Panel>
   );
 }

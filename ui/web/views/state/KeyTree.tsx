@@ -3,14 +3,14 @@ import { identity, may } from '../../api/session';
 import { linkHere, param, setParams } from '../../app/location';
 import { TextFilter } from '../../kit/Field';
 import { Loaded, Prose } from '../../kit/Notice';
+import { HOLDS_ROWS, useSteady } from '../../kit/steady';
 import { Pager } from '../../kit/Table';
 import { foldersOf, listLevel, mayList } from './key-levels';
-import { holdRows, useSteady } from './steady-rows';
 
 export function KeyTree() {
   const prefix = param('prefix');
   return (
-    <section class="card state-list" aria-label="Keys" onPointerMove={holdRows}>
+    <section class="card state-list" aria-label="Keys" {...HOLDS_ROWS}>
       <div class="card-header stack">
         <TextFilter name="prefix" label="Keys that start with…" />
       </div>
@@ -27,7 +27,8 @@ export function KeyTree() {
 }
 
 function Level({ prefix, after = '', isTop }: { prefix: string; after?: string; isTop?: boolean }) {
-  const level = useSteady(useLoad([prefix, after], (signal) => listLevel(prefix, after, signal)));
+  const latest = useLoad([prefix, after], (signal) => listLevel(prefix, after, signal));
+  const level = useSteady(latest, latest.data?.paths.join());
   const none = prefix
     ? `No key starts with \`${prefix}\`.`
     : 'No keys yet. Write one with `orc state set KEY VALUE`, or from a `state` step.';

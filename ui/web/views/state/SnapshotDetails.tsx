@@ -7,6 +7,7 @@ import { CopyId } from '../../kit/Copy';
 import { SelectFilter, TextFilter } from '../../kit/Field';
 import { Card, Facts } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
+import { Panel } from '../../kit/Panel';
 import { Pager } from '../../kit/Table';
 import { absoluteTime } from '../../kit/Time';
 import { Changes, OPEN_CHANGES_MAX } from './Changes';
@@ -28,9 +29,6 @@ export function SnapshotDetails({ snapshot, newer }: { snapshot: Snapshot; newer
       <Button id="delete-snapshot" need="operate" kind="danger" onClick={() => openDeleteSnapshot(snapshot)}>
         Delete
       </Button>
-      <a class="button" href={linkHere({ snapshot: '', to: '', cursor: '' })} data-close>
-        Close
-      </a>
     </>
   );
   const targets = newer.map((other) => [other.id, `Until ${nameOf(other)}`] as const);
@@ -42,7 +40,12 @@ export function SnapshotDetails({ snapshot, newer }: { snapshot: Snapshot; newer
   );
   return (
     <div class="stack">
-      <Card title={nameOf(snapshot)} actions={actions}>
+      <Panel
+        label="Snapshot"
+        title={nameOf(snapshot)}
+        actions={actions}
+        close={linkHere({ snapshot: '', to: '', cursor: '' })}
+      >
         <Facts
           facts={{
             Id: <CopyId id={id} />,
@@ -52,7 +55,7 @@ export function SnapshotDetails({ snapshot, newer }: { snapshot: Snapshot; newer
             Metadata: Object.keys(others).length > 0 && <code>{JSON.stringify(others)}</code>,
           }}
         />
-      </Card>
+      </Panel>
       <Card title="Changes since the snapshot" actions={filters} flush>
         <div class="card-body">
           <Loaded query={differences}>

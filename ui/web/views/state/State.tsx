@@ -1,5 +1,3 @@
-import './state.css';
-
 import { useLive } from '../../api/live';
 import { identity, may } from '../../api/session';
 import { link, linkHere, navigate, param } from '../../app/location';
@@ -11,6 +9,7 @@ import { KeyDetails } from './KeyDetails';
 import { KeyTree } from './KeyTree';
 import { Snapshots } from './Snapshots';
 import { openCreateSnapshot } from './snapshot-actions';
+import './state.css';
 
 export function State() {
   // A token that is limited to keys can read neither events nor snapshots.
@@ -55,7 +54,7 @@ export function State() {
 function Keys() {
   const key = param('key');
   return (
-    <div class="split state-split">
+    <div class={`split state-split ${may('read', { key }) && key ? 'state-selected' : ''}`}>
       <KeyTree />
       {key ? (
         <KeyDetails key={key} name={key} />

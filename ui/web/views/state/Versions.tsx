@@ -9,7 +9,6 @@ import { Card } from '../../kit/Layout';
 import { Prose } from '../../kit/Notice';
 import { type Column, Table } from '../../kit/Table';
 import { absoluteTime, Time } from '../../kit/Time';
-import { holdRows } from './steady-rows';
 import { type Entry, restoreVersion } from './writes';
 
 type Version = Api<'StateVersion'>;
@@ -43,28 +42,27 @@ export function Versions({ name, entry, versions }: { name: string; entry?: Entr
     { title: 'Written', cell: ({ at }) => <Time at={at} /> },
     ...(writers ? [{ title: 'By', cell: ({ rev }: Version) => writers.get(rev) ?? 'Not recorded' }] : []),
     { title: 'Revision', class: 'number wide-only', cell: ({ rev }) => count(rev) },
-    { title: 'Value', class: 'state-preview wide-only', cell: preview },
+    { title: 'Value', class: 'rest wide-only', cell: preview },
     {
-      title: 'Action',
+      title: 'Change',
       cell: (version) =>
         restoreButton(version) || (version.version === entry?.version && <span class="muted">Current</span>),
     },
   ];
   const showWriters = (
     <Button id="show-writers" need="admin" onClick={() => writersOf(name).then(setWriters)}>
-      Show who wrote them
+      Show the writers
     </Button>
   );
   return (
     <Card title="Versions" actions={showWriters} flush>
-      <div class="state-versions" onPointerMove={holdRows}>
+      <div class="state-versions">
         <Table
           label="Versions"
           columns={columns}
           rows={versions}
           rowKey={({ version }) => version}
           selected={Number(param('to'))}
-          empty=""
         />
       </div>
       {writers?.size === 0 && (

@@ -16,8 +16,8 @@ export function nameOf({ name, automatic, rev }: Snapshot): string {
 }
 
 export function openCreateSnapshot(): void {
-  const create = async (field: (name: string) => string) => {
-    const body = { name: field('name').trim() || undefined, description: field('description') || undefined };
+  const create = async (value: (name: string) => string) => {
+    const body = { name: value('name').trim() || undefined, description: value('description') || undefined };
     const created = await api.post('/state/snapshots', { body });
     toast(`Created a snapshot of ${counted(created.keys, 'key')}`);
     created.warnings?.forEach(toastError);
@@ -36,8 +36,8 @@ export function openCreateSnapshot(): void {
 }
 
 export function openRestoreSnapshot(snapshot: Snapshot): void {
-  const preview = async (field: (name: string) => string) => {
-    const options = { prefix: field('prefix').trim() || undefined, keepNew: Boolean(field('keepNew')) };
+  const preview = async (value: (name: string) => string) => {
+    const options = { prefix: value('prefix').trim() || undefined, keepNew: Boolean(value('keepNew')) };
     const dryRun = await restore(snapshot, { ...options, dryRun: true });
     if (dryRun.keys === 0) throw new Error('there is nothing to restore: these keys are as in the snapshot');
     confirmRestore(snapshot, options, dryRun);

@@ -1,21 +1,14 @@
 // Changes of a key. Each applies only if the key is still as the page has shown it.
 
-import { ApiError, api } from '../../api/client';
+import { api } from '../../api/client';
 import type { Api } from '../../api/types';
+import { ignoreNotFound } from '../../kit/answers';
 import { toast } from '../../kit/Toasts';
 
 export type Entry = Api<'StateEntry'>;
 
 export function readKey(key: string, signal?: AbortSignal): Promise<Entry | undefined> {
   return api.get('/state/keys/{key}', { path: { key }, signal }).catch(ignoreNotFound);
-}
-
-export function ignoreNotFound(error: unknown): undefined {
-  if (!hasCode(error, 'NOT_FOUND')) throw error;
-}
-
-export function hasCode(error: unknown, code: Api<'ProblemCode'>): boolean {
-  return error instanceof ApiError && error.problem.code === code;
 }
 
 /** `seen` is the entry that is replaced, or `undefined` for a key without a value. */

@@ -7,10 +7,9 @@ import { Button } from '../../kit/Button';
 import { Card } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
-import type { Column } from '../../kit/Table';
+import { type Column, Table } from '../../kit/Table';
 import { Elapsed } from '../../kit/Time';
 import { toast } from '../../kit/Toasts';
-import { SteadyTable } from './SteadyTable';
 
 type Row = Api<'ActionBacklog'>;
 
@@ -21,7 +20,7 @@ export function Backlog() {
     <Card flush>
       <Loaded query={backlog}>
         {({ items }) => (
-          <SteadyTable
+          <Table
             label="Backlog"
             columns={columns(limits)}
             rows={items}
@@ -42,7 +41,7 @@ function columns(limits: readonly Api<'ActionLimit'>[]): Column<Row>[] {
   return [
     {
       title: 'Action',
-      class: 'tasks-name',
+      class: 'name',
       cell: ({ action }) => (
         <a class="mono" href={link(['tasks'], { action })}>
           {action}
@@ -76,7 +75,7 @@ function PauseButton({ action, paused }: Row) {
     api.post(isPaused ? '/actions/{action}/pause' : '/actions/{action}/resume', { path: { action } });
   const toggle = async () => {
     await set(!paused);
-    toast(paused ? `Resumed ${action}` : `Paused ${action}. Running tasks continue.`, () => set(paused));
+    toast(paused ? `Resumed ${action}` : `Paused ${action}. Running tasks continue`, () => set(paused));
   };
   const verb = paused ? 'Resume' : 'Pause';
   return (

@@ -7,12 +7,11 @@ import { Button } from '../../kit/Button';
 import { FormDialog, openDialog } from '../../kit/Dialog';
 import { TextFilter } from '../../kit/Field';
 import { Card } from '../../kit/Layout';
-import { Loaded, Notice } from '../../kit/Notice';
-import { type Column, Pager } from '../../kit/Table';
+import { Notice } from '../../kit/Notice';
+import { type Column, PagedTable } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 import { toast } from '../../kit/Toasts';
 import { dropDead, listDead, requeueDead } from './dead-letters';
-import { SteadyTable } from './SteadyTable';
 import { ACTION_COLUMN, NAME_COLUMN } from './TasksTable';
 
 type Task = Api<'TaskView'>;
@@ -87,21 +86,15 @@ export function DeadLetters({ overflowCount }: { overflowCount: number }) {
         </Button>
       </div>
       <Card flush>
-        <Loaded query={dead}>
-          {({ items, nextCursor }) => (
-            <>
-              <SteadyTable
-                label="Dead letters"
-                columns={may('operate') ? [...COLUMNS, BUTTONS] : COLUMNS}
-                rows={items}
-                rowKey={(task) => task.id}
-                selected={param('task')}
-                empty={`No dead letters${action && ' of this action'}. A task without a workflow is listed here when its last attempt fails.`}
-              />
-              <Pager next={nextCursor} name="deadCursor" />
-            </>
-          )}
-        </Loaded>
+        <PagedTable
+          label="Dead letters"
+          query={dead}
+          cursorName="deadCursor"
+          columns={may('operate') ? [...COLUMNS, BUTTONS] : COLUMNS}
+          rowKey={(task) => task.id}
+          selected={param('task')}
+          empty={`No dead letters${action && ' of this action'}. A task without a workflow is listed here when its last attempt fails.`}
+        />
       </Card>
     </>
   );

@@ -4,9 +4,9 @@ import type { Api } from '../../api/types';
 import { navigate } from '../../app/location';
 import { FormDialog } from '../../kit/Dialog';
 import { Field, JsonField, jsonValue } from '../../kit/Field';
+import { PriorityField } from '../../kit/Priority';
 import { toast } from '../../kit/Toasts';
 import { taskLink } from './links';
-import { PriorityField } from './Priority';
 
 export function ScheduleTask() {
   const components = useQuery('/components', {}, { everyMs: Infinity }).data?.items ?? [];

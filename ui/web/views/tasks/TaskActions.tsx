@@ -3,10 +3,10 @@ import type { Api } from '../../api/types';
 import { navigate } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { FormDialog, openDialog } from '../../kit/Dialog';
-import { Field } from '../../kit/Field';
+import { ReasonField } from '../../kit/Field';
+import { PriorityField } from '../../kit/Priority';
 import { toast } from '../../kit/Toasts';
 import { taskLink } from './links';
-import { PriorityField } from './Priority';
 
 type Task = Api<'TaskView'>;
 
@@ -71,9 +71,7 @@ function openCancel({ id, name }: Task): void {
   openDialog(
     <FormDialog title={`Cancel ${name}`} submit="Cancel the task" danger onSubmit={submit}>
       <p>Tasks that depend on it will not start.</p>
-      <Field label="Reason (optional)">
-        <input name="reason" />
-      </Field>
+      <ReasonField />
     </FormDialog>,
   );
 }

@@ -1,18 +1,19 @@
-import { ApiError } from '../../api/client';
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
 import { link, linkHere } from '../../app/location';
+import { isNotFound } from '../../kit/answers';
 import { Json } from '../../kit/Code';
 import { CopyId } from '../../kit/Copy';
 import { currentTab, Facts, Labels, Tabs } from '../../kit/Layout';
-import { Loaded, Notice } from '../../kit/Notice';
+import { Failure, Loaded, Notice } from '../../kit/Notice';
+import { Panel } from '../../kit/Panel';
+import { Priority } from '../../kit/Priority';
 import { Status } from '../../kit/Status';
 import { Elapsed, Time } from '../../kit/Time';
 import { Explanation } from '../explain/Explanation';
 import { LogViewer } from '../logs/LogViewer';
+import { attemptsOf } from './attempts';
 import { LinkedLines, WorkerLink } from './links';
-import { Panel } from './Panel';
-import { Priority } from './Priority';
 import { TaskActions } from './TaskActions';
 
 type Task = Api<'TaskView'>;
@@ -23,10 +24,14 @@ export function TaskPanel({ id }: { id: string }) {
   const task = useQuery('/tasks/{id}', { path: { id } });
   // The id of a step's task is `task_RUN-STEP`. The cluster deletes such a task when the step ends.
   const run = /^task_(\w+)-\d+$/.exec(id)?.[1];
-  const isDeleted = task.error instanceof ApiError && task.error.problem.status === 404;
   return (
-    <Panel label="Task" title={task.data?.name ?? 'Task'} close={linkHere({ task: '', part: '', log: '' })}>
-      {run && isDeleted ? (
+    <Panel
+      label="Task"
+      title={task.data?.name ?? 'Task'}
+      status={task.data?.status}
+      close={linkHere({ task: '', part: '', log: '' })}
+    >
+      {run && isNotFound(task.error) ? (
         <Notice tone="idle">
           The step of this task has ended. <a href={link(['runs', `run_${run}`])}>Its run</a> has the result
           and the log.
@@ -42,10 +47,6 @@ function Content({ task }: { task: Task }) {
   const part = currentTab(PARTS, 'part');
   return (
     <>
-      <div class="row">
-        <Status status={task.status} />
-        <CopyId id={task.id} />
-      </div>
       <TaskActions task={task} />
       <Tabs label="Parts of the task" name="part" tabs={PARTS} />
       {part === 'details' && <Details task={task} />}
@@ -60,6 +61,7 @@ function Details({ task }: { task: Task }) {
   const explanation = useQuery('/tasks/{id}/explain', { path: { id } });
   const worker = task.component ?? task.history.at(-1)?.component;
   const facts = {
+    Id: <CopyId id={id} />,
     Action: <code>{task.action}</code>,
     Priority: <Priority level={task.priority} />,
     Step: runId && <a href={link(['runs', runId], { step: stepId })}>{stepId ?? runId}</a>,
@@ -73,7 +75,9 @@ function Details({ task }: { task: Task }) {
   };
   return (
     <>
-      <Loaded query={explanation}>{(explanation) => <Explanation explanation={explanation} />}</Loaded>
+      <Loaded query={explanation}>
+        {(explanation) => <Explanation subject="task" explanation={explanation} />}
+      </Loaded>
       <Facts facts={facts} />
       <h3>Payload</h3>
       <Json label="Payload" value={task.payload} />
@@ -88,36 +92,25 @@ function Details({ task }: { task: Task }) {
 }
 
 function Attempts({ task }: { task: Task }) {
-  const { history, status } = task;
   if (task.attempts === 0) return <p class="empty">No worker has received this task.</p>;
-  // The history has only ended attempts, and of very many only the latest.
-  const first = task.attempts - history.length + (status === 'running' ? 0 : 1);
+  const attempts = attemptsOf({ ...task, runningSince: task.status === 'running' ? task.startedAt : null });
   return (
-    <ol class="tasks-attempts stack" aria-label="Attempts">
-      {history.map(({ token, component, startedAt, endedAt, error, lost }, index) => (
-        <li key={token}>
+    <ol class="list" aria-label="Attempts">
+      {attempts.map(({ number, status, worker, startedAt, endedAt, error }) => (
+        <li key={number} class="stack">
           <div class="row">
-            <strong>Attempt {first + index}</strong>
-            <Status status={lost ? 'lost' : error ? 'failed' : status} />
-            <WorkerLink id={component} />
+            <strong>Attempt {number}</strong>
+            <Status status={status} />
+            <WorkerLink id={worker} />
           </div>
-          <p class="muted">
-            Started <Time at={startedAt} />, took <Elapsed from={startedAt} to={endedAt} />
-          </p>
-          {error && (
-            <p>
-              <code>{error.code}</code> {error.message}
+          {endedAt && (
+            <p class="muted">
+              Started <Time at={startedAt} />, took <Elapsed from={startedAt} to={endedAt} />
             </p>
           )}
+          {error && <Failure error={error} />}
         </li>
       ))}
-      {status === 'running' && (
-        <li class="row">
-          <strong>Attempt {task.attempts}</strong>
-          <Status status={status} />
-          <WorkerLink id={task.component} />
-        </li>
-      )}
     </ol>
   );
 }

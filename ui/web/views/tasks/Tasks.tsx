@@ -13,9 +13,10 @@ import { LinkedLines } from './links';
 import { ScheduleTask } from './ScheduleTask';
 import { TaskPanel } from './TaskPanel';
 import { TasksTable } from './TasksTable';
+import './tasks.css';
 
 const STATUSES = [
-  ['blocked,queued,running,retrying', 'Not ended'] as const,
+  ['blocked,queued,running,retrying', 'Active'] as const,
   ...'blocked queued running retrying completed failed timed_out cancelled'.split(' '),
 ];
 
@@ -65,7 +66,7 @@ function TaskList() {
   const sort = param('sort') === 'oldest' ? 'createdAt' : undefined;
   const empty = Object.values(filter).some(Boolean) ? (
     <>
-      No task matches. <a href={link(['tasks'])}>Clear the filters</a>
+      No task matches. <a href={link(['tasks'])}>Reset the filters</a>
     </>
   ) : (
     'No tasks yet. Schedule one, or start a run: the task of a step is listed until the step ends.'

@@ -1,16 +1,14 @@
 import type { ComponentChildren } from 'preact';
-import { useQuery } from '../../api/query';
+import { type Query, useQuery } from '../../api/query';
 import type { Api, Options } from '../../api/types';
-import { link, param } from '../../app/location';
+import { param } from '../../app/location';
 import { counted } from '../../format/text';
-import { Loaded } from '../../kit/Notice';
+import { Priority } from '../../kit/Priority';
 import { Status } from '../../kit/Status';
-import { type Column, Pager } from '../../kit/Table';
+import { type Column, PagedTable } from '../../kit/Table';
 import { Elapsed, Time } from '../../kit/Time';
+import { RunLink } from '../run/RunLink';
 import { taskLink, WorkerLink } from './links';
-import { Priority } from './Priority';
-import { SteadyTable } from './SteadyTable';
-import './tasks.css';
 
 type Task = Api<'TaskView'>;
 
@@ -25,13 +23,13 @@ const OBSTACLES: Record<string, string> = {
 
 export const NAME_COLUMN: Column<Task> = {
   title: 'Task',
-  class: 'tasks-name',
+  class: 'name',
   cell: (task) => <a href={taskLink(task.id)}>{task.name}</a>,
 };
 
 export const ACTION_COLUMN: Column<Task> = {
   title: 'Action',
-  class: 'tasks-name wide-only',
+  class: 'name wide-only',
   cell: (task) => <code>{task.action}</code>,
 };
 
@@ -40,21 +38,12 @@ const COLUMNS: Column<Task>[] = [
   NAME_COLUMN,
   ACTION_COLUMN,
   { title: 'Priority', class: 'wide-only', cell: (task) => <Priority level={task.priority} /> },
-  { title: 'Details', class: 'tasks-name wide-only', cell: (task) => <Situation task={task} /> },
+  { title: 'Details', class: 'name wide-only', cell: (task) => <Situation task={task} /> },
 ];
 
 /** These columns make room for the panel. */
 const MORE_COLUMNS: Column<Task>[] = [
-  {
-    title: 'Run',
-    class: 'wide-only',
-    cell: ({ runId }) =>
-      runId && (
-        <a class="mono" href={link(['runs', runId])}>
-          …{runId.slice(-8)}
-        </a>
-      ),
-  },
+  { title: 'Run', class: 'wide-only', cell: ({ runId }) => runId && <RunLink id={runId} /> },
   {
     title: 'Wait to start',
     class: 'number wide-only',
@@ -73,23 +62,17 @@ export function TasksTable(props: {
   const { cursorName = 'cursor' } = props;
   const tasks = useQuery('/tasks', { query: { ...props.filter, cursor: param(cursorName) } });
   return (
-    <Loaded query={tasks}>
-      {({ items, nextCursor }) => (
-        <>
-          <SteadyTable
-            label={props.label}
-            columns={param('task') ? COLUMNS : [...COLUMNS, ...MORE_COLUMNS]}
-            // Without `fields`, a row has all fields.
-            rows={items as Task[]}
-            rowKey={(task) => task.id}
-            selected={param('task')}
-            // One request examines a limited number of tasks.
-            empty={nextCursor ? 'No match so far. The next page searches more tasks.' : props.empty}
-          />
-          <Pager next={nextCursor} name={cursorName} />
-        </>
-      )}
-    </Loaded>
+    <PagedTable
+      label={props.label}
+      // Without `fields`, a row has all fields.
+      query={tasks as Query<{ items: Task[] }>}
+      cursorName={cursorName}
+      columns={param('task') ? COLUMNS : [...COLUMNS, ...MORE_COLUMNS]}
+      rowKey={(task) => task.id}
+      selected={param('task')}
+      // One request examines a limited number of tasks.
+      empty={tasks.data?.nextCursor ? 'No match so far. The next page searches more tasks.' : props.empty}
+    />
   );
 }
 

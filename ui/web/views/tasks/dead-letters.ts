@@ -3,19 +3,14 @@
 
 import { ApiError, api } from '../../api/client';
 import { counted } from '../../format/text';
+import { allPages } from '../../kit/answers';
 
 const IDS_MAX = 500;
 
 /** The ids of the dead letters of an action, or with `''` of all actions. Oldest first. */
 export async function listDead(action: string): Promise<string[]> {
-  const ids: string[] = [];
-  let cursor: string | undefined;
-  do {
-    const page = await api.get('/tasks/dead', { query: { action, cursor, limit: IDS_MAX } });
-    ids.push(...page.items.map((task) => task.id));
-    cursor = page.nextCursor ?? undefined;
-  } while (cursor);
-  return ids.reverse();
+  const tasks = await allPages((page) => api.get('/tasks/dead', { query: { ...page, action } }));
+  return tasks.map(({ id }) => id).reverse();
 }
 
 /** Returns the number of new tasks. */

@@ -3,31 +3,30 @@ import { useQuery } from '../../api/query';
 import { link } from '../../app/location';
 import { count, counted } from '../../format/text';
 import { Command } from '../../kit/Copy';
-import { Card, Labels, PageHeader } from '../../kit/Layout';
+import { Card, Labels, PageHeader, userLabels } from '../../kit/Layout';
+import { Usage } from '../../kit/Meter';
 import { Loaded } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
-import type { Column } from '../../kit/Table';
+import { type Column, Table } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 import { type Component, ComponentFilters, HEARTBEAT_REFRESH, matchesFilters } from '../components/component';
-import { Usage } from '../components/Usage';
-import { SteadyTable } from '../tasks/SteadyTable';
 import { FailRate } from './FailRate';
 
 const COLUMNS: Column<Component>[] = [
   { title: 'Status', cell: ({ status }) => <Status status={status} /> },
-  { title: 'Worker', class: 'components-names', cell: ({ id }) => <a href={link(['workers', id])}>{id}</a> },
+  { title: 'Worker', class: 'name', cell: ({ id }) => <a href={link(['workers', id])}>{id}</a> },
   { title: 'Slots used', cell: ({ running, slots }) => <Usage used={running} total={slots} /> },
   {
     title: 'Actions',
-    class: 'components-names wide-only',
+    class: 'name wide-only',
     cell: (worker) => <code>{worker.capabilities.join(', ')}</code>,
   },
   {
     title: 'Labels',
-    class: 'components-names wide-only',
-    cell: (worker) => <Labels labels={ownLabels(worker)} />,
+    class: 'name wide-only',
+    cell: (worker) => <Labels labels={userLabels(worker.labels)} />,
   },
-  { title: 'Version', class: 'components-names wide-only', cell: ({ version }) => version },
+  { title: 'Version', class: 'name wide-only', cell: ({ version }) => version },
   { title: 'Fail rate', class: 'wide-only', cell: (worker) => <FailRate worker={worker} /> },
   { title: 'Heartbeat', class: 'number wide-only', cell: (worker) => <Time at={worker.lastHeartbeatAt} /> },
 ];
@@ -51,7 +50,7 @@ export function Workers() {
       <Card flush>
         <Loaded query={components}>
           {() => (
-            <SteadyTable
+            <Table
               label="Workers"
               columns={COLUMNS}
               rows={workers.filter(matchesFilters)}
@@ -63,11 +62,6 @@ export function Workers() {
       </Card>
     </>
   );
-}
-
-/** Leaves out the labels that orc sets. The view of the worker has them. */
-function ownLabels({ labels }: Component): Record<string, string> {
-  return Object.fromEntries(Object.entries(labels).filter(([name]) => !name.startsWith('orc.')));
 }
 
 function capacityOf(workers: Component[]): string {

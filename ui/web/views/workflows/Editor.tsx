@@ -2,11 +2,12 @@
 
 import { signal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { ApiError, api } from '../../api/client';
+import { api } from '../../api/client';
 import type { Query } from '../../api/query';
 import type { Api } from '../../api/types';
 import { link, navigate } from '../../app/location';
 import { capitalized } from '../../format/text';
+import { hasCode } from '../../kit/answers';
 import { Button } from '../../kit/Button';
 import { Card } from '../../kit/Layout';
 import { Loaded, Notice, Prose } from '../../kit/Notice';
@@ -146,7 +147,7 @@ async function store(name: string, { text, base }: Draft): Promise<Api<'Workflow
     const headers = { ...YAML, 'if-match': `"${base}"` };
     return await api.put('/workflows/{name}', { path: { name }, text, headers });
   } catch (error) {
-    if (!(error instanceof ApiError && error.problem.code === 'VERSION_CONFLICT')) throw error;
+    if (!hasCode(error, 'VERSION_CONFLICT')) throw error;
     throw new Error(
       base
         ? `nothing was stored, because version ${base} is no longer the latest. Your text is kept`

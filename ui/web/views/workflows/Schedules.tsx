@@ -10,6 +10,7 @@ import { Card, Facts } from '../../kit/Layout';
 import { Status } from '../../kit/Status';
 import { Time } from '../../kit/Time';
 import { toast } from '../../kit/Toasts';
+import { PauseButton } from './PauseButton';
 import { PAUSED } from './StartRun';
 
 type Schedule = Api<'ScheduleView'>;
@@ -65,12 +66,7 @@ function ScheduleCard({ schedule, workflow }: Props) {
 
 function Actions({ schedule: { id, paused }, workflow }: Props) {
   const options = { path: { id }, body: {} };
-  const set = (verb: 'pause' | 'resume') => api.post(`/schedules/{id}/${verb}`, options);
-  const [verb, undo] = paused ? (['resume', 'pause'] as const) : (['pause', 'resume'] as const);
-  const toggle = async () => {
-    const changed = await set(verb);
-    toast(`${changed.paused ? 'Paused' : 'Resumed'} ${id}`, () => set(undo));
-  };
+  const send = (verb: 'pause' | 'resume') => api.post(`/schedules/{id}/${verb}`, options);
   const trigger = async () => {
     const { runId } = await api.post('/schedules/{id}/trigger', options);
     toast(
@@ -81,9 +77,7 @@ function Actions({ schedule: { id, paused }, workflow }: Props) {
   };
   return (
     <div class="row">
-      <Button id={`${verb}-schedule`} label={`${words(verb)} ${id}`} onClick={toggle}>
-        {words(verb)}
-      </Button>
+      <PauseButton kind="schedule" name={id} workflow={workflow.name} paused={paused} send={send} />
       <Button
         id="trigger-schedule"
         label={`Trigger ${id}`}

@@ -6,16 +6,15 @@ import { useLoad, useQuery } from '../../api/query';
 import { may } from '../../api/session';
 import type { Api } from '../../api/types';
 import { link, navigate } from '../../app/location';
-import { words } from '../../format/text';
 import { Button } from '../../kit/Button';
 import { FormDialog, openDialog } from '../../kit/Dialog';
 import { Field } from '../../kit/Field';
 import { Loaded, Notice } from '../../kit/Notice';
+import { PriorityField } from '../../kit/Priority';
 import { InputFields, inputsForm, readForm } from '../forms/InputFields';
 import { loadWorkflows, unlistedPatterns } from './stored';
 import './workflows.css';
 
-const PRIORITIES = ['LOW', 'NORMAL', 'HIGH', 'CRITICAL', 'URGENT'];
 export const PAUSED = 'this workflow is paused: resume it first';
 
 /** A dialog loads once, so that its fields do not change while a person fills them in. */
@@ -117,7 +116,7 @@ function WorkflowField({ onChoose }: { onChoose: (name: string) => void }) {
         {(workflows) =>
           workflows.length === 0 && (
             <p class="muted">
-              No workflow is stored yet. <a href={link(['workflows'])}>Store one first.</a>
+              No workflows yet. <a href={link(['workflows'])}>Store one first.</a>
             </p>
           )
         }
@@ -134,16 +133,7 @@ function RunOptions() {
         <Field label="Labels" hint="One name=value on each line">
           <textarea name="labels" rows={2} spellcheck={false} autocapitalize="none" />
         </Field>
-        <Field label="Priority">
-          <select name="priority">
-            <option value="">As the workflow says</option>
-            {PRIORITIES.map((priority, index) => (
-              <option key={priority} value={index + 1}>
-                {words(priority)}
-              </option>
-            ))}
-          </select>
-        </Field>
+        <PriorityField unset="As in the workflow" />
       </div>
     </details>
   );

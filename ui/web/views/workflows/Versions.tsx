@@ -5,7 +5,7 @@ import type { Api } from '../../api/types';
 import { linkHere, param, setParams } from '../../app/location';
 import { Card } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
-import { type Column, Pager, Table } from '../../kit/Table';
+import { type Column, PagedTable } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 import { Diff } from '../diff/Diff';
 
@@ -46,20 +46,13 @@ export function Versions({ name, latest }: { name: string; latest: number }) {
   return (
     <>
       <Card flush>
-        <Loaded query={query}>
-          {({ items, nextCursor }) => (
-            <>
-              <Table
-                label="Versions"
-                columns={columns}
-                rows={items}
-                rowKey={({ version }) => version}
-                empty="There are no older versions."
-              />
-              <Pager next={nextCursor} />
-            </>
-          )}
-        </Loaded>
+        <PagedTable
+          label="Versions"
+          query={query}
+          columns={columns}
+          rowKey={({ version }) => version}
+          empty="No older versions."
+        />
       </Card>
       {latest > 1 ? (
         <Changes name={name} {...compared} />

@@ -6,17 +6,16 @@ import { useLoad, useQuery } from '../../api/query';
 import { may } from '../../api/session';
 import type { Api } from '../../api/types';
 import { link } from '../../app/location';
-import { Button } from '../../kit/Button';
 import { CopyId } from '../../kit/Copy';
 import { Card, currentTab, Facts, PageHeader, Tabs } from '../../kit/Layout';
 import { ErrorNotice, Loaded, Notice } from '../../kit/Notice';
 import { Time } from '../../kit/Time';
-import { toast } from '../../kit/Toasts';
 import { RunsTable } from '../runs/RunsTable';
 import { Definition } from './Definition';
 import { Editor } from './Editor';
 import { durationAt, OutcomeBars } from './OutcomeBars';
 import { useOutcomes } from './outcomes';
+import { PauseButton } from './PauseButton';
 import { nextStart, Schedules } from './Schedules';
 import { StartRunButton } from './StartRun';
 import { StepGraph } from './StepGraph';
@@ -33,6 +32,7 @@ export function Workflow({ id: name }: { id: string }) {
   useLive(may('read') ? { types: 'definition.*,schedule.*,workflow.*' } : undefined);
   const query = useQuery('/workflows/{name}', isAllowed && { path: { name } });
   const workflow = query.data;
+  const send = (verb: 'pause' | 'resume') => api.post(`/workflows/{name}/${verb}`, { path: { name } });
   return (
     <>
       <PageHeader
@@ -41,7 +41,9 @@ export function Workflow({ id: name }: { id: string }) {
         status={workflow?.paused ? 'paused' : undefined}
         details={workflow && workflow.title !== name && <span class="muted clip">{workflow.title}</span>}
       >
-        {workflow && <PauseButton workflow={workflow} />}
+        {workflow && (
+          <PauseButton kind="workflow" name={name} workflow={name} paused={workflow.paused} send={send} />
+        )}
         {workflow && <StartRunButton workflow={workflow} />}
       </PageHeader>
       {isAllowed ? (
@@ -50,20 +52,6 @@ export function Workflow({ id: name }: { id: string }) {
         <ErrorNotice error="your token does not allow this workflow" />
       )}
     </>
-  );
-}
-
-function PauseButton({ workflow: { name, paused } }: Props) {
-  const set = (verb: 'pause' | 'resume') => api.post(`/workflows/{name}/${verb}`, { path: { name } });
-  const [verb, undo] = paused ? (['resume', 'pause'] as const) : (['pause', 'resume'] as const);
-  const toggle = async () => {
-    const changed = await set(verb);
-    toast(`${changed.paused ? 'Paused' : 'Resumed'} ${name}`, () => set(undo));
-  };
-  return (
-    <Button id={`${verb}-workflow`} need="write" scope={{ workflow: name }} onClick={toggle}>
-      {paused ? 'Resume' : 'Pause'}
-    </Button>
   );
 }
 

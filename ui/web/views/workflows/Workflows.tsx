@@ -86,7 +86,7 @@ function Matches({ workflows }: { workflows: Row[] }) {
   ];
   if (names.some((workflow) => may('write', { workflow }))) {
     const cell = (row: Row) => <StartRunButton workflow={row} inRow />;
-    columns.push({ title: 'Action', cell, class: 'number wide-only' });
+    columns.push({ title: 'Change', cell, class: 'number wide-only' });
   }
   return (
     <>
@@ -109,7 +109,7 @@ function Matches({ workflows }: { workflows: Row[] }) {
               'No workflow matches. Change the filter.'
             ) : (
               <>
-                No workflow is stored yet. Store one with <code>orc workflow apply FILE</code>
+                No workflows yet. Store one with <code>orc workflow apply FILE</code>
                 {may('write') && ', or choose “New workflow”'}.
               </>
             )

@@ -4,6 +4,8 @@ import { useRef } from 'preact/hooks';
 import { api } from '../../api/client';
 import { type Query, useLoad } from '../../api/query';
 import type { Api } from '../../api/types';
+import { scopeOf } from '../runs/permissions';
+import { ENDED } from '../runs/run-list';
 
 export const OUTCOMES_MAX = 20;
 /** How many ended runs a refresh examines to learn which workflows have new ones. */
@@ -18,7 +20,7 @@ interface Known {
   latestId?: string;
 }
 
-/** A refresh takes one call, and one more for each workflow of which a run has ended. */
+/** A refresh takes one call, and one more for each workflow with a newly ended run. */
 export function useOutcomes(names: string[]): Query<Known> {
   const previous = useRef<Known | undefined>(undefined);
   const query = useLoad(names.length > 0 && names, (signal) => refresh(names, previous.current, signal));
@@ -34,14 +36,14 @@ export function percentile(outcomes: Outcome[], share: number): number | undefin
 
 async function refresh(names: string[], known: Known | undefined, signal: AbortSignal): Promise<Known> {
   const ended = (workflow: string, limit: number) => {
-    const status = 'completed,failed,cancelled,timed_out';
+    const status = ENDED.join();
     const fields = 'id,status,durationMs,endedAt,workflow,workflowVersion';
     return api.get('/runs', { query: { workflow, status, sort: '-endedAt', limit, fields }, signal });
   };
   const { items, nextCursor } = await ended(names.join(), NEWS_MAX);
   const seenAt = items.findIndex(({ id }) => id === known?.latestId);
   const load = async (name: string) => {
-    const isOwn = (run: Outcome) => run.workflow === name || run.workflowVersion?.startsWith(`${name}@`);
+    const isOwn = (run: Outcome) => run.workflow === name || scopeOf(run).workflow === name;
     const own = items.filter(isOwn);
     if (!nextCursor || own.length >= OUTCOMES_MAX) return own.slice(0, OUTCOMES_MAX);
     const isUnchanged = seenAt >= 0 && !items.slice(0, seenAt).some(isOwn);

@@ -1,16 +1,16 @@
 // Loads stored workflows and their schedules. A limited token cannot list them, so it reads them by name.
 
-import { ApiError, api } from '../../api/client';
+import { api } from '../../api/client';
 import { isObject } from '../../api/json';
 import { identity, may } from '../../api/session';
 import type { Api } from '../../api/types';
-
-const PAGE_SIZE_MAX = 500;
+import { allPages, ignoreNotFound } from '../../kit/answers';
 
 export async function loadWorkflows(signal: AbortSignal): Promise<Api<'WorkflowView'>[]> {
   if (may('read')) return allPages((query) => api.get('/workflows', { query, signal }));
   const names = (identity.value?.workflows ?? []).filter((pattern) => !pattern.includes('*'));
-  const read = (name: string) => api.get('/workflows/{name}', { path: { name }, signal }).catch(unlessAbsent);
+  const read = (name: string) =>
+    api.get('/workflows/{name}', { path: { name }, signal }).catch(ignoreNotFound);
   return (await Promise.all(names.sort().map(read))).filter((workflow) => workflow !== undefined);
 }
 
@@ -35,21 +35,4 @@ export async function loadSchedules(
 function scheduleIdsOfFile({ name, definition }: Api<'WorkflowView'>): string[] {
   const crons = isObject(definition?.triggers) ? [definition.triggers.cron ?? []].flat() : [];
   return crons.map((cron, index) => `${name}.${(isObject(cron) && cron.id) || `cron-${index + 1}`}`);
-}
-
-async function allPages<T>(
-  load: (query: { limit: number; cursor?: string }) => Promise<{ items: T[]; nextCursor?: string | null }>,
-): Promise<T[]> {
-  const all: T[] = [];
-  let cursor: string | undefined;
-  do {
-    const page = await load({ limit: PAGE_SIZE_MAX, cursor });
-    all.push(...page.items);
-    cursor = page.nextCursor ?? undefined;
-  } while (cursor);
-  return all;
-}
-
-function unlessAbsent(error: unknown): undefined {
-  if (!(error instanceof ApiError && error.problem.status === 404)) throw error;
 }
