@@ -16,8 +16,13 @@ export async function takeSnapshot(): Promise<void> {
 }
 
 export function whyNoTransfer(seen: Survey): string | false {
-  if (!seen.cluster.leader) return NO_LEADER;
+  if (!hasLeader(seen)) return NO_LEADER;
   return successors(seen).length === 0 && 'No other voter is up';
+}
+
+/** A follower still names a leader that is down, until its election timeout. */
+function hasLeader({ nodes, cluster }: Survey): boolean {
+  return nodes.some((node) => node.id === cluster.leader && isUp(node));
 }
 
 export function openTransfer(seen: Survey): void {
@@ -45,8 +50,8 @@ function successors({ nodes, cluster }: Survey): Node[] {
   return nodes.filter((node) => isVoter(node) && isUp(node) && node.id !== cluster.leader);
 }
 
-export function whyNoPromotion(node: Node, { cluster }: Survey): string | false {
-  if (!cluster.leader) return NO_LEADER;
+export function whyNoPromotion(node: Node, seen: Survey): string | false {
+  if (!hasLeader(seen)) return NO_LEADER;
   return !isUp(node) && `${node.id} is down`;
 }
 
@@ -56,7 +61,7 @@ export async function promote({ id }: Node): Promise<void> {
 }
 
 export function whyNoRemoval(node: Node, seen: Survey): string | false {
-  if (!seen.cluster.leader) return NO_LEADER;
+  if (!hasLeader(seen)) return NO_LEADER;
   const rest = without(node, seen);
   if (!rest.some(isVoter)) return 'This is the only voter';
   return spareVoters(rest) < 0 && 'No majority of the other voters is up: remove a node that is down first';
