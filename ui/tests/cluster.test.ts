@@ -46,7 +46,7 @@ test('leadership moves to the chosen node, and the page lists both terms', async
 });
 
 test('a snapshot is taken from a phone', async () => {
-  const page = await dashboard.open('cluster', PHONE);
+  const page = await dashboard.open('cluster', { ...PHONE, node: dashboard.cluster.nodes.get('node-1').url });
   await card(page, 'node-1').waitFor();
   await expectAccessible(page, 'cluster-phone');
   const { applied } = (await status()).nodes[0];
