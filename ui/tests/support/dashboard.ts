@@ -120,7 +120,8 @@ function watchForFaults(page: Page, urls: string[]): string[] {
   });
   page.on('request', (request) => {
     const { host } = new URL(request.url().replace(/^blob:/, ''));
-    if (!urls.some((url) => new URL(url).host === host)) faults.push(`a request left the cluster: ${request.url()}`);
+    if (!urls.some((url) => new URL(url).host === host))
+      faults.push(`a request left the cluster: ${request.url()}`);
   });
   return faults;
 }
