@@ -8,6 +8,7 @@ import type { Answer, Api, Method, Options, Route } from './types';
 /** How long a node may take to begin its answer. */
 const SILENCE_MAX_MS = 10_000;
 const CALL_MAX_MS = 30_000;
+const RESUBMIT_WITHIN_MS = 600_000;
 /** These calls ignore idempotency keys, so they are repeated only if they certainly had no effect. */
 const NOT_REPEATABLE = /^\/(access\/tokens$|components\/broadcast|components\/\{id\}\/messages)/;
 
@@ -30,6 +31,11 @@ export const api = {
   delete: caller('delete'),
 };
 
+type Write = { content: string; key: string; startedAt: number };
+
+/** The last write, if its outcome is unknown. */
+let unanswered: Write | undefined;
+
 type Target = { path?: object; query?: object };
 type Request = Target & Pick<Options<Method, string>, 'text' | 'headers' | 'signal'> & { body?: unknown };
 
@@ -51,19 +57,21 @@ export function apiUrl(route: string, { path = {}, query = {} }: Target = {}): s
 /** Like the methods of `api`, but without types. */
 export async function call(method: Method, route: string, request: Request): Promise<unknown> {
   const body = request.text ?? JSON.stringify(request.body);
+  const isWrite = method !== 'get' && route !== '/workflows/validate';
+  const write = isWrite ? startWrite(JSON.stringify([method, route, request.path, body])) : undefined;
   const headers = {
     ...(body !== undefined && { 'content-type': 'application/json' }),
-    ...(method !== 'get' && { 'idempotency-key': crypto.getRandomValues(new Uint32Array(4)).join('-') }),
+    ...(write && { 'idempotency-key': write.key }),
     ...request.headers,
   };
-  const isRepeatable = method === 'get' || !NOT_REPEATABLE.test(route);
+  const isRepeatable = !write || !NOT_REPEATABLE.test(route);
   const deadline = Date.now() + CALL_MAX_MS;
   for (let failures = 1; ; failures++) {
     const node = currentNode.peek();
     try {
       const init = { method: method.toUpperCase(), headers, body, signal: request.signal };
       const answer = await read(await send(node, apiUrl(route, request), init));
-      if (method !== 'get' && route !== '/workflows/validate') writeCount.value++;
+      if (write) writeCount.value++;
       return answer;
     } catch (error) {
       request.signal?.throwIfAborted();
@@ -73,11 +81,22 @@ export async function call(method: Method, route: string, request: Request): Pro
       const triesNextNode = status === 401 && failures < NODES.length;
       const canRepeat = retryable && status !== 504 && (isRepeatable || executed === false);
       if (status === 401 && !triesNextNode) isSignedOut.value = true;
-      if (!(canRepeat || triesNextNode) || Date.now() > deadline) throw failure;
+      if (!(canRepeat || triesNextNode) || Date.now() > deadline) {
+        if (write && retryable && executed !== false) unanswered = write;
+        throw failure;
+      }
       leaveNode(node);
     }
     await backOff(failures);
   }
+}
+
+/** A person who submits an unanswered write again means the same write, so it keeps its key. */
+function startWrite(content: string): Write {
+  const earlier = unanswered;
+  unanswered = undefined;
+  if (earlier?.content === content && Date.now() - earlier.startedAt < RESUBMIT_WITHIN_MS) return earlier;
+  return { content, key: crypto.getRandomValues(new Uint32Array(4)).join('-'), startedAt: Date.now() };
 }
 
 /** Sends one request. Returns a successful response before its body has arrived. */

@@ -6,6 +6,7 @@ import { call, writeCount } from './client';
 import { changeCount, isVisible } from './live';
 import type { Answer, Options, Route } from './types';
 
+const EVERY_MS = 15_000;
 const PAUSE_MIN_MS = 300;
 const HIDDEN_EVERY_MS = 30_000;
 
@@ -16,7 +17,7 @@ export interface Query<T> {
 }
 
 export interface Refresh {
-  /** The longest time between loads. `Infinity` loads only once. Default: 15 s. */
+  /** The longest time between loads. `Infinity` stops after the first success. Default: 15 s. */
   everyMs?: number;
   /** Whether events of the view's stream cause a load. Default: true. */
   live?: boolean;
@@ -36,7 +37,7 @@ export function useQuery<R extends Route<'get'>>(
 export function useLoad<T>(
   key: unknown[] | false,
   load: (signal: AbortSignal) => Promise<T>,
-  { everyMs = 15_000, live = true }: Refresh = {},
+  { everyMs = EVERY_MS, live = true }: Refresh = {},
 ): Query<T> {
   const id = JSON.stringify(key);
   const [state, setState] = useState<Query<T> & { id?: string }>({});
@@ -46,13 +47,16 @@ export function useLoad<T>(
     if (!key) return;
     const closing = new AbortController();
     const { signal } = closing;
-    const loadOnce = () =>
-      latest.current(signal).then(
-        (data) => signal.aborted || setState({ id, data }),
-        (error) => signal.aborted || setState((old) => ({ ...(old.id === id && old), id, error })),
-      );
-    if (everyMs === Infinity) loadOnce();
-    else keepLoading(loadOnce, { everyMs, live }, signal);
+    const loadOnce = async () => {
+      try {
+        const data = await latest.current(signal);
+        if (!signal.aborted) setState({ id, data });
+        if (everyMs === Infinity) closing.abort();
+      } catch (error) {
+        if (!signal.aborted) setState((old) => ({ ...(old.id === id && old), id, error }));
+      }
+    };
+    keepLoading(loadOnce, { everyMs: everyMs === Infinity ? EVERY_MS : everyMs, live }, signal);
     return () => closing.abort();
   }, [id, everyMs, live]);
   return state.id === id ? state : {};

@@ -10,6 +10,8 @@ const LINE_HEIGHT = 20;
 /** The next page is read when the box is this close to an end of the loaded lines. */
 const NEAR_PX = 100 * LINE_HEIGHT;
 const CHECK_EVERY_MS = 250;
+/** A longer prefix would push the text out of a panel. */
+const PREFIX_MAX = 24;
 
 export function LogLines({ log }: { log: LogWindow }) {
   const box = useRef<HTMLDivElement>(null);
@@ -50,7 +52,6 @@ export function LogLines({ log }: { log: LogWindow }) {
     last.current.top = element.scrollTop;
     advance();
   };
-  const showsStep = 'run' in log.source && !log.source.step;
   return (
     <div
       ref={box}
@@ -73,15 +74,18 @@ export function LogLines({ log }: { log: LogWindow }) {
         }}
       >
         {lines.slice(first, end).map((line, index) => (
-          <LogLine key={offset + first + index} line={line} search={log.search} showsStep={showsStep} />
+          <LogLine key={offset + first + index} line={line} log={log} />
         ))}
       </div>
     </div>
   );
 }
 
-function LogLine({ line, search, showsStep }: { line: Line; search: string; showsStep: boolean }) {
-  const origin = [line.part ?? (showsStep && line.stepId), line.attempt > 1 && `attempt ${line.attempt}`];
+function LogLine({ line, log: { source, search } }: { line: Line; log: LogWindow }) {
+  const origin = [
+    'run' in source && partOf(line, source.step),
+    line.attempt > 1 && `attempt ${line.attempt}`,
+  ];
   const prefix = origin.filter(Boolean).join(', ');
   return (
     <div class="logs-line" data-stream={line.stream}>
@@ -89,7 +93,11 @@ function LogLine({ line, search, showsStep }: { line: Line; search: string; show
         {clockTime(line.at).slice(11)}
       </time>
       <span class="logs-margin logs-stream">{{ stderr: 'err', system: 'orc' }[line.stream as string]}</span>
-      {prefix && <span class="logs-margin">[{prefix}]</span>}
+      {prefix && (
+        <span class="logs-margin" title={prefix}>
+          [{prefix.length > PREFIX_MAX ? `…${prefix.slice(1 - PREFIX_MAX)}` : prefix}]
+        </span>
+      )}
       <span class="logs-text">
         {pieces(line.text).map((piece, index) => (
           <span key={index} class={piece.class}>
@@ -99,6 +107,12 @@ function LogLine({ line, search, showsStep }: { line: Line; search: string; show
       </span>
     </div>
   );
+}
+
+/** The place of a line, relative to the step whose log is shown. */
+function partOf(line: Line, step: string | undefined): string {
+  const path = line.part ?? line.stepId ?? '';
+  return step && path.startsWith(step) ? path.slice(step.length).replace(/^\./, '') : path;
 }
 
 function marked(text: string, search: string) {

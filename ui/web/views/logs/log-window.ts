@@ -10,6 +10,7 @@ export type Line = Api<'LogLine'>;
 const PAGE_LINES = 500;
 const LINES_MAX = 3000;
 const POLL_MS = 1000;
+const RETRY_MS = 5000;
 /** The log of an ended task continues if the task is retried. */
 const ENDED_POLL_MS = 10_000;
 
@@ -55,7 +56,7 @@ export class LogWindow {
   async advance(near: { start?: boolean; end?: boolean }): Promise<void> {
     const contents = this.contents.peek();
     const idleMs = performance.now() - this.#lastReadAt;
-    if (this.#isBusy || (this.error.peek() && idleMs < POLL_MS)) return;
+    if (this.#isBusy || (this.error.peek() && idleMs < RETRY_MS)) return;
     const follows = this.follows.peek();
     const isDue = contents?.hasLater || idleMs >= (contents?.hasEnded ? ENDED_POLL_MS : POLL_MS);
     let reading: Promise<Contents>;
