@@ -38,7 +38,7 @@ pub async fn sign_in(gateway: Arc<Gateway>, call: Call) -> Answered {
     let command = AccessCommand::AddSession { id, hash: TokenHash(session.hash), ttl: LIFETIME };
     let rev = apply(&gateway, &call, command).await?;
     let row = gateway.cluster.token(&id).ok_or_else(|| Reason::Unknown.refusal(&call.caller))?;
-    let cookie = cookie(&gateway, &call, &session.text, LIFETIME).await;
+    let cookie = cookie(&gateway, &call, &session.text, LIFETIME);
     let mut caller = call.caller;
     caller.principal = Principal::Token(row);
     Ok(with_cookie(Reply::json(&gateway.identity(&caller)).rev(rev), &cookie))
@@ -49,7 +49,7 @@ pub async fn sign_out(gateway: Arc<Gateway>, call: Call) -> Answered {
     if let Some(session) = call.caller.token().filter(|token| token.kind == TokenKind::Session) {
         apply(&gateway, &call, AccessCommand::Revoke(session.id)).await?;
     }
-    Ok(with_cookie(Reply::nothing(), &cookie(&gateway, &call, "", Duration::ZERO).await))
+    Ok(with_cookie(Reply::nothing(), &cookie(&gateway, &call, "", Duration::ZERO)))
 }
 
 /// Ignores an idempotency key, because a replay could not return the first cookie.
@@ -60,10 +60,10 @@ async fn apply(gateway: &Gateway, call: &Call, command: AccessCommand) -> Result
     Ok(rev)
 }
 
-async fn cookie(gateway: &Gateway, call: &Call, value: &str, lifetime: Duration) -> String {
+fn cookie(gateway: &Gateway, call: &Call, value: &str, lifetime: Duration) -> String {
     let (name, seconds) = (cookie_name(call.caller.remote), lifetime.as_secs());
     let is_cross_site = call.headers.get(FETCH_SITE).is_some_and(|site| site == "cross-site");
-    let reach = if is_cross_site && gateway.is_from_member(&call.headers, call.caller.remote).await {
+    let reach = if is_cross_site && gateway.is_from_member(&call.headers, call.caller.remote) {
         // Nodes with bare IP addresses are different sites. Browsers send a partitioned cookie only from the
         // site at which the user signed in.
         "SameSite=None; Secure; Partitioned"

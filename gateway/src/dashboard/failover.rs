@@ -13,22 +13,22 @@ const LOOPBACK_ADDRESS: &str = "://127.0.0.1";
 
 impl Gateway {
     /// The origins of the other members, or `None` if the browser did not call the address of a member.
-    pub(super) async fn other_origins(&self, headers: &HeaderMap, remote: Remote) -> Option<Vec<String>> {
+    pub(super) fn other_origins(&self, headers: &HeaderMap, remote: Remote) -> Option<Vec<String>> {
         // A proxy may have replaced `Host` with the node's address.
         if PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
             return None;
         }
         let host = headers.get(header::HOST)?.to_str().ok()?;
-        other_origins(&self.cluster.http_addresses().await, host, remote.is_tls)
+        other_origins(&self.cluster.replica().http_addresses(), host, remote.is_tls)
     }
 
     /// Whether the request comes from a page that another member has served. The schemes must be the same,
     /// because a network can change a page that came without TLS.
-    pub(crate) async fn is_from_member(&self, headers: &HeaderMap, remote: Remote) -> bool {
+    pub(crate) fn is_from_member(&self, headers: &HeaderMap, remote: Remote) -> bool {
         let Some(origin) = headers.get(header::ORIGIN).and_then(|origin| origin.to_str().ok()) else {
             return false;
         };
-        let others = self.other_origins(headers, remote).await.unwrap_or_default();
+        let others = self.other_origins(headers, remote).unwrap_or_default();
         others.iter().any(|other| is_same(other, origin))
     }
 }

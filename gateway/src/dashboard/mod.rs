@@ -43,7 +43,7 @@ pub(crate) async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 }
 
 async fn page(gateway: &Gateway, call: &Call) -> Answered {
-    let others = gateway.other_origins(&call.headers, call.caller.remote()).await;
+    let others = gateway.other_origins(&call.headers, call.caller.remote());
     let base = gateway.base(others.is_some());
     let others = others.unwrap_or_default();
     // Origins and the public URL have no characters that are special in HTML or in a policy.
@@ -65,7 +65,7 @@ fn policy(others: &[String]) -> String {
 
 /// `GET /ui`
 pub(crate) async fn add_slash(gateway: Arc<Gateway>, call: Call) -> Answered {
-    Ok(gateway.redirect_to_dashboard(&call.headers, call.caller.remote()).await)
+    Ok(gateway.redirect_to_dashboard(&call.headers, call.caller.remote()))
 }
 
 /// Whether a browser opens the node's bare address. For other clients, there is nothing at `/`.
@@ -76,8 +76,8 @@ pub(crate) fn is_visit_of_root(method: &Method, path: &str, headers: &HeaderMap)
 }
 
 impl Gateway {
-    pub(crate) async fn redirect_to_dashboard(&self, headers: &HeaderMap, remote: Remote) -> Reply {
-        let base = self.base(self.other_origins(headers, remote).await.is_some());
+    pub(crate) fn redirect_to_dashboard(&self, headers: &HeaderMap, remote: Remote) -> Reply {
+        let base = self.base(self.other_origins(headers, remote).is_some());
         Reply::nothing().status(StatusCode::FOUND).header(header::LOCATION, &base)
     }
 

@@ -68,8 +68,7 @@ const CHANNEL_ANSWER_MAX: usize = 16 << 20;
 impl Gateway {
     pub async fn answer(self: Arc<Self>, arrived: Arrived) -> Response {
         let request_id = request_id(&arrived.headers);
-        let remote = arrived.remote();
-        let page = self.allowed_page(&arrived.headers, remote).await;
+        let page = self.allowed_page(&arrived.headers, arrived.remote());
         let is_event_source = arrived.method == Method::GET && sse::is_event_source(&arrived.headers);
         let mut reply = self.clone().reply(arrived, &request_id, None, page.as_ref()).await;
         if is_event_source && matches!(reply.status_code(), 429 | 503) {
@@ -127,8 +126,7 @@ impl Gateway {
             }
             (Ok(None), Found::WrongMethod { allow, .. }) => Err(wrong_method(&method, &path, &allow)),
             (Ok(None), Found::Nothing) if dashboard::is_visit_of_root(&method, &path, &arrived.headers) => {
-                let remote = arrived.remote();
-                Ok(Box::pin(self.redirect_to_dashboard(&arrived.headers, remote)).await)
+                Ok(self.redirect_to_dashboard(&arrived.headers, arrived.remote()))
             }
             (Ok(None), Found::Nothing) => Err(unknown_path(&path)),
         };

@@ -33,9 +33,9 @@ pub struct AllowedPage {
 
 impl Gateway {
     /// Returns the requesting page, if it has another origin and may call this node.
-    pub(super) async fn allowed_page(&self, headers: &HeaderMap, remote: Remote) -> Option<AllowedPage> {
+    pub(super) fn allowed_page(&self, headers: &HeaderMap, remote: Remote) -> Option<AllowedPage> {
         let origin = headers.get(header::ORIGIN)?;
-        if is_of_another_site(headers) && Box::pin(self.is_from_member(headers, remote)).await {
+        if is_of_another_site(headers) && self.is_from_member(headers, remote) {
             return Some(AllowedPage { origin: origin.clone(), is_member: true });
         }
         self.guard.listed(headers)

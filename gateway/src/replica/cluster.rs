@@ -18,7 +18,7 @@ use orc_raft::{
 };
 use tokio::sync::{broadcast, watch};
 
-use crate::replica::{addresses::AddressCache, census::CensusCache};
+use crate::replica::census::CensusCache;
 
 /// How long a caller may wait for a log index to be applied on this node.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,13 +32,12 @@ pub struct Cluster {
     leadership: watch::Receiver<Leadership>,
     applied: watch::Receiver<Option<LogId>>,
     pub(super) census_cache: Arc<CensusCache>,
-    pub(super) address_cache: Arc<AddressCache>,
 }
 
 impl Cluster {
     pub fn new(replica: Replica) -> Cluster {
         let (leadership, applied) = (replica.leadership(), replica.reader().applied());
-        Cluster { replica, leadership, applied, census_cache: Arc::default(), address_cache: Arc::default() }
+        Cluster { replica, leadership, applied, census_cache: Arc::default() }
     }
 
     pub fn replica(&self) -> &Replica {

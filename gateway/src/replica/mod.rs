@@ -1,7 +1,6 @@
 //! Gives handlers and the node access to the replicated state, to stored workflows and to other nodes.
 
 mod access;
-mod addresses;
 mod catalog;
 mod census;
 mod cluster;

@@ -177,6 +177,13 @@ impl Replica {
         core.members.others(core.node.0).into_keys().map(NodeId).chain([core.node]).collect()
     }
 
+    /// The `host:port` at which clients reach each member, including this node.
+    pub fn http_addresses(&self) -> Vec<String> {
+        let core = &self.inner.core;
+        let others = core.members.others(core.node.0).into_values().map(|member| member.http_addr);
+        others.chain([core.me.http_addr.clone()]).collect()
+    }
+
     /// Sends a request to the [`AskHandler`] of a node, and waits for its answer.
     pub async fn ask(
         &self,
