@@ -154,13 +154,17 @@ async fn show_started(
         Err(_) => (started.status, None),
     };
     let duplicate_note = if started.deduplicated { ", which was active already" } else { "" };
-    let link = url.as_ref().map(|url| format!(" · {url}")).unwrap_or_default();
     if is_watched {
+        let link = url.map(|url| format!(" · {url}")).unwrap_or_default();
         out.hint(&format!("Run {} of {title}{duplicate_note}{link}", bold(&id)));
         return Ok(());
     }
-    let line = format!("Run {id} of {title}{duplicate_note} is {status}{link}");
-    out.item(&LinkedRun::new(RunStarted { status, ..started }, url), &id, || line)
+    let line = format!("Run {id} of {title}{duplicate_note} is {status}");
+    out.item(&LinkedRun::new(RunStarted { status, ..started }, url.clone()), &id, || line)?;
+    if let Some(url) = url {
+        out.hint(&format!("open it: {url}"));
+    }
+    Ok(())
 }
 
 /// Adds a hint for mistakes such as `orc run list`, where the user meant `orc runs list`. The hint appears

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::PermissionsExt, process::Output};
 use tempfile::tempdir;
 use tokio::{process::Command, time::timeout};
 
-use super::{UNREACHABLE, assert_contains, file, json, orc, orc_stderr, piped, text};
+use super::{UNREACHABLE, assert_contains, file, json, orc_stderr, piped, text};
 use crate::node::{WAIT_TIMEOUT, shared, until};
 
 async fn ui(addresses: &str, arguments: &[&str], variables: &[(&str, &str)]) -> Output {
@@ -44,9 +44,12 @@ async fn a_browser_is_tried_only_with_a_display_and_its_failure_is_a_note() {
 async fn a_run_is_shown_with_its_link() {
     let (node, folder) = (shared().await, tempdir().expect("a folder"));
     let path = file(&folder, "linked.yaml", "name: CMD Linked\nsteps: [{ id: a, delay: 1ms }]\n");
-    let link = format!(" · {}/ui/runs/run_", node.base);
-    assert_contains(&orc(&node, &["run", &path]).await, &[&link]);
-    assert_contains(&orc_stderr(&node, &["run", &path, "--watch"]).await, &[&format!("of CMD Linked{link}")]);
+    let link = format!("{}/ui/runs/run_", node.base);
+    assert_contains(&orc_stderr(&node, &["run", &path]).await, &[&format!("open it: {link}")]);
+    assert_contains(
+        &orc_stderr(&node, &["run", &path, "--watch"]).await,
+        &[&format!("of CMD Linked · {link}")],
+    );
 
     let started = json(&node, &["run", &path]).await;
     let id = started["runId"].as_str().expect("an id");
