@@ -219,6 +219,10 @@ pub struct DefinitionQuery {
     pub format: Option<String>,
 }
 
+impl AddedQuery for DefinitionQuery {
+    const NAMES: &[&str] = &["format"];
+}
+
 /// The query parameters of `GET /schedules`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -183,8 +183,12 @@ impl Call {
 
     /// Like [`Call::query`], for a call whose parameters are in two structs.
     pub fn queries<Q: DeserializeOwned, A: AddedQuery>(&self) -> Result<(Q, A), Refusal> {
-        let is_added = |name: &str| A::NAMES.contains(&name);
-        Ok((self.parameters(|name| !is_added(name))?, self.parameters(is_added)?))
+        Ok((self.parameters(|name| !A::NAMES.contains(&name))?, self.added_query()?))
+    }
+
+    /// Ignores all other parameters, as a call does that has none of its own.
+    pub fn added_query<A: AddedQuery>(&self) -> Result<A, Refusal> {
+        self.parameters(|name| A::NAMES.contains(&name))
     }
 
     fn parameters<Q: DeserializeOwned>(&self, is_selected: impl Fn(&str) -> bool) -> Result<Q, Refusal> {

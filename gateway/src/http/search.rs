@@ -18,6 +18,8 @@ use orc_workflow::definition::{duration::parse_duration, suggest::did_you_mean};
 const WORDS_MAX: usize = 50;
 /// The maximum number of groups in the label filter. A row must match every group.
 const LABELS_MAX: usize = 5;
+/// Each node makes ids from its own clock, so a later run can have a slightly lower id.
+const CLOCK_SKEW_MS: u64 = 2_000;
 /// The values of the filter `startedBy`.
 const STARTERS: [&str; 7] = ["api", "cli", "cron", "webhook", "workflow", "event", "after"];
 /// The sort orders, with the letter that represents each in a cursor.
@@ -115,7 +117,8 @@ impl Parameters<'_> {
         }
         if let Some(origin) = id::<RunId>(self.origin)? {
             // Ids grow with time, so older runs need not be read.
-            query.from = query.from.max(Some(origin));
+            let created = u64::try_from(origin.0.as_u128() >> 80).expect("the time in an id has 48 bits");
+            query.from = query.from.max(Some(Run::key_at(Timestamp(created.saturating_sub(CLOCK_SKEW_MS)))));
             query = narrowed(query, move |run| run.earlier.is_some_and(|earlier| earlier.run == origin));
         }
         Ok(query)
@@ -175,9 +178,8 @@ impl Parameters<'_> {
     /// Whether no filter is set.
     pub fn is_everything(&self) -> bool {
         let given = [self.status, self.counted, self.label, self.since, self.until, self.q, self.run];
-        let is_blank = |text: &str| text.trim().is_empty();
-        given.into_iter().flatten().all(is_blank)
-            && self.started_by.is_none_or(|list| list.split(',').all(is_blank))
+        let is_blank = |list: &str| list.split([',', ';']).all(|word| word.trim().is_empty());
+        given.into_iter().chain([self.started_by]).flatten().all(is_blank)
     }
 
     fn order(&self) -> Result<(&'static str, char, Order), Refusal> {

@@ -107,7 +107,7 @@ fn number(call: &Call, name: &str) -> Result<u64, Refusal> {
 }
 
 pub fn asks_for_yaml(call: &Call) -> Result<bool, Refusal> {
-    match call.query::<DefinitionQuery>()?.format.as_deref() {
+    match call.added_query::<DefinitionQuery>()?.format.as_deref() {
         None | Some("json") => Ok(false),
         Some("yaml") => Ok(true),
         Some(other) => {

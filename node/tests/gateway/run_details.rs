@@ -46,6 +46,7 @@ async fn a_run_shows_the_definition_that_it_executes() {
     let again = node.request(Method::POST, "/api/v1/workflows").header("content-type", "application/yaml");
     Answer::of(again.body(yaml.text).send().await.expect("an answer")).await.ok(201);
     assert_eq!(node.read("/workflows/shown").await.ok(200)["definition"], version("1ms"));
+    node.read("/workflows/shown/versions/1?unknown=1").await.ok(200);
     node.read(&format!("/runs/{stored}/definition?format=xml")).await.problem(400, "BAD_REQUEST");
 }
 
@@ -113,8 +114,10 @@ async fn runs_are_selected_by_what_started_them() {
     assert!(misspelt["detail"].as_str().is_some_and(|text| text.contains("`webhook`?")), "{misspelt}");
     node.read("/runs?origin=x").await.problem(400, "BAD_REQUEST");
 
-    let blank = json!({"action": "delete", "dryRun": true, "filter": {"startedBy": ","}});
-    node.post("/batches", &blank.to_string()).await.problem(422, "VALIDATION_FAILED");
+    for (name, separators) in [("startedBy", ","), ("workflow", " , "), ("status", ","), ("label", ";,")] {
+        let blank = json!({"action": "delete", "dryRun": true, "filter": {name: separators}});
+        node.post("/batches", &blank.to_string()).await.problem(422, "VALIDATION_FAILED");
+    }
     let body = json!({"action": "delete", "filter": {"workflow": "causes", "startedBy": "cli"}});
     let started = node.post("/batches", &body.to_string()).await.ok(202);
     let path = format!("/batches/{}", started["id"].as_str().expect("an id"));
