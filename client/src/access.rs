@@ -112,7 +112,7 @@ impl Access {
         self.client.call_unit(Call::mutation(Method::DELETE, paths::fill(paths::ACCESS_TOKEN, id))).await
     }
 
-    /// Describes the credential of this client.
+    /// Describes the credential of this client. Without one, the caller is anonymous until access is on.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails, or if the credential is not valid.
