@@ -65,6 +65,7 @@ test('a run is paused, resumed, played and signalled', async () => {
   await shows(page, 'Waiting');
 
   await page.getByTestId('play').click();
+  await submit(page);
   await page.getByRole('link', { name: 'Preview, completed' }).waitFor();
   expect((await step(id, 'preview')).status).toBe('completed');
 
@@ -86,6 +87,7 @@ test('a manual step of an ended run is played in a new run', async () => {
   await shows(page, 'Completed');
   await page.getByRole('link', { name: 'Preview, skipped' }).click();
   await page.getByTestId('step-play').click();
+  await submit(page);
   const played = await shownRunId(page, id);
   await expect.poll(async () => (await step(played, 'preview')).status).toBe('completed');
 });
@@ -217,4 +219,61 @@ test('approvals inside blocks and items appear on the top-level run', async () =
   }
   await shows(page, 'Failed');
   expect((await report(id)).steps).toMatchObject([{ status: 'completed' }, { status: 'failed' }]);
+});
+
+test('the approvals of items stay on a paused run, and can be told apart', async () => {
+  const steps = [
+    { id: 'regions', foreach: { items: ['eu', 'us'] }, approval: { prompt: 'Open this region?' } },
+  ];
+  const id = await dashboard.run({ definition: { name: 'Open regions', steps } }, 'waiting');
+  await dashboard.call('POST', `/runs/${id}/pause`);
+  const page = await dashboard.open('');
+  const row = (hasText: string) => page.getByTestId('approval').filter({ hasText });
+  await row('Item 0: "eu"').waitFor();
+  await page.goto(`${dashboard.urls[0]}/ui/runs/${id}`);
+  await shows(page, 'Paused');
+  await row('Item 1: "us"').getByTestId('approve').press('Enter');
+  await page.getByRole('dialog').getByText('Item 1: "us"').waitFor();
+  await page.getByTestId('submit').press('Enter');
+  await row('Item 1: "us"').waitFor({ state: 'detached' });
+  await page.locator('main:focus').waitFor();
+  await row('Item 0: "eu"').waitFor();
+});
+
+test('neither a double click nor Enter in the palette plays a step unasked', async () => {
+  const [page, id] = await open('release', 'waiting');
+  await page.getByTestId('play').dispatchEvent('click', { detail: 2 });
+  expect(await page.getByRole('dialog').count()).toBe(0);
+  await page.keyboard.press('Control+k');
+  const input = page.getByRole('combobox', { name: 'A view' });
+  await input.fill('r');
+  await page.getByRole('option', { name: 'View', selected: true }).waitFor();
+  await input.fill('play prev');
+  await page.getByRole('option', { name: 'Play Preview', selected: false }).waitFor();
+  await input.press('Enter');
+  await input.press('ArrowDown');
+  await page.getByRole('option', { name: 'Play Preview', selected: true }).waitFor();
+  await input.press('Enter');
+  await page.getByRole('dialog', { name: 'Play “Preview”?' }).waitFor();
+  expect((await step(id, 'preview')).attempts).toBe(0);
+});
+
+test('a write that fails after its dialog was closed is reported', async () => {
+  const [page] = await open('import', 'failed');
+  await page.route('**/rerun', async (route) => {
+    await page.getByRole('button', { name: 'Back' }).click();
+    await route.continue();
+  });
+  await page.getByTestId('rerun').click();
+  await page.getByRole('dialog').getByLabel('limit').fill('many');
+  await submit(page);
+  await page.getByTestId('toasts').getByText('limit').first().waitFor();
+});
+
+test('the explanation links to the child run that it waits for', async () => {
+  const steps = [{ id: 'call', workflow: 'release' }];
+  const id = await dashboard.run({ definition: { name: 'Nightly release', steps } }, 'waiting');
+  const page = await dashboard.open(`runs/${id}`);
+  await page.getByTestId('explanation').getByRole('link', { name: /^run_/ }).first().click();
+  expect(await shownRunId(page, id)).toBe((await step(id, 'call')).childRunId);
 });

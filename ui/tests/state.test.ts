@@ -135,6 +135,24 @@ test('a new key keeps its digits and its expiry through an edit with a conflict'
   expect((await entryOf('deploy.lock')).expiresAt).toBeUndefined();
 });
 
+test('an edit keeps the expiry although the clock of the browser is ahead, and keeps `1.0`', async () => {
+  await dashboard.call('PUT', '/state/keys/lease', '{"value":[1.0,"old"],"ttl":"5m"}', {
+    'content-type': 'application/json',
+  });
+  const { expiresAt } = await entryOf('lease');
+  const page = await dashboard.open('state?key=lease');
+  await page.clock.setSystemTime(Date.now() + 360_000);
+  await page.reload();
+  await page.getByTestId('edit-key').click();
+  const value = page.getByLabel('Value (JSON)');
+  await value.fill((await value.inputValue()).replace('old', 'new'));
+  await page.getByTestId('submit').click();
+  await toast(page, 'Wrote version 2').waitFor();
+  const stored = await (await fetch(`${dashboard.urls[0]}/api/v1/state/keys/lease`)).text();
+  expect(stored).toContain('[1.0,"new"]');
+  expect(Math.abs(Date.parse(JSON.parse(stored).expiresAt) - Date.parse(expiresAt))).toBeLessThan(60_000);
+});
+
 test('a new key does not replace an existing one unasked', async () => {
   const page = await dashboard.open('state?prefix=owner');
   await page.getByTestId('new-key').click();

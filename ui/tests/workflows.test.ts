@@ -151,6 +151,20 @@ test('the editor keeps a draft, and does not overwrite a change of another perso
   expect((await stored('shared')).definition.steps[0].with.text).toBe('mine');
 });
 
+test('no text can be typed, and lost, while the editor stores', async () => {
+  const page = await dashboard.open('workflows');
+  await page.getByTestId('new-workflow').click();
+  const editor = page.getByLabel('Definition', { exact: true });
+  await editor.fill(plain('nightly'));
+  await page.route('**/api/v1/workflows', async (route) => {
+    await page.locator('textarea[readonly]').waitFor();
+    await route.continue();
+  });
+  await page.getByTestId('store-workflow').click();
+  await page.getByText('A workflow with this id exists').waitFor();
+  expect(await editor.isEditable()).toBe(true);
+});
+
 test('a schedule is triggered, paused and resumed, and so is its workflow, on a phone', async () => {
   const schedule = () => dashboard.call('GET', '/schedules/nightly.cron-1');
   const page = await dashboard.open('workflows/nightly?tab=schedules', PHONE);

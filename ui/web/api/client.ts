@@ -1,6 +1,7 @@
 // Calls the API on one node after another. All tries carry the same idempotency key, so a call takes effect once.
 
 import { signal } from '@preact/signals';
+import { setClockFrom } from './clock';
 import { isObject, parseJson } from './json';
 import { backOff, currentNode, leaveNode, NODES, nodeAnswered, nodeIsSilent } from './nodes';
 import type { Answer, Api, Method, Options, Route } from './types';
@@ -65,12 +66,14 @@ export async function call(method: Method, route: string, request: Request): Pro
     ...request.headers,
   };
   const isRepeatable = !write || !NOT_REPEATABLE.test(route);
+  // Values of keys are written back after an edit. The other numbers of these answers are plain integers.
+  const isExact = route.startsWith('/state/keys');
   const deadline = Date.now() + CALL_MAX_MS;
   for (let failures = 1; ; failures++) {
     const node = currentNode.peek();
     try {
       const init = { method: method.toUpperCase(), headers, body, signal: request.signal };
-      const answer = await read(await send(node, apiUrl(route, request), init));
+      const answer = await read(await send(node, apiUrl(route, request), init), { isExact });
       if (write) writeCount.value++;
       return answer;
     } catch (error) {
@@ -107,6 +110,7 @@ export async function send(node: string, url: string, init: RequestInit): Promis
   try {
     // Without `no-store`, a browser holds a request back while an equal one is open in another tab.
     const response = await fetch(url, { ...init, signal, credentials: 'include', cache: 'no-store' });
+    setClockFrom(response);
     if (!response.ok) throw await refusal(response);
     nodeAnswered(node);
     return response;
@@ -119,10 +123,10 @@ export async function send(node: string, url: string, init: RequestInit): Promis
   }
 }
 
-async function read(response: Response): Promise<unknown> {
+async function read(response: Response, options?: { isExact: boolean }): Promise<unknown> {
   const text = await response.text();
   if (text === '') return undefined;
-  return /[/+]json\b/.test(response.headers.get('content-type') ?? '') ? parseJson(text) : text;
+  return /[/+]json\b/.test(response.headers.get('content-type') ?? '') ? parseJson(text, options) : text;
 }
 
 async function refusal(response: Response): Promise<Error> {

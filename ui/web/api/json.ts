@@ -7,12 +7,17 @@ declare global {
   }
 }
 
-/** Like `JSON.parse`, but a number that a double would change stays text that `JSON.stringify` writes back. */
-export function parseJson(text: string): unknown {
-  if (!/\d[\d.]{15}/.test(text)) return JSON.parse(text);
+const LONG_NUMBER = /\d[\d.]{15}/;
+
+/**
+ * Like `JSON.parse`, but a number that a double would change stays text that `JSON.stringify` writes back.
+ * With `isExact`, so does a number that would only be spelled differently, such as `1.0`.
+ */
+export function parseJson(text: string, { isExact = false } = {}): unknown {
+  if (!isExact && !LONG_NUMBER.test(text)) return JSON.parse(text);
   return JSON.parse(text, (_name, value: unknown, context?: { source: string }) => {
-    const isChanged = typeof value === 'number' && context && /\d[\d.]{15}/.test(context.source);
-    return isChanged && String(value) !== context.source ? (JSON.rawJSON?.(context.source) ?? value) : value;
+    const isKept = typeof value === 'number' && context && (isExact || LONG_NUMBER.test(context.source));
+    return isKept && String(value) !== context.source ? (JSON.rawJSON?.(context.source) ?? value) : value;
   });
 }
 
@@ -23,4 +28,8 @@ export function isObject(value: unknown): value is Record<string, unknown> {
 
 export function prettyJson(value: unknown): string {
   return JSON.stringify(value ?? null, null, 2);
+}
+
+export function isSame(one: unknown, other: unknown): boolean {
+  return prettyJson(one) === prettyJson(other);
 }

@@ -18,9 +18,10 @@ interface Entry {
 
 export function Palette() {
   const [typed, setTyped] = useState('');
-  const [position, setPosition] = useState(0);
+  const [position, setPosition] = useState<number | undefined>(undefined);
   const entries = useEntries(typed.trim()).slice(0, ENTRIES_MAX);
-  const chosen = Math.min(position, entries.length - 1);
+  // An action changes something, so Enter runs it only after a person has moved to it.
+  const chosen = Math.min(position ?? (entries[0]?.kind === 'Action' ? -1 : 0), entries.length - 1);
   const choose = (entry: Entry | undefined) => {
     if (!entry) return;
     closeDialog();
@@ -29,7 +30,8 @@ export function Palette() {
   const onKeyDown = (event: KeyboardEvent) => {
     if (event.key === 'Enter') choose(entries[chosen]);
     else if (event.key === 'ArrowDown') setPosition((chosen + 1) % entries.length || 0);
-    else if (event.key === 'ArrowUp') setPosition((chosen + entries.length - 1) % entries.length || 0);
+    else if (event.key === 'ArrowUp')
+      setPosition((Math.max(chosen, 0) + entries.length - 1) % entries.length || 0);
     else if (event.key === 'Escape') closeDialog();
     else return;
     event.preventDefault();
@@ -46,7 +48,7 @@ export function Palette() {
           aria-activedescendant={chosen < 0 ? undefined : `palette-${chosen}`}
           onInput={(event) => {
             setTyped(event.currentTarget.value);
-            setPosition(0);
+            setPosition(undefined);
           }}
           onKeyDown={onKeyDown}
         />
@@ -78,12 +80,13 @@ function useEntries(typed: string): Entry[] {
   const runs = useQuery('/runs', search, once).data?.items ?? [];
   const to = (kind: string, text: string, href: string) => ({ kind, text, run: () => navigate(href) });
   const buttons = document.querySelectorAll<HTMLElement>('.page-header .button[aria-disabled=false]');
+  const actions = [...buttons].map((button) => ({
+    kind: 'Action',
+    text: button.textContent,
+    run: () => button.click(),
+  }));
+  const matches = ({ text }: Entry) => text.toLowerCase().includes(typed.toLowerCase());
   const named: Entry[] = [
-    ...[...buttons].map((button) => ({
-      kind: 'Action',
-      text: button.textContent,
-      run: () => button.click(),
-    })),
     ...allowedSections().map(({ title, path }) => to('View', title, link([path]))),
     ...workflows.map(({ name }) => to('Workflow', name, link(['workflows', name]))),
     ...(['light', 'dark', 'system'] as const).map((name) => ({
@@ -97,7 +100,8 @@ function useEntries(typed: string): Entry[] {
   return [
     ...(typed.startsWith('run_') ? [to('Run', typed, link(['runs', typed]))] : []),
     ...(typed.startsWith('task_') ? [to('Task', typed, link(['tasks'], { task: typed }))] : []),
-    ...named.filter(({ text }) => text.toLowerCase().includes(typed.toLowerCase())),
+    ...named.filter(matches),
     ...runs.map((run) => to('Run', `${run.title ?? run.workflow} · ${run.id}`, link(['runs', run.id ?? '']))),
+    ...actions.filter(matches),
   ];
 }

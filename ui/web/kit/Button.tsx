@@ -23,7 +23,9 @@ interface Props {
 export function Button({ id, need, scope, unavailable, kind, label, onClick, children }: Props) {
   const [isBusy, setBusy] = useState(false);
   if (need && !may(need, scope)) return null;
-  const click = async () => {
+  const click = async (event: MouseEvent) => {
+    // The first click of a double click may have moved another button under the pointer.
+    if (event.detail > 1) return;
     // Touch screens show no tooltip.
     if (unavailable) return toastError(unavailable);
     if (isBusy) return;

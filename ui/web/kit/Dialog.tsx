@@ -6,6 +6,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { capitalized } from '../format/text';
 import { Field } from './Field';
 import { ErrorNotice } from './Notice';
+import { toastError } from './Toasts';
 
 const shown = signal<{ key: number; content: ComponentChildren } | undefined>(undefined);
 let lastKey = 0;
@@ -74,7 +75,8 @@ export function FormDialog(props: FormProps) {
       await props.onSubmit(value, form);
       if (shown.peek() === own) closeDialog();
     } catch (error) {
-      setState({ error });
+      if (shown.peek() === own) setState({ error });
+      else toastError(error);
     }
   };
   return (

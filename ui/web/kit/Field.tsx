@@ -42,9 +42,9 @@ export function JsonField(props: { label: string; name: string; value?: unknown;
 }
 
 /** Parses what a person typed. An empty text has no value. */
-export function jsonValue(label: string, text: string): unknown {
+export function jsonValue(label: string, text: string, options?: { isExact: boolean }): unknown {
   try {
-    return text.trim() === '' ? undefined : parseJson(text);
+    return text.trim() === '' ? undefined : parseJson(text, options);
   } catch (error) {
     throw new Error(`${label} is not JSON (${messageOf(error)}). Put text in double quotes`);
   }

@@ -1,8 +1,8 @@
 import { count } from '../format/text';
 
 /** A bar that is filled to a share from 0 to 1. The text beside it must give the amount. */
-export function Meter({ share }: { share: number }) {
-  return <span class="meter" style={{ '--filled': `${100 * share}%` }} />;
+export function Meter({ share, tone = 'run' }: { share: number; tone?: string }) {
+  return <span class={`meter tone-${tone}`} style={{ '--filled': `${100 * share}%` }} />;
 }
 
 /** `3 of 8` with a bar, for slots and queues. */

@@ -10,6 +10,7 @@ import { openDialog } from '../../kit/Dialog';
 import { Time } from '../../kit/Time';
 import { scopeOf } from '../runs/permissions';
 import { Decision } from './Decision';
+import { ItemName } from './ItemName';
 import './approvals.css';
 
 export function Approval({ approval }: { approval: Api<'ApprovalView'> }) {
@@ -39,6 +40,7 @@ export function Approval({ approval }: { approval: Api<'ApprovalView'> }) {
       <div class="approval-text">
         <p class="approval-prompt">{String(prompt)}</p>
         <p class="hint">
+          <ItemName runId={runId} />
           <a href={link(['runs', runId], { step })}>{`${workflow}: ${stepName}`}</a> · asked{' '}
           <Time at={since} />
           {until && (

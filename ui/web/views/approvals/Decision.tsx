@@ -1,16 +1,17 @@
 // The dialog that approves or rejects.
 
+import { hasCode } from '../../api/answers';
 import { api } from '../../api/client';
 import { identity } from '../../api/session';
 import type { Api } from '../../api/types';
 import { remembered } from '../../app/preferences';
 import { words } from '../../format/text';
-import { hasCode } from '../../kit/answers';
 import { Json } from '../../kit/Code';
 import { FormDialog } from '../../kit/Dialog';
 import { Field } from '../../kit/Field';
 import { toast } from '../../kit/Toasts';
 import { InputFields, readForm, schemaForm } from '../forms/InputFields';
+import { ItemName } from './ItemName';
 
 const lastName = remembered('approver', '');
 
@@ -34,6 +35,8 @@ export function Decision({ approval, verdict, prompt, schema }: Props) {
       .catch(dropHintAboutForm);
     lastName.value = by ?? '';
     toast(`${decided.approved ? 'Approved' : 'Rejected'} by ${decided.by}`);
+    // The closing dialog returns the focus to a button that is about to disappear.
+    setTimeout(() => document.querySelector('main')?.focus({ preventScroll: true }));
   };
   return (
     <FormDialog
@@ -42,7 +45,10 @@ export function Decision({ approval, verdict, prompt, schema }: Props) {
       danger={verdict === 'reject'}
       onSubmit={decide}
     >
-      <p class="approval-prompt">{prompt}</p>
+      <p class="approval-prompt">
+        <ItemName runId={approval.runId} />
+        {prompt}
+      </p>
       {form && <InputFields form={form} label="Data" />}
       {form && !form.fields && <Json label="the schema of the data" value={schema} />}
       {identity.value?.mode !== 'on' && <NameField approvers={approval.approvers} />}

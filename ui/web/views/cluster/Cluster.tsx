@@ -9,8 +9,8 @@ import { Loaded, Notice, Prose } from '../../kit/Notice';
 import { now } from '../../kit/Time';
 import { AddNode } from './AddNode';
 import { openTransfer, takeSnapshot, whyNoTransfer } from './actions';
-import { disagreements, isUp, isVoter, quorumStatement, spareVoters } from './agreement';
-import { failedChecks, Health } from './Health';
+import { disagreements, isVoter, quorumStatement, spareVoters } from './agreement';
+import { conditionOf, failedChecks, Health } from './Health';
 import { NodeCard } from './NodeCard';
 import { Replication } from './Replication';
 import { type Survey, survey } from './survey';
@@ -27,7 +27,7 @@ export function Cluster() {
   const tab = currentTab(TABS);
   return (
     <>
-      <PageHeader title="Cluster" status={seen && statusOf(seen)} details={seen && <SeenBy seen={seen} />}>
+      <PageHeader title="Cluster" status={seen && conditionOf(seen)} details={seen && <SeenBy seen={seen} />}>
         {seen && <Actions seen={seen} />}
       </PageHeader>
       <Loaded query={query}>
@@ -59,11 +59,6 @@ export function Cluster() {
       </Loaded>
     </>
   );
-}
-
-function statusOf({ cluster, nodes, health }: Survey): string {
-  if (!cluster.leader || spareVoters(nodes) < 0) return 'unhealthy';
-  return health.healthy && nodes.every(isUp) ? 'healthy' : 'degraded';
 }
 
 function SeenBy({ seen }: { seen: Survey }) {

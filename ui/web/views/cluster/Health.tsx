@@ -5,6 +5,7 @@ import { Prose } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
 import { type Column, Table } from '../../kit/Table';
 import { Time } from '../../kit/Time';
+import { isUp, spareVoters } from './agreement';
 
 const MS_PER_UNIT: Record<string, number> = { us: 0.001, ms: 1, s: 1000 };
 
@@ -33,6 +34,14 @@ export function Health({ health, node }: { health: Api<'HealthStatus'>; node: st
       />
     </Card>
   );
+}
+
+/** A cluster that only misses nodes still works, with less redundancy. */
+export function conditionOf({ cluster, health }: Pick<Api<'Status'>, 'cluster' | 'health'>) {
+  if (!cluster.leader || spareVoters(cluster.nodes) < 0) return 'unhealthy';
+  const failed = failedChecks(health);
+  if (failed.length === 0 ? !health.healthy : failed.some(({ name }) => name !== 'nodes')) return 'unhealthy';
+  return failed.length === 0 && cluster.nodes.every(isUp) ? 'healthy' : 'degraded';
 }
 
 export function failedChecks({ checks }: Api<'HealthStatus'>): Api<'HealthCheck'>[] {

@@ -11,7 +11,7 @@ import { Facts } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
 import { Panel } from '../../kit/Panel';
 import { absoluteTime, ClockTime } from '../../kit/Time';
-import { type Column, VirtualTable } from '../runs/VirtualTable';
+import { type Column, VirtualTable } from '../../kit/VirtualTable';
 import { subjectLink } from './subject';
 import './events.css';
 

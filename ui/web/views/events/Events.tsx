@@ -10,7 +10,7 @@ import { copy, download } from '../../kit/Copy';
 import { TextFilter } from '../../kit/Field';
 import { PageHeader } from '../../kit/Layout';
 import { Loaded, Notice } from '../../kit/Notice';
-import { isInUse, Pill } from '../runs/VirtualTable';
+import { isInUse, Pill } from '../../kit/VirtualTable';
 import { EventList } from './EventList';
 import { type EventFilter, useTail } from './tail';
 

@@ -1,6 +1,7 @@
 // Explains why a run or a task waits or how it ended, with the causes and what would help.
 
 import type { Api } from '../../api/types';
+import { link } from '../../app/location';
 import { capitalized, count } from '../../format/text';
 import { Notice, Prose } from '../../kit/Notice';
 import { lookOf } from '../../kit/Status';
@@ -25,7 +26,7 @@ export function Explanation({ subject, explanation, hrefOf }: Props) {
   const lines = causes.map(({ id, name, summary }) => (
     <p key={id}>
       {hrefOf ? <a href={hrefOf(id)}>{name}</a> : <strong>{name}</strong>}
-      <Prose text={afterName(summary, explanation)} />
+      <LinkedProse text={afterName(summary, explanation)} />
     </p>
   ));
   // One more line takes no more room than the offer to show it.
@@ -35,7 +36,7 @@ export function Explanation({ subject, explanation, hrefOf }: Props) {
       <div class="explain" data-testid="explanation">
         <p>
           <strong>
-            <Prose text={capitalized(headingOf(subject, explanation))} />
+            <LinkedProse text={capitalized(headingOf(subject, explanation))} />
           </strong>
         </p>
         {lines.slice(0, shown)}
@@ -47,12 +48,26 @@ export function Explanation({ subject, explanation, hrefOf }: Props) {
         )}
         {[...hints].map((hint) => (
           <p key={hint} class="muted">
-            <Prose text={capitalized(hint)} />
+            <LinkedProse text={capitalized(hint)} />
           </p>
         ))}
       </div>
     </Notice>
   );
+}
+
+/** The ids of runs become links, except in a command. */
+function LinkedProse({ text }: { text: string }) {
+  const parts = text.split(/(`[^`]+`|\brun_\w{26}\b)/).map((part, index) =>
+    index % 2 && part.startsWith('run_') ? (
+      <a key={index} href={link(['runs', part])}>
+        {part}
+      </a>
+    ) : (
+      <Prose key={index} text={part} />
+    ),
+  );
+  return <>{parts}</>;
 }
 
 /** The ends of the chains of causes. The links between them only repeat their words. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Form, initialText, inputsForm, schemaForm, valuesOf } from './form';
+import { changedInputs, type Form, initialText, inputsForm, schemaForm, valuesOf } from './form';
 
 /** The JSON that a form sends after a person has changed the texts in `typed`. */
 function sent({ fields = [] }: Form, typed: Record<string, string> = {}): string {
@@ -56,4 +56,17 @@ test('a schema sends its defaults, and asks for required names that it does not 
 
 test.each([{ type: 'string' }, { properties: {}, oneOf: [] }])('the schema %j takes JSON', (schema) => {
   expect(schemaForm(schema).fields).toBeUndefined();
+});
+
+test('an input that is emptied for a rerun does not keep its old value', () => {
+  const before = { a: 5, b: 6 };
+  const form = inputsForm({ inputs: { a: { type: 'int', default: 1 }, b: 'int' } }, before);
+  const changes = (typed = {}) => changedInputs(form, before, JSON.parse(sent(form, typed)));
+  expect(changes()).toBeUndefined();
+  expect(changes({ a: '' })).toEqual({ a: 1 });
+  expect(() => changes({ b: '' })).toThrow('cannot remove the input `b`');
+});
+
+test.each([{ b: 2 }, undefined])('a rerun refuses the JSON %j, which lacks an earlier input', (after) => {
+  expect(() => changedInputs({}, { a: 1, b: 2 }, after)).toThrow('cannot remove the input `a`');
 });

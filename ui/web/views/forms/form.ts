@@ -1,6 +1,6 @@
 // Describes a form by a workflow's inputs or by a JSON Schema, and turns what a person typed into values.
 
-import { isObject, parseJson, prettyJson } from '../../api/json';
+import { isObject, isSame, parseJson, prettyJson } from '../../api/json';
 
 export interface Form {
   /** Absent if the data has no known fields. It is then typed as one JSON value. */
@@ -18,6 +18,8 @@ export interface FormField {
   choices?: unknown[];
   /** The value that the field starts with. */
   value?: unknown;
+  /** The declared default, also if the field starts with another value. */
+  default?: unknown;
   /** Whether the cluster uses `value` if the field is not sent. */
   isDefault?: boolean;
 }
@@ -59,6 +61,29 @@ export function valuesOf(fields: FormField[], textOf: (name: string) => string):
   return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
 }
 
+/**
+ * The inputs to send for a rerun, which keeps every input that it is not sent. Sending none keeps a rerun
+ * possible where the cluster refuses changed inputs.
+ */
+export function changedInputs(
+  { fields }: Form,
+  before: unknown,
+  after: unknown = {},
+): Record<string, unknown> | undefined {
+  if (!isObject(after)) throw new Error('the inputs must be a JSON object, such as `{"epochs": 5}`');
+  const [old, wanted] = [new Map(Object.entries(objectOf(before))), new Map(Object.entries(after))];
+  for (const name of fields?.map((field) => field.name) ?? old.keys()) {
+    if (wanted.has(name) || old.get(name) == null) continue;
+    const fallback = fields?.find((field) => field.name === name)?.default;
+    if (fallback === undefined) {
+      throw new Error(`a rerun cannot remove the input \`${name}\`. Give it a value, or start a new run`);
+    }
+    wanted.set(name, fallback);
+  }
+  const changes = [...wanted].filter(([name, value]) => !isSame(value, old.get(name)));
+  return changes.length > 0 ? Object.fromEntries(changes) : undefined;
+}
+
 function fieldOf(name: string, declared: Record<string, unknown>, required: boolean): FormField {
   const word = typeof declared.type === 'string' ? declared.type : 'any';
   const type = TYPE_ALIASES[word] ?? word;
@@ -71,6 +96,7 @@ function fieldOf(name: string, declared: Record<string, unknown>, required: bool
     description: declared.description?.toString(),
     choices: listed ?? (type === 'boolean' ? [true, false] : undefined),
     value: declared.default ?? undefined,
+    default: declared.default ?? undefined,
   };
 }
 

@@ -5,8 +5,8 @@ import { useQuery } from '../../api/query';
 import { link } from '../../app/location';
 import { Card } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
+import { isInUse } from '../../kit/VirtualTable';
 import { RunsTable } from '../runs/RunsTable';
-import { isInUse } from '../runs/VirtualTable';
 import { WINDOWS } from './totals';
 
 const FAILED = { status: 'failed,timed_out', sort: '-endedAt' } as const;

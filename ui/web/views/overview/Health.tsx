@@ -4,7 +4,7 @@ import type { Api } from '../../api/types';
 import { link } from '../../app/location';
 import { capitalized, counted } from '../../format/text';
 import { Notice } from '../../kit/Notice';
-import { failedChecks } from '../cluster/Health';
+import { conditionOf, failedChecks } from '../cluster/Health';
 
 type Status = Api<'Status'>;
 
@@ -48,13 +48,6 @@ export function Health({ status }: { status: Status }) {
       )}
     </>
   );
-}
-
-/** A cluster that only misses nodes still works, with less redundancy. */
-export function conditionOf(status: Status): 'healthy' | 'degraded' | 'unhealthy' {
-  const failed = failedChecks(status.health);
-  if (failed.length === 0 ? !status.healthy : failed.some(({ name }) => name !== 'nodes')) return 'unhealthy';
-  return failed.length + downNodes(status).length > 0 ? 'degraded' : 'healthy';
 }
 
 function downNodes({ cluster }: Status): string[] {

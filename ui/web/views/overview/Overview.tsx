@@ -5,12 +5,13 @@ import { useQuery } from '../../api/query';
 import { Button } from '../../kit/Button';
 import { PageHeader } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
+import { conditionOf } from '../cluster/Health';
 import { openStartRun } from '../workflows/StartRun';
 import { Activity } from './Activity';
 import { Failures } from './Failures';
 import { Figures } from './Figures';
 import { FirstRun } from './FirstRun';
-import { conditionOf, Health } from './Health';
+import { Health } from './Health';
 import { WaitingForYou } from './WaitingForYou';
 import './overview.css';
 

@@ -6,7 +6,7 @@ import { param, setParams } from '../../app/location';
 import { Status } from '../../kit/Status';
 import { type Column, PagedTable } from '../../kit/Table';
 import { RunLink } from './RunLink';
-import { itemCounts, type Report, type Step } from './steps';
+import { itemCounts, itemName, type Report, type Step } from './steps';
 
 const PAGE_SIZE = 20;
 const ACTIVE_EVERY_MS = 2000;
@@ -15,10 +15,7 @@ const FILTERS = { '': 'All items', 'failed,timed_out': 'Failed', running: 'Runni
 const COLUMNS: Column<Api<'ItemView'>>[] = [
   {
     title: 'Item',
-    cell: ({ index, key, value, runId }) => {
-      const name = `${index}: ${key ?? JSON.stringify(value).slice(0, 40)}`;
-      return runId ? <RunLink id={runId}>{name}</RunLink> : name;
-    },
+    cell: (item) => (item.runId ? <RunLink id={item.runId}>{itemName(item)}</RunLink> : itemName(item)),
   },
   { title: 'Status', cell: ({ status }) => <Status status={status} /> },
   {

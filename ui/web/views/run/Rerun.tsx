@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { api } from '../../api/client';
-import { isObject, prettyJson } from '../../api/json';
+import { isSame } from '../../api/json';
 import { useQuery } from '../../api/query';
 import { may } from '../../api/session';
 import type { Api } from '../../api/types';
@@ -13,6 +13,7 @@ import { FormDialog, openDialog } from '../../kit/Dialog';
 import { Field, JsonField, jsonValue } from '../../kit/Field';
 import { Loaded } from '../../kit/Notice';
 import { toast } from '../../kit/Toasts';
+import { changedInputs } from '../forms/form';
 import { InputFields, inputsForm, readForm } from '../forms/InputFields';
 import { scopeOf } from '../runs/permissions';
 import { firstFailedStep, outermost, type Report, type Step } from './steps';
@@ -65,7 +66,7 @@ export function RerunDialog({ run, steps, from: suggested = '' }: Props) {
     const stepInput = jsonValue('The input of the step', value('stepInput'));
     const body = {
       fromStep: value('item') ? `${from}[${value('item')}]` : from || undefined,
-      inputs: form ? changesOf(run.inputs, readForm(form, data)) : undefined,
+      inputs: form ? changedInputs(form, run.inputs, readForm(form, data)) : undefined,
       // Sending it back unchanged would freeze its expressions, and drop its secrets.
       stepInput: isSame(stepInput, report.data?.input) ? undefined : stepInput,
     };
@@ -109,17 +110,4 @@ export function RerunDialog({ run, steps, from: suggested = '' }: Props) {
       )}
     </FormDialog>
   );
-}
-
-/** The inputs that differ. Sending none keeps a rerun possible where the cluster refuses changed inputs. */
-function changesOf(before: unknown, after: unknown): Record<string, unknown> | undefined {
-  if (after === undefined) return undefined;
-  if (!isObject(after)) throw new Error('the inputs must be a JSON object, such as `{"epochs": 5}`');
-  const old = new Map(Object.entries(isObject(before) ? before : {}));
-  const changes = Object.entries(after).filter(([name, value]) => !isSame(value, old.get(name)));
-  return changes.length > 0 ? Object.fromEntries(changes) : undefined;
-}
-
-function isSame(one: unknown, other: unknown): boolean {
-  return prettyJson(one) === prettyJson(other);
 }

@@ -39,8 +39,18 @@ export function PlayButton({ id, run, step }: { id: string; run: Report; step: S
     if (started.runId === run.id) toast(`Started ${step.name}`);
     else showStarted(started);
   };
+  const confirm = () =>
+    openDialog(
+      <FormDialog title={`Play “${step.name}”?`} submit="Play the step" onSubmit={play}>
+        <p>
+          {run.endedAt
+            ? 'This run has ended, so the step starts in a new run.'
+            : 'The step starts in this run.'}
+        </p>
+      </FormDialog>,
+    );
   return (
-    <Button id={id} need="write" scope={scopeOf(run)} onClick={play}>
+    <Button id={id} need="write" scope={scopeOf(run)} onClick={confirm}>
       <span class="clip run-play">Play {step.name}</span>
     </Button>
   );

@@ -75,7 +75,7 @@ function approvalOf(run: Report, step: Step): Api<'ApprovalView'> | undefined {
 /** The runs of a step that may contain approvals. The steps of blocks are already in the report. */
 async function waitingChildren(run: Report, step: Step, signal: AbortSignal): Promise<string[]> {
   if (step.type === 'workflow' && step.childRunId) return [step.childRunId];
-  if (!step.items?.running || run.status !== 'waiting') return [];
+  if (!step.items?.running) return [];
   const { items } = await api.get('/runs/{id}/steps/{step}/items', {
     path: { id: run.id, step: step.id },
     query: { status: 'running', limit: CHILDREN_ASKED_MAX },

@@ -29,9 +29,19 @@ test.each([
     { startedAt: at(50), endedAt: at(50), history: [ended(5, 50)] },
     'queue 5-5, completed 5-50',
   ],
+  [
+    'repeats, whose earlier rounds are no queue time',
+    { details: { round: { number: 3 } }, runningSince: at(80) },
+    'completed 0-80, running 80-100',
+  ],
+  [
+    'is between two rounds',
+    { details: { round: { number: 2 } }, status: 'waiting', attempts: 0 },
+    'waiting 0-100',
+  ],
   ['started after the time of the browser', { runningSince: at(120) }, 'queue 0-120, running 120-120'],
 ])('the spans of a step that %s', (_, fields, expected) => {
-  const spans = spansOf({ type: 'task', attempts: 1, startedAt: at(0), ...fields }, 100);
+  const spans = spansOf({ type: 'task', attempts: 1, details: {}, startedAt: at(0), ...fields }, 100);
   expect(spans.map(({ kind, status, from, to }) => `${status ?? kind} ${from}-${to}`).join(', ')).toBe(
     expected,
   );

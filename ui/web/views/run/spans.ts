@@ -22,12 +22,15 @@ export function spansOf(step: Step, now: number): Span[] {
     const from = spans.at(-1)?.to ?? Math.min(...starts);
     spans.push({ kind, from, to: Math.max(from, until ? Date.parse(until) : now), status });
   };
+  // A step with `repeat` keeps only the attempts of its last round. The time before them is its earlier rounds.
+  const repeats = Boolean(step.details.round);
   for (const { number, startedAt, endedAt, status } of attempts) {
-    addUntil(startedAt, number === 1 ? 'queue' : 'back-off');
+    if (repeats && spans.length === 0) addUntil(startedAt, 'work', 'completed');
+    else addUntil(startedAt, number === 1 ? 'queue' : 'back-off');
     addUntil(endedAt, 'work', status);
   }
   if (attempts.length === 0) {
-    const isQueued = step.type === 'task' && step.attempts === 0 && step.status !== 'completed';
+    const isQueued = !repeats && step.type === 'task' && step.attempts === 0 && step.status !== 'completed';
     addUntil(step.endedAt, isQueued ? 'queue' : 'work', isQueued ? undefined : step.status);
   } else if (!step.endedAt && !step.runningSince) {
     addUntil(undefined, 'back-off');

@@ -52,6 +52,11 @@ export function titleOf({ name, items }: Step): string {
   return items ? `${name} ×${count(items.total)}` : name;
 }
 
+/** `1: "eu"` for the second item of a `foreach`. */
+export function itemName({ index, key, value }: Api<'ItemView'>): string {
+  return `${index}: ${key ?? JSON.stringify(value).slice(0, 40)}`;
+}
+
 /** The few words that a node of the graph has room for. */
 export function noteOf(step: Step): string | undefined {
   if (step.items) return itemCounts(step.items, ['✓', '✕', '◔', '⊘']);

@@ -11,13 +11,21 @@ import { Notice, Prose } from '../../kit/Notice';
 import { toast, toastError } from '../../kit/Toasts';
 import { ACTIONS, type Action, type Job, type Outcome, type Plan } from './bulk';
 
-export function DryRun({ action, plan, onEnd }: { action: Action; plan: Plan; onEnd: () => void }) {
+export function DryRun({
+  action,
+  plan,
+  onStart,
+}: {
+  action: Action;
+  plan: Plan;
+  onStart: (job: Job) => void;
+}) {
   const runs = counted(plan.matched, 'run');
   const isFinal = action === 'terminate' || action === 'delete';
   const hasReason = action === 'terminate' || action === 'cancel';
   const start = async (value: (name: string) => string) => {
     const job = await plan.start(value('reason').trim() || undefined);
-    job.ended.then(onEnd);
+    onStart(job);
     openDialog(<Progress title={`${words(action)} ${runs}`} job={job} />);
   };
   return (

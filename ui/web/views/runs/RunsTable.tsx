@@ -6,9 +6,9 @@ import { useLoad } from '../../api/query';
 import { count } from '../../format/text';
 import { Loaded } from '../../kit/Notice';
 import { toastError } from '../../kit/Toasts';
+import { type Column, isInUse, Pill, VirtualTable } from '../../kit/VirtualTable';
 import { COLUMNS } from './columns';
 import { type Run, type RunFilter, RunList } from './run-list';
-import { type Column, isInUse, Pill, VirtualTable } from './VirtualTable';
 import './runs.css';
 
 /** The next page is requested while this many loaded rows are still below the window. */

@@ -103,7 +103,11 @@ function startOnRows(action: Action, runs: Run[], reason: string | undefined): J
       }
     }
   };
+  // Unlike a batch, this job ends with its tab.
+  const warn = (event: Event) => event.preventDefault();
+  addEventListener('beforeunload', warn);
   const ended = Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, work)).then(() => {
+    removeEventListener('beforeunload', warn);
     outcome.value = { ...outcome.value, hasEnded: true };
   });
   return { outcome, ended, stop: () => waiting.splice(0) };

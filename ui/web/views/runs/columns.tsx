@@ -2,11 +2,12 @@
 
 import { link } from '../../app/location';
 import { CopyId } from '../../kit/Copy';
-import { Labels } from '../../kit/Layout';
+import { Labels, userLabels } from '../../kit/Layout';
+import { Meter } from '../../kit/Meter';
 import { lookOf, Status } from '../../kit/Status';
 import { Elapsed, Time } from '../../kit/Time';
+import type { Column } from '../../kit/VirtualTable';
 import type { Run } from './run-list';
-import type { Column } from './VirtualTable';
 
 export const TRIGGERS: Record<string, string> = {
   api: 'API',
@@ -35,7 +36,7 @@ export const COLUMNS: Column<Run>[] = [
     title: 'Duration',
     cell: (run) => <Elapsed from={run.startedAt} to={run.endedAt} />,
   },
-  { class: 'runs-labels clip', title: 'Labels', cell: (run) => <Labels labels={ownLabels(run)} /> },
+  { class: 'runs-labels clip', title: 'Labels', cell: (run) => <Labels labels={userLabels(run.labels)} /> },
 ];
 
 function runLink({ id, workflow, title }: Run) {
@@ -50,15 +51,8 @@ function runLink({ id, workflow, title }: Run) {
 function progress({ status, stepsDone, stepsTotal }: Run) {
   return (
     <>
-      <span class={`runs-bar tone-${lookOf(status).tone}`}>
-        <span style={{ width: `${(100 * stepsDone) / (stepsTotal || 1)}%` }} />
-      </span>
+      <Meter share={stepsDone / (stepsTotal || 1)} tone={lookOf(status).tone} />
       <span class="muted number">{`${stepsDone}/${stepsTotal}`}</span>
     </>
   );
-}
-
-/** Labels that the cluster adds repeat other columns, and would crowd out the user's. */
-function ownLabels({ labels }: Run) {
-  return Object.fromEntries(Object.entries(labels).filter(([name]) => !name.startsWith('orc.')));
 }

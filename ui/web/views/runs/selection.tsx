@@ -6,10 +6,10 @@ import { count, counted, words } from '../../format/text';
 import { Button } from '../../kit/Button';
 import { openDialog } from '../../kit/Dialog';
 import { toastError } from '../../kit/Toasts';
+import type { Column } from '../../kit/VirtualTable';
 import { DryRun } from './BulkDialogs';
-import { ACTIONS, type Action, canApply, mayApply, planBatch, planRows, whyNoBatch } from './bulk';
+import { ACTIONS, type Action, canApply, type Job, mayApply, planBatch, planRows, whyNoBatch } from './bulk';
 import type { Run, RunList } from './run-list';
-import type { Column } from './VirtualTable';
 
 /** The ids of rows, or every run that matches the filter. */
 export type Selection = Signal<ReadonlySet<string> | 'all'>;
@@ -72,14 +72,14 @@ export function SelectionBar({ list, selection }: Props) {
   const clear = () => {
     selection.value = new Set();
   };
-  const onEnd = () => {
+  const onStart = (job: Job) => {
     clear();
-    list.restart().catch(toastError);
+    job.ended.then(() => list.restart()).catch(toastError);
   };
   const dryRun = async (action: Action) => {
     const ids = new Set(runs.map(({ id }) => id));
     const plan = await (isAll && action !== 'rerun' ? planBatch(action, list) : planRows(action, list, ids));
-    openDialog(<DryRun action={action} plan={plan} onEnd={onEnd} />);
+    openDialog(<DryRun action={action} plan={plan} onStart={onStart} />);
   };
   const whyNot = (action: Action) =>
     isAll

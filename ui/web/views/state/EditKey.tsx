@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { hasCode } from '../../kit/answers';
+import { hasCode } from '../../api/answers';
 import { FormDialog } from '../../kit/Dialog';
 import { Field, JsonField, jsonValue } from '../../kit/Field';
 import { absoluteTime } from '../../kit/Time';
@@ -20,7 +20,7 @@ export function EditKey({ entry, name, onCreated }: Props) {
   const seenOf = (key: string | undefined) => (conflict && conflict.key === key ? conflict.found : entry);
   const save = async (field: (name: string) => string) => {
     const [key, typedTtl] = [entry?.key ?? field('key').trim(), field('ttl').trim()];
-    const [seen, value] = [seenOf(key), jsonValue('The value', field('value'))];
+    const [seen, value] = [seenOf(key), jsonValue('The value', field('value'), { isExact: true })];
     if (value === undefined)
       throw new Error('the value is empty: write JSON, such as `null`, `1` or `"text"`');
     const ttl = typedTtl === 'never' ? undefined : typedTtl || remainingTtl(seen);

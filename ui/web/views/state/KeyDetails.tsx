@@ -1,9 +1,9 @@
+import { ignoreNotFound } from '../../api/answers';
 import { api } from '../../api/client';
 import { useLoad } from '../../api/query';
 import { may } from '../../api/session';
 import { linkHere } from '../../app/location';
 import { count } from '../../format/text';
-import { ignoreNotFound } from '../../kit/answers';
 import { Button } from '../../kit/Button';
 import { Json } from '../../kit/Code';
 import { CopyId } from '../../kit/Copy';

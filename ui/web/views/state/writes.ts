@@ -1,8 +1,9 @@
 // Changes of a key. Each applies only if the key is still as the page has shown it.
 
+import { ignoreNotFound } from '../../api/answers';
 import { api } from '../../api/client';
+import { clusterNow } from '../../api/clock';
 import type { Api } from '../../api/types';
-import { ignoreNotFound } from '../../kit/answers';
 import { toast } from '../../kit/Toasts';
 
 export type Entry = Api<'StateEntry'>;
@@ -32,10 +33,13 @@ export async function deleteKey(seen: Entry): Promise<void> {
 
 /** The time to live with which a new version expires when `entry` would have. */
 export function remainingTtl(entry: Entry | undefined): number | undefined {
-  return entry?.expiresAt ? Math.max(1, Date.parse(entry.expiresAt) - Date.now()) : undefined;
+  if (!entry?.expiresAt) return undefined;
+  const remaining = Date.parse(entry.expiresAt) - clusterNow();
+  if (remaining > 0) return remaining;
+  throw new Error(`nothing was written, because \`${entry.key}\` has expired. Set it with a new expiry`);
 }
 
-function revert(key: string, earlier: Entry | undefined, seen: Entry | undefined): Promise<unknown> {
+async function revert(key: string, earlier: Entry | undefined, seen: Entry | undefined): Promise<unknown> {
   return earlier ? put(key, { value: earlier.value, ttl: remainingTtl(earlier) }, seen) : remove(key, seen);
 }
 

@@ -1,7 +1,7 @@
+import { isNotFound } from '../../api/answers';
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
 import { link, linkHere } from '../../app/location';
-import { isNotFound } from '../../kit/answers';
 import { Json } from '../../kit/Code';
 import { CopyId } from '../../kit/Copy';
 import { currentTab, Facts, Labels, Tabs } from '../../kit/Layout';

@@ -1,9 +1,9 @@
 // Calls about the whole dead-letter list. They name the tasks that the user has confirmed, because a requeued
 // task that fails again returns to the list, and must not be requeued twice.
 
+import { allPages } from '../../api/answers';
 import { ApiError, api } from '../../api/client';
 import { counted } from '../../format/text';
-import { allPages } from '../../kit/answers';
 
 const IDS_MAX = 500;
 

@@ -2,12 +2,12 @@
 
 import { signal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { hasCode } from '../../api/answers';
 import { api } from '../../api/client';
 import type { Query } from '../../api/query';
 import type { Api } from '../../api/types';
 import { link, navigate } from '../../app/location';
 import { capitalized } from '../../format/text';
-import { hasCode } from '../../kit/answers';
 import { Button } from '../../kit/Button';
 import { Card } from '../../kit/Layout';
 import { Loaded, Notice, Prose } from '../../kit/Notice';
@@ -64,8 +64,11 @@ function DraftEditor({ name, latest, original }: { name: string; latest?: number
   };
   const validation = useValidation(text);
   const report = validation.data;
+  // Storing ends the draft, so text typed meanwhile would be lost.
+  const [isStoring, setStoring] = useState(false);
   const save = async () => {
-    const stored = await store(name, { text, base });
+    setStoring(true);
+    const stored = await store(name, { text, base }).finally(() => setStoring(false));
     setDraft();
     toast(stored.created ? `Stored version ${stored.version} of ${stored.name}` : 'Nothing has changed');
     navigate(link(['workflows', stored.name], { tab: name && 'versions' }));
@@ -107,6 +110,7 @@ function DraftEditor({ name, latest, original }: { name: string; latest?: number
           <SourceArea
             area={area}
             text={text}
+            readOnly={isStoring}
             errorLines={report?.errors.map(({ line }) => line) ?? []}
             onInput={(typed) => setDraft(typed === original ? undefined : { text: typed, base })}
           />

@@ -6,11 +6,12 @@ import { useRef } from 'preact/hooks';
 interface Props {
   area: RefObject<HTMLTextAreaElement | null>;
   text: string;
+  readOnly: boolean;
   errorLines: (number | null | undefined)[];
   onInput: (text: string) => void;
 }
 
-export function SourceArea({ area, text, errorLines, onInput }: Props) {
+export function SourceArea({ area, text, readOnly, errorLines, onInput }: Props) {
   const numbers = useRef<HTMLPreElement>(null);
   const lines = text
     .split('\n')
@@ -28,6 +29,7 @@ export function SourceArea({ area, text, errorLines, onInput }: Props) {
         spellcheck={false}
         autocapitalize="none"
         value={text}
+        readOnly={readOnly}
         onInput={(event) => onInput(event.currentTarget.value)}
         onScroll={(event) => numbers.current?.scrollTo(0, event.currentTarget.scrollTop)}
       />

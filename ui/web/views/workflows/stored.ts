@@ -1,10 +1,10 @@
 // Loads stored workflows and their schedules. A limited token cannot list them, so it reads them by name.
 
+import { allPages, ignoreNotFound } from '../../api/answers';
 import { api } from '../../api/client';
 import { isObject } from '../../api/json';
 import { identity, may } from '../../api/session';
 import type { Api } from '../../api/types';
-import { allPages, ignoreNotFound } from '../../kit/answers';
 
 export async function loadWorkflows(signal: AbortSignal): Promise<Api<'WorkflowView'>[]> {
   if (may('read')) return allPages((query) => api.get('/workflows', { query, signal }));

@@ -1,7 +1,7 @@
 // Reads the pages and the problems that the API answers with.
 
-import { ApiError } from '../api/client';
-import type { Api } from '../api/types';
+import { ApiError } from './client';
+import type { Api } from './types';
 
 const PAGE_SIZE_MAX = 500;
 

@@ -2,8 +2,8 @@
 
 import { Component, type ComponentChildren, type RefObject } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { rowHeight } from '../../app/preferences';
-import { useVirtualRows } from '../../kit/virtual-rows';
+import { rowHeight } from '../app/preferences';
+import { useVirtualRows } from './virtual-rows';
 import './virtual-table.css';
 
 export interface Column<T> {
