@@ -88,8 +88,8 @@ impl Guard {
         let Some(AllowedPage { origin, is_member }) = page else { return };
         let mut exposed = HeaderValue::from_static("*");
         if is_member {
-            // Browsers ignore `*` in the answer to a request with cookies.
-            let names: Vec<&str> = answer.keys().map(HeaderName::as_str).collect();
+            // Browsers ignore `*` in the answer to a request with cookies. The server adds `date` later.
+            let names: Vec<&str> = answer.keys().map(HeaderName::as_str).chain(["date"]).collect();
             exposed = names.join(", ").parse().expect("the names of headers are valid in a value");
             answer.insert(header::ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
         }
