@@ -29,7 +29,8 @@ export class Dashboard {
   /** @param flags Options of `orc dev`, whose built-in worker runs `echo`, `sleep` and `run`. */
   async start(nodeCount: number, flags: string[]): Promise<void> {
     const executablePath = process.env.CHROMIUM ?? '/usr/bin/chromium';
-    this.#browser = await chromium.launch({ executablePath });
+    // Without this flag, Chromium emulates a missing GPU, which is slower than drawing without one.
+    this.#browser = await chromium.launch({ executablePath, args: ['--disable-gpu'] });
     await this.cluster.start(nodeCount, flags);
     const exported = (name: string) =>
       new RegExp(`export ${name}='?([^'\\n]+)`).exec(this.cluster.banner)?.[1];
