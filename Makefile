@@ -6,7 +6,8 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
   rolling-restarts rolling-upgrade limits fail-points chaos-pipelines chaos-mutants fuzz interop \
-  bench-libraries test-programs lint-python contract libraries test-js test-python conformance test-packages
+  bench-libraries test-programs lint-python contract libraries test-js test-python conformance test-packages \
+  dashboard lint-dashboard test-dashboard bench-dashboard
 
 # The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
 SIMULATION := tests/simulation
@@ -100,6 +101,25 @@ conformance: test-programs ## the scenarios that the Rust, JavaScript and Python
 
 test-packages: test-programs ## installs each library in an empty folder and runs its quick start
 	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_PACKAGES_TARGET=$(abspath $(TARGET_DIR))/packages timeout 30m pytest --quiet tests/packages
+
+NPM_UI := npm --prefix ui
+
+dashboard: ## builds ui/dist from ui/web; commit both. Needs Node.js 20.19
+	$(NPM_UI) ci --prefer-offline --no-audit --no-fund
+	$(NPM_UI) run build
+
+lint-dashboard: ## lints and types of the dashboard, and whether ui/dist is the build of ui/web
+	$(NPM_UI) ci --prefer-offline --no-audit --no-fund
+	$(NPM_UI) run lint
+	$(NPM_UI) run build -- --outDir node_modules/.dist --emptyOutDir
+	@diff --recursive --brief ui/dist ui/node_modules/.dist || { echo "error: ui/dist is outdated: run make dashboard" >&2; exit 1; }
+
+test-dashboard: lint-dashboard test-programs ## the dashboard in Chromium against real nodes; PICTURES=folder saves every view
+	$(WITH_ORC) timeout 25m $(NPM_UI) test
+
+bench-dashboard: lint-dashboard $(if $(ORC_BIN),,setup) ## the dashboard with 100,000 runs and a log of 1,000,000 lines
+	$(if $(ORC_BIN),,cargo build --release -p orc-node --bin orc)
+	ORC_BIN=$(abspath $(or $(ORC_BIN),$(TARGET_DIR)/release/orc)) timeout 40m $(NPM_UI) run test:scale
 
 fix: setup ## format and apply the lints' suggestions
 	cargo fmt --all

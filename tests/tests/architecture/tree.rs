@@ -9,7 +9,7 @@ pub struct File {
 }
 
 /// Build output, version control and third-party files are not checked.
-const SKIPPED: [&str; 6] = [".git", ".rocksdb", "target", "node_modules", "__pycache__", "LICENSE"];
+const SKIPPED: [&str; 7] = [".git", ".rocksdb", "target", "dist", "node_modules", "__pycache__", "LICENSE"];
 
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the root").to_owned()
