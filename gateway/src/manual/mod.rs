@@ -17,14 +17,14 @@ use crate::{
         reply::{Answered, Reply},
     },
 };
-use pages::PAGES;
+use pages::{PAGES, PICTURES};
 
 const ERRORS: &str = "/docs/reference/errors";
-/// The content security policy of the manual. Its pages run no scripts and load no other resources.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
+/// The content security policy of the manual. Its pages run no scripts and load only its pictures.
+const POLICY: &str = "default-src 'none'; img-src 'self'; style-src 'unsafe-inline'; frame-ancestors 'none'";
 const STYLE: &str = "body{font:16px/1.6 system-ui,sans-serif;max-width:52rem;margin:0 auto;padding:1rem;\
 color:#1c2024;background:#fff}a{color:#0b62c4}pre,code{font:14px/1.5 ui-monospace,monospace;background:#f3f4f6;\
-border-radius:4px}code{padding:.1em .3em}pre{padding:.8rem;overflow-x:auto}pre code{padding:0}\
+border-radius:4px}code{padding:.1em .3em}pre{padding:.8rem;overflow-x:auto}pre code{padding:0}img{max-width:100%}\
 table{border-collapse:collapse;display:block;overflow-x:auto}th,td{border:1px solid #d5d9de;padding:.3rem .6rem;\
 text-align:left;vertical-align:top}@media(prefers-color-scheme:dark){body{color:#e4e6e9;background:#15181b}\
 a{color:#7ab4f5}pre,code{background:#22262b}th,td{border-color:#3a4047}}";
@@ -37,6 +37,9 @@ pub async fn contents(_: Arc<Gateway>, _: Call) -> Answered {
 /// `GET /docs/{page}`
 pub async fn page(_: Arc<Gateway>, call: Call) -> Answered {
     let wanted = call.param("page")?;
+    if let Some(png) = picture(&wanted) {
+        return Ok(Reply::bytes("image/png", png.into()));
+    }
     let wanted = wanted.trim_end_matches('/').trim_end_matches(".md");
     let names = [format!("{wanted}.md"), format!("{wanted}/README.md")];
     let found = names.iter().find(|name| markdown(name).is_some());
@@ -52,6 +55,10 @@ pub async fn problem(_: Arc<Gateway>, call: Call) -> Answered {
 
 fn markdown(path: &str) -> Option<&'static str> {
     PAGES.iter().find(|(name, _)| *name == path).map(|(_, text)| *text)
+}
+
+fn picture(path: &str) -> Option<&'static [u8]> {
+    PICTURES.iter().find(|(name, _)| *name == path).map(|(_, png)| *png)
 }
 
 fn page_at(path: &str) -> Answered {
@@ -97,6 +104,10 @@ impl Page {
                     }
                     None => outside = true,
                 },
+                Event::Start(Tag::Image { link_type, dest_url, title, id }) => {
+                    let dest_url = target(path, &dest_url).map_or(dest_url, CowStr::from);
+                    shown.push(Event::Start(Tag::Image { link_type, dest_url, title, id }));
+                }
                 Event::End(TagEnd::Link) if outside => outside = false,
                 // A table row that starts with a code span, such as an error code or a setting, gets an
                 // anchor.
@@ -168,6 +179,9 @@ fn target(page: &str, link: &str) -> Option<String> {
         }
     }
     let path = path.join("/");
+    if picture(&path).is_some() {
+        return Some(format!("/docs/{path}"));
+    }
     let folder = format!("{path}/README.md");
     let known = [path.as_str(), &folder].into_iter().find(|name| markdown(name).is_some())?;
     let known = known.trim_end_matches(".md").trim_end_matches("README");
@@ -238,6 +252,14 @@ mod tests {
             }
         }
         assert!(broken.is_empty(), "{}", broken.join("\n"));
+    }
+
+    #[test]
+    fn pages_show_exactly_the_pictures_in_the_program() {
+        let pages: Vec<Page> = PAGES.iter().map(|(name, text)| Page::parse(name, text)).collect();
+        let shown: BTreeSet<&str> = pages.iter().flat_map(|page| values(page, "src")).collect();
+        let served: Vec<String> = PICTURES.iter().map(|(name, _)| format!("/docs/{name}")).collect();
+        assert_eq!(Vec::from_iter(shown), served, "list the pictures of `docs/` in `pages.rs`");
     }
 
     #[test]

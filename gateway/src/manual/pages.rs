@@ -1,10 +1,25 @@
-//! The pages of the manual, compiled into the program.
+//! The pages and pictures of the manual, compiled into the program.
 
 macro_rules! pages {
     ($($path:literal,)+) => {
         &[$(($path, include_str!(concat!("../../../docs/", $path))),)+]
     };
 }
+
+macro_rules! pictures {
+    ($($path:literal,)+) => {
+        &[$(($path, include_bytes!(concat!("../../../docs/", $path))),)+]
+    };
+}
+
+/// Paths below `docs/` with their PNG files.
+pub static PICTURES: &[(&str, &[u8])] = pictures![
+    "pictures/approval.png",
+    "pictures/cluster.png",
+    "pictures/overview.png",
+    "pictures/run.png",
+    "pictures/runs.png",
+];
 
 /// Paths below `docs/` with their Markdown.
 pub static PAGES: &[(&str, &str)] = pages![
@@ -29,6 +44,7 @@ pub static PAGES: &[(&str, &str)] = pages![
     "guides/ci-tokens.md",
     "guides/containers.md",
     "guides/control-flow.md",
+    "guides/dashboard.md",
     "guides/events.md",
     "guides/hooks.md",
     "guides/messages.md",
@@ -80,6 +96,7 @@ pub static PAGES: &[(&str, &str)] = pages![
     "internals/decisions/033-the-audit-is-a-copy-of-events.md",
     "internals/decisions/034-a-test-writes-the-openapi-document.md",
     "internals/decisions/035-libraries-share-a-conformance-suite.md",
+    "internals/decisions/036-the-dashboard-is-committed-and-fails-over.md",
     "internals/decisions/README.md",
     "internals/javascript-api.md",
     "internals/reliability.md",
