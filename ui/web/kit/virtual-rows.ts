@@ -3,6 +3,8 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 
 /** Rows beyond each edge, so that scrolling and the keys `j` and `k` always find the next row. */
 const OVERSCAN = 8;
+/** The range moves by several rows at once, so that most frames of scrolling need no layout. */
+const STEP = 4;
 
 /**
  * The rows of equal height that a scrolling box shows, from `first` up to but not including `end`.
@@ -15,7 +17,7 @@ export function useVirtualRows(box: RefObject<HTMLElement | null>, rowCount: num
     const element = box.current;
     if (!element) return;
     const measure = () => {
-      setTop(Math.floor(element.scrollTop / rowHeight));
+      setTop(Math.floor(element.scrollTop / rowHeight / STEP) * STEP);
       setVisible(Math.ceil(element.clientHeight / rowHeight) + 1);
     };
     const observer = new ResizeObserver(measure);
