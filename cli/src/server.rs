@@ -35,7 +35,7 @@ pub struct ServerArgs {
     /// Additional web origins that may call the node, such as http://localhost:5173
     #[arg(long, value_name = "ORIGIN", value_delimiter = ',')]
     pub browser_origins: Vec<String>,
-    /// Address in links to the dashboard, such as https://orc.example.com [default: this node's address]
+    /// Address in links to the dashboard, such as the URL of a proxy [default: this node's address]
     #[arg(long, value_name = "URL")]
     pub public_url: Option<String>,
     /// Creates a new cluster; ignored if the data folder already belongs to a cluster
