@@ -13,9 +13,9 @@ from schemathesis.openapi.checks import RejectedPositiveData
 
 # Patterns for the `detail` of a 400 whose request matches the schema.
 BAD_REQUESTS = {
-    "a cursor must come from an earlier response": r"`cursor` (is not|belongs)|`from` is not|Last-Event-ID must be",
+    "a cursor must come from an earlier response": r"`(cursor|from|before)` (is not|belongs)|Last-Event-ID must be",
     "a filter has its own syntax": r"no status|no field|`label` is|neither a time nor|has more than|is not a pattern",
-    "two parameters exclude each other": r"not both|both say where|`tail` excludes|`to` is older",
+    "two parameters exclude each other": r"not both|both say where|`(tail|before)` excludes|`to` is older",
     "a name must fit the resource, or a length in bytes": r"the run has no step|(at most|1 to) \d+ bytes",
     "a version must fit into 64 bits": r"If-Match must be one version .* `\"?[0-9]{20}",
     "a time must not be before 1970": r"expected a time like",

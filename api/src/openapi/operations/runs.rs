@@ -76,7 +76,7 @@ fn inspect() -> Vec<Operation> {
             .reads()
             .example_query("format=yaml")
             .ok::<WorkflowDefinition>("The stored version or the inline definition that the run executes.")
-            .or(headers::YAML, of::<String>),
+            .or(headers::YAML, of::<WorkflowDefinition>),
         get(RUN_EXPLAIN, "explainRun", "Explain a run")
             .reads()
             .ok::<Explanation>("Why the run waits or how it ended, and what to do."),

@@ -72,7 +72,7 @@ fn versions() -> Vec<Operation> {
             .reads()
             .takes(Shared::IfChanged)
             .ok::<WorkflowVersionView>("The version with its definition.")
-            .or(headers::YAML, of::<String>)
+            .or(headers::YAML, of::<WorkflowDefinition>)
             .empty(304, "The caller has this version."),
         get(WORKFLOW_DIFF, "diffWorkflowVersions", "Compare two versions")
             .reads()
