@@ -99,6 +99,14 @@ def approvals(session: Session) -> None:
     session.run("orc runs watch @last", "APPROVAL_REJECTED", RUN_FAILED)
 
 
+@page("docs/guides/dashboard.md")
+def dashboard(session: Session) -> None:
+    session.start_dev()
+    session.follow()
+    session.wait_for("orc approval list", "Release this build?")
+    session.run("orc runs get @last -o json", "Please approve the release: http://127.0.0.1")
+
+
 @page("docs/guides/events.md")
 def events(session: Session) -> None:
     session.start_dev()

@@ -23,14 +23,15 @@ export async function expectAccessible(page: Page, name: string): Promise<void> 
   await page.evaluate(axe.source);
   for (const colorScheme of ['dark', 'light'] as const) {
     await page.emulateMedia({ colorScheme });
-    if (process.env.PICTURES)
-      await page.screenshot({ path: `${process.env.PICTURES}/${name}-${colorScheme}.png` });
     const { violations } = await page.evaluate<axe.AxeResults>(
       'axe.run({ preload: false, resultTypes: ["violations"] })',
     );
     const found = violations.flatMap(({ id, nodes }) =>
       nodes.map((node) => `${id}: ${node.html}\n${node.failureSummary}`),
     );
+    // By now, the charts have been drawn again for this theme.
+    if (process.env.PICTURES)
+      await page.screenshot({ path: `${process.env.PICTURES}/${name}-${colorScheme}.png` });
     expect(found, `${name} in the ${colorScheme} theme`).toEqual([]);
   }
   const width = await page.evaluate(() => document.documentElement.scrollWidth);
