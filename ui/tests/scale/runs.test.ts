@@ -5,8 +5,8 @@ import { percentile, RUN_COUNT, summary } from './figures';
 
 const RUNS_PER_ROUND = 500;
 const FRAME_MS = 1000 / 60;
-/** A fast flick of the wheel: 100 rows a second. */
-const SCROLL_PX_PER_MS = 3.6;
+/** A screen of rows a second, and a fast flick of the wheel. */
+const ROWS_PER_SECOND = [25, 100];
 const SCROLL_MS = 10_000;
 
 const dashboard = useDashboard();
@@ -46,13 +46,14 @@ test.each(['', '&status=completed', '&workflow=deploy', '&label=team:deploy', '&
   },
 );
 
-test('the list scrolls at 60 frames a second while it loads further pages', async () => {
+test.each(ROWS_PER_SECOND)('the list scrolls %d rows a second at 60 frames a second', async (rows) => {
+  const speed = (rows * 36) / 1000;
   const page = await dashboard.open('runs');
   expect(await page.getByRole('table').getAttribute('aria-rowcount')).toBe(`${RUN_COUNT + 1}`);
-  const distance = Math.min(SCROLL_MS * SCROLL_PX_PER_MS, (RUN_COUNT - 50) * 36);
+  const distance = Math.min(SCROLL_MS * speed, (RUN_COUNT - 50) * 36);
   const { gapsMs, stalled } = await page
     .getByRole('group', { name: 'Runs' })
-    .evaluate(scroll, { distance, speed: SCROLL_PX_PER_MS });
+    .evaluate(scroll, { distance, speed });
 
   const dropped = gapsMs.reduce((sum, gap) => sum + Math.max(0, Math.round(gap / FRAME_MS) - 1), 0);
   const rate = (1000 * gapsMs.length) / gapsMs.reduce((sum, gap) => sum + gap);
