@@ -65,6 +65,9 @@ def is_type_error(detail: str) -> bool:
 def reason_for_acceptance(failure: AcceptedNegativeData, case: Case[Any]) -> str | None:
     if "`Idempotency-Key` in header" in failure.message and case.path.endswith(MAY_WRITE_NOTHING):
         return "2xx: a call that writes nothing does not read its idempotency key"
+    key = str(case.headers.get("Idempotency-Key", ""))
+    if "`Idempotency-Key` in header" in failure.message and re.fullmatch(r"[\t -~]{1,255}", key):
+        return "2xx: the idempotency key that was sent has only printable characters and tabs"
     if "in header - object with unexpected properties" in failure.message:
         return "2xx: unknown headers are ignored"
     if "in body" in failure.message and has_only_lists_for_objects(case):
