@@ -19,6 +19,7 @@ COPY actors/Cargo.toml actors/
 COPY gateway/Cargo.toml gateway/
 COPY client/Cargo.toml client/
 COPY executors/Cargo.toml executors/
+COPY integrations/Cargo.toml integrations/
 COPY cli/Cargo.toml cli/
 COPY ui/Cargo.toml ui/
 COPY node/Cargo.toml node/

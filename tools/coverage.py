@@ -17,7 +17,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 OUT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "coverage.lcov"
 # Minimum line coverage in percent, for `domain` and overall.
 DOMAIN_MIN, ALL_MIN = 90, 80
-PACKAGES = ["domain", "raft", "actors", "workflow", "api", "gateway", "client", "executors", "cli", "node"]
+PACKAGES = ["domain", "raft", "actors", "workflow", "api", "gateway", "client", "executors", "integrations", "cli", "node"]
 
 
 def measure(arguments):
