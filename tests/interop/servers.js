@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-const HOST = "127.0.0.1";
+export const HOST = "127.0.0.1";
 const READY_WITHIN_MS = 60_000;
 const PROBE_TIMEOUT_MS = 2_000;
 
@@ -120,14 +120,15 @@ async function isReady(url) {
   }
 }
 
-async function freePorts(count) {
+export async function freePorts(count) {
   const servers = Array.from({ length: count }, () => createServer());
   const ports = await Promise.all(servers.map(listen));
   await Promise.all(servers.map((server) => once(server.close(), "close")));
   return ports;
 }
 
-async function listen(server) {
+/** Lets a server listen on a free port of the loopback interface, and returns that port. */
+export async function listen(server) {
   await once(server.listen(0, HOST), "listening");
   return server.address().port;
 }
