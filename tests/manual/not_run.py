@@ -88,12 +88,6 @@ def check_clock_warning(_session: Session, text: str) -> None:
     require(f'"{message}"' in source("raft/src/**/*.rs"), f"no node logs {message!r}")
 
 
-def check_metric_names(_session: Session, text: str) -> None:
-    """A test of the gateway compares the reference page with the real metrics."""
-    for name in re.findall(r"\borc_\w+", text):
-        require(f"| `{name}` |" in source("docs/reference/metrics.md"), f"there is no metric `{name}`")
-
-
 def source(pattern: str) -> str:
     return "".join(path.read_text(encoding="utf-8") for path in ROOT.glob(pattern))
 
@@ -108,7 +102,6 @@ class NotRun:
 
 
 RUST = NotRun("use orc_client", "compiled as a doc test of the client library", check_rust)
-SCRAPE_CONFIG = NotRun("scrape_configs:", "needs Prometheus", None)
 API_CALL = NotRun("curl ", "is run by tests/contract", None)
 # The page of the types has no examples.
 API_PAGES = [name for name in page_names() if name.startswith("docs/api/") and name != "docs/api/types.md"]
@@ -125,6 +118,11 @@ NOT_RUN = {
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
     "docs/guides/messages.md": [RUST],
     "docs/guides/workers.md": [RUST],
+    "docs/integrations/prometheus.md": [
+        NotRun("docker compose", "needs Docker and images from a registry"),
+        NotRun("prometheus |scrape_configs:", "needs Prometheus; tests/interop uses the same jobs", None),
+    ],
+    "docs/integrations/opentelemetry.md": [NotRun("docker compose", "needs an image from a registry")],
     "docs/internals/architecture.md": [NotRun(r"\s*HTTP ─", "is a diagram", None)],
     "docs/internals/checker.md": [NotRun("cargo run", "builds the checker and needs a recording of `make chaos`")],
     "docs/internals/testing.md": [
@@ -137,9 +135,7 @@ NOT_RUN = {
         NotRun("useradd|systemctl", "needs root and systemd", None),
         NotRun("docker compose|make docker-demo", "needs Docker and builds an image"),
     ],
-    "docs/operations/monitoring.md": [SCRAPE_CONFIG, NotRun("groups:", "needs Prometheus", check_metric_names)],
     "docs/reference/commands.md": [NotRun("orc ", "is a usage line that a test of `orc-cli` generates", None)],
-    "docs/reference/metrics.md": [SCRAPE_CONFIG],
 }
 
 

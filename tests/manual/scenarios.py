@@ -228,6 +228,11 @@ def workflows(session: Session) -> None:
     session.start_dev()
 
 
+@page("docs/integrations/prometheus.md")
+def prometheus(session: Session) -> None:
+    session.sandbox.copy_examples()
+
+
 @page("docs/libraries/javascript.md")
 def javascript_library(session: Session) -> None:
     session.sandbox.provide_javascript_library()
