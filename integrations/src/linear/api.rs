@@ -1,0 +1,222 @@
+//! Sends GraphQL requests to Linear, within its rate limit, and classifies its errors.
+//! Every query names its one top-level field `result`. Text from users travels only in variables.
+
+use std::time::Duration;
+
+use orc_client::TaskCtx;
+use reqwest::{
+    StatusCode, Url,
+    header::{AUTHORIZATION, HeaderValue},
+};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{budget::Budget, failure::Failure};
+use crate::{Error, credential::Credential, http};
+
+pub(super) const URL: &str = "https://api.linear.app/graphql";
+const KEY_VARIABLE: &str = "LINEAR_API_KEY";
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+const ERROR_CHARS_MAX: usize = 1_000;
+/// The time that must remain for the work after a pause.
+const WORK_TIME: Duration = Duration::from_secs(5);
+
+pub(super) struct Api {
+    http: reqwest::Client,
+    url: Url,
+    budget: Budget,
+}
+
+/// The access of one task or message to the API.
+pub(super) struct Caller<'a> {
+    api: &'a Api,
+    deadline: Option<Instant>,
+    task: Option<&'a TaskCtx>,
+}
+
+impl<'a> Caller<'a> {
+    pub(super) fn for_task(api: &'a Api, task: &'a TaskCtx) -> Self {
+        Caller { api, deadline: task.time_left().map(|left| Instant::now() + left), task: Some(task) }
+    }
+
+    pub(super) fn within(api: &'a Api, time: Duration) -> Self {
+        Caller { api, deadline: Some(Instant::now() + time), task: None }
+    }
+
+    /// Waits out the rate limit if the caller has the time, because a failure would use up an attempt.
+    pub(super) async fn call<T: DeserializeOwned>(
+        &self,
+        query: &str,
+        variables: Value,
+    ) -> Result<T, Failure> {
+        let request = json!({ "query": query, "variables": variables });
+        loop {
+            if let Some(pause) = self.api.budget.pause_left() {
+                if !self.can_wait(pause) {
+                    return Err(Failure::RateLimited(pause));
+                }
+                self.log(&format!("waiting: {}", Failure::RateLimited(pause)));
+                sleep(pause).await;
+            } else if let Reply::Result(result) = self.api.send(&request).await? {
+                return serde_json::from_value(result)
+                    .map_err(|error| Failure::Unavailable(format!("its response is incomplete: {error}")));
+            }
+        }
+    }
+
+    pub(super) fn can_wait(&self, pause: Duration) -> bool {
+        self.deadline.is_none_or(|deadline| Instant::now() + pause + WORK_TIME < deadline)
+    }
+
+    pub(super) fn log(&self, line: &str) {
+        match self.task {
+            Some(task) => task.log(line),
+            None => tracing::info!("{line}"),
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Reply {
+    Result(Value),
+    RateLimited,
+}
+
+impl Api {
+    pub(super) fn new(url: &str) -> Result<Self, Error> {
+        let is_plain = |url: &Url| url.username().is_empty() && url.password().is_none();
+        let url =
+            Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https") && is_plain(url));
+        let url = url.ok_or_else(|| {
+            Error::Usage(format!("--api-url: write an address without a user or password, such as {URL}"))
+        })?;
+        authorization()?;
+        Ok(Api { http: http::client()?, url, budget: Budget::default() })
+    }
+
+    async fn send(&self, request: &Value) -> Result<Reply, Failure> {
+        let unavailable = |error| Failure::Unavailable(http::describe(error));
+        let key = authorization().map_err(|error| Failure::Unauthorized(error.to_string()))?;
+        let post = self.http.post(self.url.clone()).header(AUTHORIZATION, key).json(request);
+        let response = post.send().await.map_err(unavailable)?;
+        let (status, headers) = (response.status(), response.headers().clone());
+        let reply = read(status, &http::body(response, RESPONSE_BYTES_MAX).await.map_err(unavailable)?);
+        self.budget.observe(&headers, matches!(reply, Ok(Reply::RateLimited)));
+        reply
+    }
+}
+
+/// Reads the key for each request, because OAuth tokens expire and their file is then replaced.
+fn authorization() -> Result<HeaderValue, Error> {
+    let key = Credential::from_env(KEY_VARIABLE)?.ok_or_else(|| {
+        Error::Usage(format!(
+            "the bridge needs a personal API key or an OAuth token: set {KEY_VARIABLE} or {KEY_VARIABLE}_FILE"
+        ))
+    })?;
+    let key = key.expose();
+    // Linear rejects a personal key that is sent as a bearer token.
+    let scheme = if key.starts_with("lin_api_") || key.starts_with("Bearer ") { "" } else { "Bearer " };
+    let mut header = HeaderValue::try_from(format!("{scheme}{key}"))
+        .map_err(|_| Error::Usage(format!("{KEY_VARIABLE} must be one line of printable characters")))?;
+    header.set_sensitive(true);
+    Ok(header)
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Body {
+    data: Value,
+    errors: Option<Vec<GraphqlError>>,
+}
+
+#[derive(Deserialize)]
+struct GraphqlError {
+    message: String,
+    #[serde(default)]
+    extensions: Value,
+}
+
+/// Linear reports most errors with the status 200 or 400, so the body decides before the status.
+fn read(status: StatusCode, body: &[u8]) -> Result<Reply, Failure> {
+    let Body { mut data, errors } = serde_json::from_slice(body).unwrap_or_default();
+    if let Some(error) = errors.iter().flatten().next() {
+        return error.classify(status);
+    }
+    match data.get_mut("result").filter(|_| status.is_success()) {
+        Some(result) if result["success"] == false => Err(Failure::Refused("it gave no reason".to_owned())),
+        Some(result) => Ok(Reply::Result(result.take())),
+        None if status.is_success() => Err(Failure::Unavailable("its response is not GraphQL".to_owned())),
+        None => by_status(status, format!("HTTP status {status}")),
+    }
+}
+
+impl GraphqlError {
+    fn classify(&self, status: StatusCode) -> Result<Reply, Failure> {
+        let extension = |name: &str| self.extensions[name].as_str().unwrap_or_default();
+        let message = self.message.to_lowercase();
+        let text = match extension("userPresentableMessage").trim_end_matches('.') {
+            "" => self.message.clone(),
+            explanation => format!("{} ({explanation})", self.message),
+        };
+        let text = text.chars().take(ERROR_CHARS_MAX).collect();
+        match (extension("type"), extension("code")) {
+            ("ratelimited", _) | (_, "RATELIMITED") => Ok(Reply::RateLimited),
+            ("authentication error", _) | (_, "AUTHENTICATION_ERROR") => Err(Failure::Unauthorized(text)),
+            _ if message.starts_with("entity not found") => Err(Failure::UnknownId(text)),
+            _ if message.starts_with("conflict on insert") => Err(Failure::IdTaken),
+            ("internal error" | "network error" | "lock timeout", _) | ("", "INTERNAL_SERVER_ERROR") => {
+                Err(Failure::Unavailable(text))
+            }
+            _ => by_status(status, text),
+        }
+    }
+}
+
+fn by_status(status: StatusCode, text: String) -> Result<Reply, Failure> {
+    match status.as_u16() {
+        429 => Ok(Reply::RateLimited),
+        401 => Err(Failure::Unauthorized(text)),
+        408 | 500.. => Err(Failure::Unavailable(text)),
+        _ => Err(Failure::Refused(text)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_are_classified_by_their_body_and_then_by_their_status() {
+        let error = |message: &str, extensions: Value| {
+            json!({ "data": null, "errors": [{ "message": message, "extensions": extensions }] }).to_string()
+        };
+        let of_type = |kind: &str| error("no", json!({ "type": kind }));
+        let table = [
+            (200, r#"{"data":{"result":{"success":true}}}"#.to_owned(), "Ok(Result"),
+            (200, r#"{"data":{"result":{"success":false}}}"#.to_owned(), "Err(Refused"),
+            (400, error("no", json!({ "code": "RATELIMITED" })), "Ok(RateLimited"),
+            (200, of_type("ratelimited"), "Ok(RateLimited"),
+            (429, "slow down".to_owned(), "Ok(RateLimited"),
+            (400, of_type("authentication error"), "Err(Unauthorized"),
+            (401, String::new(), "Err(Unauthorized"),
+            (200, error("Entity not found: Issue", json!({ "type": "invalid input" })), "Err(UnknownId"),
+            (200, error("conflict on insert of Issue", json!({ "type": "invalid input" })), "Err(IdTaken"),
+            (200, of_type("invalid input"), "Err(Refused"),
+            (200, of_type("forbidden"), "Err(Refused"),
+            (400, of_type("usage limit exceeded"), "Err(Refused"),
+            (200, of_type("lock timeout"), "Err(Unavailable"),
+            (200, of_type("internal error"), "Err(Unavailable"),
+            (200, error("no", json!({ "code": "INTERNAL_SERVER_ERROR" })), "Err(Unavailable"),
+            (503, error("no", Value::Null), "Err(Unavailable"),
+            (502, "<html>".to_owned(), "Err(Unavailable"),
+            (200, "<html>".to_owned(), "Err(Unavailable"),
+            (404, "<html>".to_owned(), "Err(Refused"),
+            (301, String::new(), "Err(Refused"),
+        ];
+        for (status, body, expected) in table {
+            let reply = format!("{:?}", read(StatusCode::from_u16(status).unwrap(), body.as_bytes()));
+            assert!(reply.starts_with(expected), "{status} {body}: {reply}");
+        }
+    }
+}
