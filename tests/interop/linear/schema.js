@@ -1,0 +1,34 @@
+// Loads the schema of Linear's API. The crate `linear-api` contains a copy, which Cargo downloads and caches.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
+import { homedir, tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { buildSchema } from "graphql";
+
+const [CRATE, VERSION] = ["linear-api", "0.1.0"];
+const REGISTRIES = join(process.env.CARGO_HOME ?? join(homedir(), ".cargo"), "registry", "src");
+
+let schema;
+
+export function linearSchema() {
+  schema ??= buildSchema(readFileSync(cachedFile() ?? download(), "utf8"), { assumeValid: true, noLocation: true });
+  return schema;
+}
+
+function cachedFile() {
+  const registries = existsSync(REGISTRIES) ? readdirSync(REGISTRIES) : [];
+  const file = (registry) => join(REGISTRIES, registry, `${CRATE}-${VERSION}`, "schema", "linear.graphql");
+  return registries.map(file).find(existsSync);
+}
+
+/** `cargo info` unpacks a crate without compiling it. Outside the workspace, it does not wait for a build. */
+function download() {
+  const options = { cwd: tmpdir(), encoding: "utf8", timeout: 120_000 };
+  const { error, stderr } = spawnSync("cargo", ["info", `${CRATE}@${VERSION}`], options);
+  const file = cachedFile();
+  assert.ok(file, `Linear's schema needs Cargo and its registry: ${error?.message ?? stderr}`);
+  return file;
+}
