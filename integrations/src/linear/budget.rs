@@ -1,5 +1,5 @@
-//! Pauses all calls while the key's rate limit is reached. The limits come only from Linear's headers, because
-//! Linear changes them and other programs share them.
+//! Pauses all calls while the key's rate limit is reached. The limits come only from Linear's headers,
+//! because Linear changes them and other programs share them.
 
 use std::time::{Duration, UNIX_EPOCH};
 

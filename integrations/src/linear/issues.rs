@@ -7,7 +7,9 @@ use uuid::Uuid;
 
 use super::{api::Caller, failure::Failure};
 
-const ISSUE: &str = "fragment issue on Issue { id identifier url description archivedAt labelIds team { id } state { name type } }";
+const ISSUE: &str = "fragment issue on Issue {
+    id identifier url description archivedAt labelIds team { id } state { name type }
+}";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -72,7 +74,9 @@ pub(super) async fn find_all(caller: &Caller<'_>, ids: &[Uuid]) -> Result<Vec<Is
         nodes: Vec<Issue>,
     }
     let query = "query Issues($ids: [ID!], $count: Int) {
-        result: issues(filter: { id: { in: $ids } }, first: $count, includeArchived: true) { nodes { ...issue } }
+        result: issues(filter: { id: { in: $ids } }, first: $count, includeArchived: true) {
+            nodes { ...issue }
+        }
     }";
     let page: Page = call(caller, query, json!({ "ids": ids, "count": ids.len() })).await?;
     Ok(page.nodes)

@@ -167,7 +167,7 @@ impl List {
         }
     }
 
-    /// Ignores case. A full name comes first, then the name of a label without its group, then a state's type.
+    /// Ignores case. Tries the full name, then a label without its group, then the type of a state.
     fn choose(&self, entries: &[Entry], name: &str) -> Result<String, Failure> {
         let wanted = name.trim().to_lowercase();
         let is_wanted = |text: &str| text.to_lowercase() == wanted;
