@@ -1,0 +1,427 @@
+//! The main loop. An event only marks a target as changed. The run is read when the target's turn comes, so a
+//! late or repeated request never carries an old status.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    pin::pin,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use futures::StreamExt;
+use orc_client::{
+    Client,
+    wire::{Event, RunReport, RunsQuery, Timestamp, codes},
+};
+use serde::Deserialize;
+use tokio::{
+    task::JoinSet,
+    time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout},
+};
+use tracing::{debug, warn};
+
+use super::{
+    commit::Service,
+    host::{Failure, Host, Shown},
+    journal::{Cursor, Journal, Record},
+    queue::Queue,
+    selection::{Selection, Target},
+    status::Status,
+};
+use crate::{Error, backoff::Backoff};
+
+type ClusterResult<T> = Result<T, orc_client::Error>;
+
+/// Most events of steps are left out, because the node would send them for every run of the cluster.
+const EVENT_TYPES: [&str; 12] = [
+    CREATED,
+    "workflow.started",
+    "workflow.waiting",
+    "workflow.continued",
+    "workflow.paused",
+    "workflow.resumed",
+    "workflow.completed",
+    "workflow.failed",
+    "workflow.cancelled",
+    "workflow.timedOut",
+    "step.approvalAwaited",
+    "step.approvalDecided",
+];
+const CREATED: &str = "workflow.created";
+const LIVE_STATUSES: &str = "queued,running,paused,waiting,cancelling";
+
+const OPEN_MAX: usize = 10_000;
+const READS_MAX: usize = 16;
+const DELIVERIES_MAX: usize = 8;
+const PAGE_SIZE: u32 = 500;
+/// All open runs are read this often. That finds the changes that have no event in [`EVENT_TYPES`].
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
+/// Without a new record, the cursor is saved only after this many events. Saving is an event too, and must not
+/// keep an idle cluster busy if it triggers a workflow.
+const UNSAVED_EVENTS_MAX: u64 = 10_000;
+const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(10);
+const STOP_GRACE: Duration = Duration::from_secs(5);
+/// For how long after its end a run is offered to a host that refuses its status, or denies access.
+const REFUSED_PATIENCE: Duration = Duration::from_secs(5 * 60);
+const DENIED_PATIENCE: Duration = Duration::from_secs(7 * 24 * 3600);
+
+pub(super) async fn run<H: Host>(
+    client: Client,
+    host: H,
+    selection: Selection,
+    stop: impl Future<Output = ()> + Send,
+) -> Result<(), Error> {
+    let service = host.api().service;
+    let mut bridge = Bridge {
+        journal: Journal::new(client.clone(), service, &selection.name),
+        runs: Runs { client, service, selection: Arc::new(selection) },
+        host: Arc::new(host),
+        open: HashMap::new(),
+        targets: HashMap::new(),
+        has_shed: false,
+        queue: Queue::default(),
+        deliveries: JoinSet::new(),
+        is_announced: false,
+    };
+    tokio::select! {
+        error = bridge.serve() => return Err(error),
+        () = stop => {}
+    }
+    // After the time limit or an error, the next start sends these statuses again.
+    let _ = timeout(STOP_GRACE, bridge.drain()).await;
+    Ok(())
+}
+
+struct Bridge<H> {
+    runs: Runs,
+    host: Arc<H>,
+    journal: Journal,
+    /// The open records of the journal.
+    open: HashMap<Target, Record>,
+    /// The target of each open record, by the id of its run.
+    targets: HashMap<String, Target>,
+    /// Whether the journal has open records that did not fit into memory.
+    has_shed: bool,
+    queue: Queue,
+    deliveries: JoinSet<Delivery>,
+    is_announced: bool,
+}
+
+/// The result of reading a run and showing its status.
+struct Delivery {
+    /// The record as it was when the delivery began.
+    record: Record,
+    outcome: ClusterResult<(Status, Result<Shown, Failure>)>,
+}
+
+impl<H: Host> Bridge<H> {
+    /// Returns only with an error that no retry can fix.
+    async fn serve(&mut self) -> Error {
+        if let Err(error) = self.verify().await {
+            return error;
+        }
+        let mut backoff = Backoff::up_to(RECONNECT_PAUSE_MAX);
+        loop {
+            let began = Instant::now();
+            match self.follow().await {
+                Err(error)
+                    if [codes::UNAUTHENTICATED, codes::FORBIDDEN, codes::TLS_REQUIRED]
+                        .contains(&error.code()) =>
+                {
+                    return error.into();
+                }
+                Err(error @ orc_client::Error::Usage(_)) => return error.into(),
+                Err(error) => warn!(%error, "cannot follow the cluster, trying again"),
+                Ok(()) => {}
+            }
+            if began.elapsed() > RECONNECT_PAUSE_MAX {
+                backoff.reset();
+            }
+            sleep(backoff.next_pause()).await;
+        }
+    }
+
+    async fn verify(&self) -> Result<(), Error> {
+        let (service, url) = (self.runs.service, &self.host.api().url);
+        match self.host.verify().await {
+            Err(failure @ Failure::Denied { status, .. }) if [401, 403].contains(&status.as_u16()) => {
+                Err(Error::Denied(format!("{service} rejected the credential ({failure}): create a new one")))
+            }
+            Err(failure @ (Failure::Denied { .. } | Failure::Refused(_))) => {
+                Err(Error::Remote(format!("{url} is not the API of {service} ({failure}): check --api-url")))
+            }
+            Err(failure) => {
+                warn!(%failure, "cannot check the credential for {service} now");
+                Ok(())
+            }
+            Ok(()) => Ok(()),
+        }
+    }
+
+    /// Resumes from the journal, and works until a call to the cluster fails.
+    async fn follow(&mut self) -> ClusterResult<()> {
+        self.load().await?;
+        let mut cursor = self.catch_up().await?;
+        self.journal.save_cursor(cursor).await?;
+        let runs = self.runs.clone();
+        let events = runs.client.events().types(EVENT_TYPES).since(cursor.seq).stream().await?;
+        let mut events = pin!(events.map(|event| runs.with_record(event)).buffered(READS_MAX));
+        if !std::mem::replace(&mut self.is_announced, true) {
+            eprintln!("Reporting runs to {} at {}", runs.service, self.host.api().url);
+        }
+
+        let [mut save, mut refresh] = [SAVE_INTERVAL, REFRESH_INTERVAL].map(|period| {
+            let mut interval = interval_at(Instant::now() + period, period);
+            interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            interval
+        });
+        let mut save_from = cursor.seq + UNSAVED_EVENTS_MAX;
+        loop {
+            let due = self.dispatch();
+            tokio::select! {
+                event = events.next() => {
+                    let Some((event, record)) = event.transpose()? else { return Ok(()) };
+                    if let Some(record) = record {
+                        self.claim(record).await?;
+                        save_from = event.seq;
+                    } else if let Some(target) = self.targets.get(&event.subject) {
+                        self.queue.push(target);
+                    }
+                    cursor = Cursor { seq: event.seq, at: event.at };
+                }
+                Some(delivery) = self.deliveries.join_next() => {
+                    self.finish(delivery.expect("a delivery does not panic")).await?;
+                }
+                _ = save.tick() => if cursor.seq >= save_from {
+                    self.journal.save_cursor(cursor).await?;
+                    save_from = cursor.seq + UNSAVED_EVENTS_MAX;
+                },
+                _ = refresh.tick() => self.refresh().await?,
+                () = async { sleep_until(due.unwrap_or_else(Instant::now)).await }, if due.is_some() => {}
+            }
+        }
+    }
+
+    /// Queues every open record of the journal.
+    async fn load(&mut self) -> ClusterResult<()> {
+        self.has_shed = false;
+        let mut page = None;
+        loop {
+            let (records, next) = self.journal.open_records(page).await?;
+            for record in records {
+                // Memory knows better what the host shows. The journal knows better which run is the newest.
+                let shown = self.open.get(&record.target).map_or(&record.shown, |known| &known.shown).clone();
+                self.track(Record { shown, ..record });
+            }
+            page = next;
+            if page.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the position from which to follow. If events cannot tell what the bridge has missed, it lists
+    /// runs: the live ones at the first start, and otherwise those created since the saved position.
+    async fn catch_up(&mut self) -> ClusterResult<Cursor> {
+        let saved = self.journal.cursor().await?;
+        let events = self.runs.client.events().newest(1).await?;
+        let missed = match saved {
+            Some(saved) if (events.first_seq.saturating_sub(1)..=events.last_seq).contains(&saved.seq) => {
+                return Ok(saved);
+            }
+            Some(saved) => RunsQuery { since: Some(saved.at.to_string()), ..RunsQuery::default() },
+            None => RunsQuery { status: Some(LIVE_STATUSES.to_owned()), ..RunsQuery::default() },
+        };
+        let mut query = RunsQuery { limit: Some(PAGE_SIZE), ..missed };
+        loop {
+            let page = self.runs.client.runs().list(&query).await?;
+            for run in page.items {
+                if let Some(record) = self.runs.record(&run.id, &run.started_by, &run.labels).await? {
+                    self.claim(record).await?;
+                }
+            }
+            query.cursor = page.next_cursor;
+            if query.cursor.is_none() {
+                let at = events.items.first().map_or(Timestamp(0), |event| event.at);
+                return Ok(Cursor { seq: events.last_seq, at });
+            }
+        }
+    }
+
+    /// Gives a target to a run, unless that run or a newer one already has it.
+    async fn claim(&mut self, mut record: Record) -> ClusterResult<()> {
+        let current = match self.open.get(&record.target) {
+            Some(current) => Some(current.clone()),
+            None => self.journal.record(&record.target).await?,
+        };
+        if current.as_ref().is_some_and(|current| !record.is_newer_than(current)) {
+            return Ok(());
+        }
+        record.shown = current.and_then(|current| current.shown);
+        self.journal.save(&record).await?;
+        self.track(record);
+        Ok(())
+    }
+
+    fn track(&mut self, record: Record) {
+        self.untrack(&record.target);
+        self.queue.push(&record.target);
+        self.targets.insert(record.run_id.clone(), record.target.clone());
+        self.open.insert(record.target.clone(), record);
+        if self.open.len() > OPEN_MAX
+            && let Some(target) = self.queue.shed()
+        {
+            self.untrack(&target);
+            if !std::mem::replace(&mut self.has_shed, true) {
+                warn!(
+                    repository = target.commit.repository,
+                    "more than {OPEN_MAX} statuses are open, some must wait"
+                );
+            }
+        }
+    }
+
+    fn untrack(&mut self, target: &Target) {
+        if let Some(record) = self.open.remove(target) {
+            self.targets.remove(&record.run_id);
+        }
+    }
+
+    async fn refresh(&mut self) -> ClusterResult<()> {
+        self.open.keys().for_each(|target| self.queue.push(target));
+        if self.has_shed { self.load().await } else { Ok(()) }
+    }
+
+    /// Starts the deliveries that are due, and returns the time of the next one.
+    fn dispatch(&mut self) -> Option<Instant> {
+        while self.deliveries.len() < DELIVERIES_MAX {
+            let Some(target) = self.queue.pop() else { return self.queue.due() };
+            let Some(record) = self.open.get(&target).cloned() else {
+                self.queue.release(&target);
+                continue;
+            };
+            let (runs, host) = (self.runs.clone(), self.host.clone());
+            self.deliveries.spawn(async move {
+                let outcome = async {
+                    let status = Status::new(record.run_id.clone(), runs.report(&record.run_id).await?);
+                    let shown = host.show(&target, &status, record.shown.clone()).await;
+                    Ok((status, shown))
+                };
+                Delivery { outcome: outcome.await, record }
+            });
+        }
+        None
+    }
+
+    async fn finish(&mut self, Delivery { record: sent, outcome }: Delivery) -> ClusterResult<()> {
+        let target = &sent.target;
+        let (status, shown) = match outcome {
+            Ok(outcome) => outcome,
+            Err(error) => {
+                warn!(run = sent.run_id, %error, "cannot read a run, trying again later");
+                self.queue.retry(target, None);
+                return Ok(());
+            }
+        };
+        let (repository, sha, run) = (&target.commit.repository, &target.commit.sha, &sent.run_id);
+        let is_done = match &shown {
+            Ok(_) => status.phase.is_final(),
+            Err(failure) => is_hopeless(failure, &status, &sent),
+        };
+        match &shown {
+            Ok(_) => debug!(repository, sha, run, phase = ?status.phase, "the status is current"),
+            Err(failure) if is_done => warn!(repository, sha, run, %failure, "giving up on a status"),
+            Err(failure) => warn!(repository, sha, run, %failure, "cannot send a status, trying again later"),
+        }
+        match &shown {
+            // A refusal says nothing about the repository. The next event or refresh tries again.
+            Ok(_) | Err(Failure::Refused(_)) => self.queue.release(target),
+            Err(failure) => self.queue.retry(target, Some(failure)),
+        }
+
+        let Some(record) = self.open.get_mut(target) else { return Ok(()) };
+        record.shown = match shown {
+            Ok(shown) => Some(shown),
+            Err(Failure::Outage(_) | Failure::Denied { .. }) => None,
+            Err(Failure::Limited(_) | Failure::Refused(_)) => sent.shown.clone(),
+        };
+        // A newer run may have claimed the target during the delivery.
+        let is_closed = is_done && record.run_id == sent.run_id;
+        if is_closed || record.shown != sent.shown {
+            self.journal.save(&Record { is_closed, ..record.clone() }).await?;
+        }
+        if is_closed {
+            self.untrack(target);
+        }
+        Ok(())
+    }
+
+    async fn drain(&mut self) -> ClusterResult<()> {
+        while let Some(Ok(delivery)) = self.deliveries.join_next().await {
+            self.finish(delivery).await?;
+        }
+        Ok(())
+    }
+}
+
+fn is_hopeless(failure: &Failure, status: &Status, record: &Record) -> bool {
+    let patience = match failure {
+        Failure::Refused(_) => REFUSED_PATIENCE,
+        Failure::Denied { .. } => DENIED_PATIENCE,
+        Failure::Outage(_) | Failure::Limited(_) => return false,
+    };
+    let ended = status.report.as_ref().map_or(Some(record.created_at), |report| report.run.ended_at);
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    ended.is_some_and(|ended| Duration::from_millis(ended.0) + patience < now)
+}
+
+/// Reads runs from the cluster.
+#[derive(Clone)]
+struct Runs {
+    client: Client,
+    service: Service,
+    selection: Arc<Selection>,
+}
+
+impl Runs {
+    /// Adds a new record to the event that creates a run with a commit.
+    async fn with_record(&self, event: ClusterResult<Event>) -> ClusterResult<(Event, Option<Record>)> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Created {
+            started_by: String,
+            labels: BTreeMap<String, String>,
+        }
+        let event = event?;
+        if event.kind != CREATED {
+            return Ok((event, None));
+        }
+        let Created { started_by, labels } = event.data().map_err(orc_client::Error::Decode)?;
+        let record = self.record(&event.subject, &started_by, &labels).await?;
+        Ok((event, record))
+    }
+
+    async fn record(
+        &self,
+        id: &str,
+        started_by: &str,
+        labels: &BTreeMap<String, String>,
+    ) -> ClusterResult<Option<Record>> {
+        if !self.selection.is_candidate(self.service, started_by, labels) {
+            return Ok(None);
+        }
+        let Some(RunReport { run, .. }) = self.report(id).await? else { return Ok(None) };
+        let target = self.selection.target(self.service, &run);
+        let (run_id, created_at) = (run.id, run.created_at);
+        Ok(target.map(|target| Record { target, run_id, created_at, shown: None, is_closed: false }))
+    }
+
+    /// Returns `None` for a run that was deleted.
+    async fn report(&self, id: &str) -> ClusterResult<Option<RunReport>> {
+        match self.client.runs().report(id).await {
+            Err(error) if error.code() == codes::NOT_FOUND => Ok(None),
+            report => report.map(Some),
+        }
+    }
+}

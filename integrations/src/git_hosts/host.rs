@@ -1,0 +1,232 @@
+//! What the bridge needs from a Git host, and the HTTP calls with the rate limits that both services share.
+
+use std::{
+    collections::HashMap,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use parking_lot::Mutex;
+use reqwest::{Method, RequestBuilder, StatusCode, Url, header::HeaderMap};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+
+use super::{
+    commit::Service,
+    selection::Target,
+    status::{Phase, Status, one_line},
+};
+use crate::{Error, credential::Credential, http};
+
+const BODY_BYTES_MAX: usize = 1024 * 1024;
+const MESSAGE_LENGTH_MAX: usize = 300;
+/// GitHub asks for this pause if a response names none.
+const HOLD_DEFAULT: Duration = Duration::from_secs(60);
+const HOLD_MIN: Duration = Duration::from_secs(1);
+/// No limit of either service has a longer period.
+const HOLD_MAX: Duration = Duration::from_secs(3600);
+
+pub(super) trait Host: Send + Sync + 'static {
+    fn api(&self) -> &Api;
+
+    /// Makes a call that needs nothing but a valid credential.
+    fn verify(&self) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// Makes the host show `status`, and sends nothing if `shown` says that it already does.
+    fn show(
+        &self,
+        target: &Target,
+        status: &Status,
+        shown: Option<Shown>,
+    ) -> impl Future<Output = Result<Shown, Failure>> + Send;
+}
+
+/// The last status that a host accepted for a target.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Shown {
+    pub(super) phase: Phase,
+    pub(super) digest: String,
+    /// The id of a check. It is not stored, because a bridge may crash just after it completed the check.
+    #[serde(skip)]
+    pub(super) check: Option<u64>,
+}
+
+impl Shown {
+    /// The digest omits the link, which can differ between nodes.
+    pub(super) fn new(status: &Status, details: &str) -> Shown {
+        let digest = digest(&[&status.run_id, &status.description, details]);
+        Shown { phase: status.phase, digest, check: None }
+    }
+}
+
+pub(super) fn digest(parts: &[&str]) -> String {
+    let hash = Sha256::digest(parts.join("\0"));
+    hash[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Failure {
+    /// The call may or may not have had its effect.
+    #[error("{0}")]
+    Outage(String),
+    #[error("the rate limit is reached for {} s", .0.as_secs_f32().ceil())]
+    Limited(Duration),
+    /// The credential is wrong, or it cannot reach the repository.
+    #[error("{status}: {message}")]
+    Denied { status: StatusCode, message: String },
+    /// The host does not accept this one status, for example because it lacks the commit.
+    #[error("{0}")]
+    Refused(String),
+}
+
+pub(super) struct Api {
+    pub(super) service: Service,
+    pub(super) url: Url,
+    http: reqwest::Client,
+    /// The end of each rate limit that is reached, by the name of its budget.
+    holds: Mutex<HashMap<String, Instant>>,
+}
+
+impl Api {
+    pub(super) fn new(service: Service, url: &str) -> Result<Api, Error> {
+        let is_plain = |url: &Url| {
+            let has_user = !url.username().is_empty() || url.password().is_some();
+            matches!(url.scheme(), "http" | "https") && !has_user && url.query().or(url.fragment()).is_none()
+        };
+        let wrong = "--api-url must begin with https:// or http://, and have no user, password or query";
+        let url = Url::parse(url).ok().filter(is_plain).ok_or_else(|| Error::Usage(wrong.to_owned()))?;
+        Ok(Api { service, url, http: http::client()?, holds: Mutex::default() })
+    }
+
+    /// Each segment is escaped, including its slashes.
+    pub(super) fn url_of<'s>(&self, segments: impl IntoIterator<Item = &'s str>) -> Url {
+        let mut url = self.url.clone();
+        url.path_segments_mut().expect("an HTTP URL has a path").pop_if_empty().extend(segments);
+        url
+    }
+
+    pub(super) fn request(&self, method: Method, url: Url, token: &str) -> RequestBuilder {
+        let request = self.http.request(method, url).bearer_auth(token);
+        match self.service {
+            Service::GitHub => request
+                .header("accept", "application/vnd.github+json")
+                .header("x-github-api-version", "2022-11-28"),
+            Service::GitLab => request,
+        }
+    }
+
+    /// Sends a request, unless the rate limit that it counts against is reached. `budget` names that limit.
+    pub(super) async fn send(&self, budget: &str, request: RequestBuilder) -> Result<Value, Failure> {
+        if let Some(remaining) = self.remaining_hold(budget) {
+            return Err(Failure::Limited(remaining));
+        }
+        let outage = |error| Failure::Outage(http::describe(error));
+        let response = request.send().await.map_err(outage)?;
+        let (status, headers) = (response.status(), response.headers().clone());
+        let body = http::body(response, BODY_BYTES_MAX).await.map_err(outage)?;
+        let answer = interpret(status, &headers, &body);
+        let hold = match &answer {
+            Err(Failure::Limited(pause)) => Some(*pause),
+            _ => time_to_reset(&headers),
+        };
+        if let Some(hold) = hold {
+            self.holds.lock().insert(budget.to_owned(), Instant::now() + hold);
+        }
+        answer
+    }
+
+    fn remaining_hold(&self, budget: &str) -> Option<Duration> {
+        let (mut holds, now) = (self.holds.lock(), Instant::now());
+        holds.retain(|_, until| *until > now);
+        holds.get(budget).map(|until| *until - now)
+    }
+}
+
+/// Reads a token from the variable `name` or from its file. `missing` says how to get one.
+pub(super) fn token(name: &str, missing: &str) -> Result<Credential, Error> {
+    let token = Credential::from_env(name)?;
+    let token = token.ok_or_else(|| Error::Usage(format!("{name} is not set: {missing}")))?;
+    if !token.expose().bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(Error::Usage(format!("{name} has characters that no token has: copy the token again")));
+    }
+    Ok(token)
+}
+
+fn interpret(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<Value, Failure> {
+    let body = serde_json::from_slice::<Value>(body);
+    if status.is_success() {
+        // A sign-in page of a proxy must not count as a delivered status.
+        let message = "the response is not JSON".to_owned();
+        return body.map_err(|_| Failure::Denied { status, message });
+    }
+    let message = message(&body.unwrap_or_default());
+    let pause = http::retry_after(headers).map(|pause| pause.clamp(HOLD_MIN, HOLD_MAX));
+    let pause = pause.or_else(|| time_to_reset(headers));
+    let is_limit = pause.is_some() || message.to_lowercase().contains("rate limit");
+    Err(match status.as_u16() {
+        429 => Failure::Limited(pause.unwrap_or(HOLD_DEFAULT)),
+        403 if is_limit => Failure::Limited(pause.unwrap_or(HOLD_DEFAULT)),
+        400 | 422 => Failure::Refused(message),
+        408 | 409 | 500.. => Failure::Outage(format!("{status}: {message}")),
+        _ => Failure::Denied { status, message },
+    })
+}
+
+fn message(body: &Value) -> String {
+    let parts = ["message", "error", "error_description", "errors"].iter().filter_map(|name| body.get(name));
+    let parts: Vec<_> =
+        parts.map(|part| part.as_str().map_or_else(|| part.to_string(), str::to_owned)).collect();
+    if parts.is_empty() {
+        "no reason given".to_owned()
+    } else {
+        one_line(&parts.join(": "), MESSAGE_LENGTH_MAX)
+    }
+}
+
+/// Returns the time until the rate limit is renewed, if no request is left. GitHub's headers begin with `x-`.
+fn time_to_reset(headers: &HeaderMap) -> Option<Duration> {
+    let number = |name: &str| -> Option<u64> {
+        headers.get(format!("x-{name}")).or(headers.get(name))?.to_str().ok()?.parse().ok()
+    };
+    number("ratelimit-remaining").filter(|&remaining| remaining == 0)?;
+    let now = http::server_time(headers).duration_since(UNIX_EPOCH).ok()?;
+    Some(Duration::from_secs(number("ratelimit-reset")?).saturating_sub(now).clamp(HOLD_MIN, HOLD_MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_response_tells_whether_and_when_to_try_again() {
+        let limited = |seconds| Failure::Limited(Duration::from_secs(seconds));
+        let denied = |status, message: &str| Failure::Denied { status, message: message.to_owned() };
+        let table = [
+            (403, "x-ratelimit-remaining=0 x-ratelimit-reset=130", "", limited(30)),
+            (429, "ratelimit-remaining=0 ratelimit-reset=90", "", limited(1)),
+            (403, "retry-after=7 x-ratelimit-remaining=9", "", limited(7)),
+            (429, "retry-after=18446744073709551615", "", limited(3600)),
+            (403, "", r#"{"message": "You have exceeded a secondary rate limit"}"#, limited(60)),
+            (429, "", "Retry later", limited(60)),
+            (
+                403,
+                "x-ratelimit-remaining=9 x-ratelimit-reset=130",
+                r#"{"message": "No"}"#,
+                denied(StatusCode::FORBIDDEN, "No"),
+            ),
+            (200, "", "<html>", denied(StatusCode::OK, "the response is not JSON")),
+            (400, "", r#"{"message": {"ref": 1}}"#, Failure::Refused(r#"{"ref":1}"#.to_owned())),
+            (409, "", "", Failure::Outage("409 Conflict: no reason given".to_owned())),
+        ];
+        for (status, fields, body, expected) in table {
+            let mut headers = HeaderMap::new();
+            headers.insert("date", "Thu, 01 Jan 1970 00:01:40 GMT".parse().unwrap());
+            for (name, value) in fields.split(' ').filter_map(|field| field.split_once('=')) {
+                headers.insert(name, value.parse().unwrap());
+            }
+            let answer = interpret(StatusCode::from_u16(status).unwrap(), &headers, body.as_bytes());
+            assert_eq!(answer, Err(expected), "{status} {fields}");
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! `orc bridge github` and `orc bridge gitlab`: report runs as the statuses of their commits.
+//!
+//! `bridge` follows the events. `selection` and `commit` find the commit of a run, and `status` says what to
+//! show there. `queue` orders the work, a `host` sends it, and `journal` remembers it across restarts.
+
+mod bridge;
+mod commit;
+mod github;
+mod gitlab;
+mod host;
+mod journal;
+mod queue;
+mod selection;
+mod status;
+
+use std::path::PathBuf;
+
+use orc_client::Client;
+
+use crate::Error;
+use commit::Service;
+use github::{Checks, Statuses};
+use gitlab::GitLab;
+use host::Api;
+use selection::Selection;
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Report runs to GitHub as commit statuses or checks
+    ///
+    /// With a token in GITHUB_TOKEN or in the file GITHUB_TOKEN_FILE, runs appear as commit statuses. With
+    /// --app-id, they appear as checks that list the steps.
+    #[command(after_help = "Examples:
+  orc bridge github --repo 'acme/*'
+  orc bridge github --app-id 1234 --app-key app.pem --workflow ci")]
+    Github(GitHubArgs),
+    /// Report runs to GitLab as commit statuses
+    ///
+    /// The token is read from GITLAB_TOKEN or from the file GITLAB_TOKEN_FILE.
+    #[command(after_help = "Examples:
+  orc bridge gitlab --repo 'acme/*'
+  orc bridge gitlab --api-url https://gitlab.example.com/api/v4")]
+    Gitlab(GitLabArgs),
+}
+
+#[derive(Debug, clap::Args)]
+pub struct GitHubArgs {
+    /// The address of the API. For GitHub Enterprise Server, it ends with /api/v3
+    #[arg(long, value_name = "URL", default_value = "https://api.github.com")]
+    api_url: String,
+    /// Create checks as this GitHub App
+    #[arg(long, value_name = "ID")]
+    app_id: Option<u64>,
+    /// The app's private key, a PEM file. Without it, the key is read from GITHUB_APP_KEY
+    #[arg(long, value_name = "FILE", requires = "app_id")]
+    app_key: Option<PathBuf>,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct GitLabArgs {
+    /// The address of the API, which ends with /api/v4
+    #[arg(long, value_name = "URL", default_value = "https://gitlab.com/api/v4")]
+    api_url: String,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// Reports runs until `stop` completes.
+///
+/// # Errors
+/// Fails if a flag is wrong, or if a credential is rejected: by the Git host at the start, or by the cluster.
+pub async fn run(
+    client: Client,
+    command: Command,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> Result<(), Error> {
+    match command {
+        Command::Github(GitHubArgs { api_url, app_id, app_key, selection }) => {
+            let api = Api::new(Service::GitHub, &api_url)?;
+            match app_id {
+                Some(id) => {
+                    bridge::run(client, Checks::new(api, id, app_key.as_deref())?, selection, stop).await
+                }
+                None => bridge::run(client, Statuses::new(api)?, selection, stop).await,
+            }
+        }
+        Command::Gitlab(GitLabArgs { api_url, selection }) => {
+            bridge::run(client, GitLab::new(Api::new(Service::GitLab, &api_url)?)?, selection, stop).await
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The targets whose status may have changed, with a lane for each repository.
+//!
+//! A lane sends one status at a time, so the statuses of a commit arrive in order. A lane that fails pauses
+//! alone, and the other lanes take turns.
+
+use std::{
+    collections::{HashMap, HashSet, VecDeque},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{host::Failure, selection::Target};
+use crate::backoff::Backoff;
+
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(super) struct Queue {
+    lanes: HashMap<String, Lane>,
+    queued: HashSet<Target>,
+    /// No lane is ready before this time. It saves a search of all lanes for each event.
+    due: Option<Instant>,
+}
+
+struct Lane {
+    fresh: VecDeque<Target>,
+    /// These come last, so that a protected branch cannot hold up the other branches.
+    failed: VecDeque<Target>,
+    is_busy: bool,
+    ready_at: Instant,
+    backoff: Backoff,
+}
+
+impl Queue {
+    pub(super) fn push(&mut self, target: &Target) {
+        if self.queued.insert(target.clone()) {
+            self.lane(target).fresh.push_back(target.clone());
+        }
+    }
+
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// Takes a target from the lane that has been ready longest. The lane is busy until [`Queue::release`].
+    pub(super) fn pop(&mut self) -> Option<Target> {
+        let now = Instant::now();
+        self.due.filter(|due| *due <= now)?;
+        self.lanes.retain(|_, lane| lane.is_busy || !lane.fresh.is_empty() || !lane.failed.is_empty());
+        let lane = self.lanes.values_mut().filter(|lane| !lane.is_busy).min_by_key(|lane| lane.ready_at);
+        self.due = lane.as_ref().map(|lane| lane.ready_at);
+        let lane = lane.filter(|lane| lane.ready_at <= now)?;
+        let target = lane.fresh.pop_front().or_else(|| lane.failed.pop_front())?;
+        lane.is_busy = true;
+        self.queued.remove(&target);
+        Some(target)
+    }
+
+    pub(super) fn release(&mut self, target: &Target) {
+        let lane = self.lane(target);
+        (lane.is_busy, lane.ready_at) = (false, Instant::now());
+        lane.backoff.reset();
+    }
+
+    /// Like [`Queue::release`], but pauses the lane and queues the target again.
+    pub(super) fn retry(&mut self, target: &Target, failure: Option<&Failure>) {
+        let is_new = self.queued.insert(target.clone());
+        let lane = self.lane(target);
+        let pause = match failure {
+            Some(Failure::Limited(pause)) => *pause,
+            _ => lane.backoff.next_pause(),
+        };
+        (lane.is_busy, lane.ready_at) = (false, Instant::now() + pause);
+        lane.failed.extend(is_new.then(|| target.clone()));
+    }
+
+    /// Removes a target of the longest lane: if possible one that has failed, else the newest.
+    pub(super) fn shed(&mut self) -> Option<Target> {
+        let lane = self.lanes.values_mut().max_by_key(|lane| lane.fresh.len() + lane.failed.len())?;
+        let target = lane.failed.pop_back().or_else(|| lane.fresh.pop_back())?;
+        self.queued.take(&target)
+    }
+
+    fn lane(&mut self, target: &Target) -> &mut Lane {
+        let now = Instant::now();
+        self.due = Some(now);
+        self.lanes.entry(target.commit.repository.clone()).or_insert_with(|| Lane {
+            fresh: VecDeque::new(),
+            failed: VecDeque::new(),
+            is_busy: false,
+            ready_at: now,
+            backoff: Backoff::up_to(PAUSE_MAX),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::git_hosts::commit::Commit;
+
+    fn target(repository: &str, sha: &str) -> Target {
+        let commit = Commit { repository: repository.into(), sha: sha.into(), reference: None };
+        Target { commit, context: "orc/ci".into() }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_target_is_queued_once_and_never_sent_twice_at_a_time() {
+        let (mut queue, first) = (Queue::default(), target("a/a", "1"));
+        queue.push(&first);
+        queue.push(&first);
+        assert_eq!(queue.pop(), Some(first.clone()));
+        queue.push(&first);
+        assert_eq!(queue.pop(), None);
+        queue.release(&first);
+        assert_eq!(queue.pop(), Some(first.clone()));
+        queue.release(&first);
+        assert_eq!((queue.pop(), queue.due(), queue.lanes.len()), (None, None, 0));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failure_pauses_one_repository_and_its_target_goes_last() {
+        let mut queue = Queue::default();
+        let [failing, later, other] = [target("a/a", "1"), target("a/a", "2"), target("b/b", "1")];
+        let pause = Duration::from_secs(5);
+        queue.push(&failing);
+        assert_eq!(queue.pop(), Some(failing.clone()));
+        queue.retry(&failing, Some(&Failure::Limited(pause)));
+        queue.push(&later);
+        queue.push(&other);
+        assert_eq!([queue.pop(), queue.pop()], [Some(other), None]);
+        assert_eq!(queue.due(), Some(Instant::now() + pause));
+        tokio::time::advance(pause).await;
+        assert_eq!(queue.pop(), Some(later.clone()));
+        queue.release(&later);
+        assert_eq!(queue.pop(), Some(failing));
+    }
+
+    #[tokio::test]
+    async fn the_repository_with_the_largest_backlog_makes_room() {
+        let mut queue = Queue::default();
+        [target("a/a", "1"), target("a/a", "2"), target("b/b", "1")].iter().for_each(|each| queue.push(each));
+        assert_eq!(queue.shed(), Some(target("a/a", "2")));
+    }
+}

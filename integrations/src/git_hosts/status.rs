@@ -1,0 +1,131 @@
+//! What a commit shows for a run, before it is put into the words of GitHub or GitLab.
+
+use orc_client::{
+    RunStatus, StepStatus,
+    wire::{RunReport, StepView},
+};
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Phase {
+    Queued,
+    Running,
+    AwaitingApproval,
+    Completed,
+    Gated,
+    Failed,
+    Cancelled,
+    TimedOut,
+    /// The run was deleted before the bridge could read its result.
+    Deleted,
+}
+
+impl Phase {
+    pub(super) fn is_final(self) -> bool {
+        !matches!(self, Phase::Queued | Phase::Running | Phase::AwaitingApproval)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Status {
+    pub(super) run_id: String,
+    pub(super) phase: Phase,
+    /// It never has an error message, because the repository may be public.
+    pub(super) description: String,
+    /// `None` for a deleted run.
+    pub(super) report: Option<RunReport>,
+}
+
+impl Status {
+    pub(super) fn new(run_id: String, report: Option<RunReport>) -> Status {
+        let (phase, description) = match &report {
+            Some(report) => describe(report),
+            None => (Phase::Deleted, "The run was deleted before its result was reported".to_owned()),
+        };
+        Status { run_id, phase, description, report }
+    }
+
+    pub(super) fn url(&self) -> Option<&str> {
+        self.report.as_ref()?.url.as_deref()
+    }
+}
+
+fn describe(report: &RunReport) -> (Phase, String) {
+    let run = &report.run;
+    let at = |text: &str, step: Option<&StepView>| match step {
+        Some(step) => format!("{text} at step {}", name(step)),
+        None => text.to_owned(),
+    };
+    let took = run.duration_ms.map(|ms| format!(" in {}", duration(ms))).unwrap_or_default();
+    match &run.status {
+        RunStatus::Queued => (Phase::Queued, "Queued".to_owned()),
+        RunStatus::Completed if run.conclusion.as_deref() == Some("gated") => {
+            let is_gate = |step: &&StepView| step.kind == "condition" && step.decision == Some(false);
+            (Phase::Gated, at("Gated", report.steps().filter(is_gate).last()))
+        }
+        RunStatus::Completed => (Phase::Completed, format!("Completed{took}")),
+        RunStatus::Failed => (Phase::Failed, at("Failed", failed_step(report))),
+        RunStatus::TimedOut => (Phase::TimedOut, at("Timed out", failed_step(report))),
+        RunStatus::Cancelled => (Phase::Cancelled, "Cancelled".to_owned()),
+        RunStatus::Paused => (Phase::Running, "Paused".to_owned()),
+        _ => {
+            match report.steps().find(|step| step.status == StepStatus::Waiting && step.kind == "approval") {
+                Some(step) => (Phase::AwaitingApproval, at("Waiting for approval", Some(step))),
+                None => (Phase::Running, "Running".to_owned()),
+            }
+        }
+    }
+}
+
+/// Finds the innermost step that caused the run's error. Other steps may have failed without effect.
+fn failed_step(report: &RunReport) -> Option<&StepView> {
+    let cause = &report.run.error.as_ref()?.message;
+    let is_cause = |step: &&StepView| {
+        matches!(step.status, StepStatus::Failed | StepStatus::TimedOut)
+            && step.error.as_ref().is_some_and(|error| cause.contains(&error.message))
+    };
+    report.steps().filter(is_cause).last()
+}
+
+pub(super) fn name(step: &StepView) -> &str {
+    if step.name.is_empty() { &step.id } else { &step.name }
+}
+
+pub(super) fn duration(ms: u64) -> String {
+    match ms / 1000 {
+        0 => format!("{ms}ms"),
+        seconds @ ..60 => format!("{seconds}s"),
+        seconds @ ..3600 => format!("{}m {}s", seconds / 60, seconds % 60),
+        seconds => format!("{}h {}m", seconds / 3600, seconds / 60 % 60),
+    }
+}
+
+/// Puts text on one line of at most `length_max` characters.
+pub(super) fn one_line(text: &str, length_max: usize) -> String {
+    let characters = text.chars().map(|character| if character.is_control() { ' ' } else { character });
+    if text.chars().count() <= length_max {
+        return characters.collect();
+    }
+    characters.take(length_max - 1).chain(['…']).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_limited_by_characters_and_not_by_bytes() {
+        for (text, expected) in [("äöüß", "äöüß"), ("äöüßé", "äöü…"), ("a\r\nb", "a  b")] {
+            assert_eq!(one_line(text, 4), expected);
+        }
+    }
+
+    #[test]
+    fn durations_have_at_most_two_units() {
+        let table = [(999, "999ms"), (59_999, "59s"), (61_000, "1m 1s"), (90_061_000, "25h 1m")];
+        for (ms, expected) in table {
+            assert_eq!(duration(ms), expected);
+        }
+    }
+}
