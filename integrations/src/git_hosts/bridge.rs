@@ -2,7 +2,7 @@
 //! late or repeated request never carries an old status.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::HashMap,
     pin::pin,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
@@ -11,9 +11,8 @@ use std::{
 use futures::StreamExt;
 use orc_client::{
     Client,
-    wire::{Event, RunReport, RunsQuery, Timestamp, codes},
+    wire::{RunsQuery, Timestamp, codes},
 };
-use serde::Deserialize;
 use tokio::{
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout},
@@ -21,16 +20,14 @@ use tokio::{
 use tracing::{debug, warn};
 
 use super::{
-    commit::Service,
     host::{Failure, Host, Shown},
     journal::{Cursor, Journal, Record},
     queue::Queue,
+    runs::{CREATED, ClusterResult, Runs},
     selection::{Selection, Target},
     status::Status,
 };
 use crate::{Error, backoff::Backoff};
-
-type ClusterResult<T> = Result<T, orc_client::Error>;
 
 /// Most events of steps are left out, because the node would send them for every run of the cluster.
 const EVENT_TYPES: [&str; 12] = [
@@ -47,7 +44,6 @@ const EVENT_TYPES: [&str; 12] = [
     "step.approvalAwaited",
     "step.approvalDecided",
 ];
-const CREATED: &str = "workflow.created";
 const LIVE_STATUSES: &str = "queued,running,paused,waiting,cancelling";
 
 const OPEN_MAX: usize = 10_000;
@@ -198,7 +194,7 @@ impl<H: Host> Bridge<H> {
                     save_from = cursor.seq + UNSAVED_EVENTS_MAX;
                 },
                 _ = refresh.tick() => self.refresh().await?,
-                () = async { sleep_until(due.unwrap_or_else(Instant::now)).await }, if due.is_some() => {}
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
             }
         }
     }
@@ -374,54 +370,4 @@ fn is_hopeless(failure: &Failure, status: &Status, record: &Record) -> bool {
     let ended = status.report.as_ref().map_or(Some(record.created_at), |report| report.run.ended_at);
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     ended.is_some_and(|ended| Duration::from_millis(ended.0) + patience < now)
-}
-
-/// Reads runs from the cluster.
-#[derive(Clone)]
-struct Runs {
-    client: Client,
-    service: Service,
-    selection: Arc<Selection>,
-}
-
-impl Runs {
-    /// Adds a new record to the event that creates a run with a commit.
-    async fn with_record(&self, event: ClusterResult<Event>) -> ClusterResult<(Event, Option<Record>)> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Created {
-            started_by: String,
-            labels: BTreeMap<String, String>,
-        }
-        let event = event?;
-        if event.kind != CREATED {
-            return Ok((event, None));
-        }
-        let Created { started_by, labels } = event.data().map_err(orc_client::Error::Decode)?;
-        let record = self.record(&event.subject, &started_by, &labels).await?;
-        Ok((event, record))
-    }
-
-    async fn record(
-        &self,
-        id: &str,
-        started_by: &str,
-        labels: &BTreeMap<String, String>,
-    ) -> ClusterResult<Option<Record>> {
-        if !self.selection.is_candidate(self.service, started_by, labels) {
-            return Ok(None);
-        }
-        let Some(RunReport { run, .. }) = self.report(id).await? else { return Ok(None) };
-        let target = self.selection.target(self.service, &run);
-        let (run_id, created_at) = (run.id, run.created_at);
-        Ok(target.map(|target| Record { target, run_id, created_at, shown: None, is_closed: false }))
-    }
-
-    /// Returns `None` for a run that was deleted.
-    async fn report(&self, id: &str) -> ClusterResult<Option<RunReport>> {
-        match self.client.runs().report(id).await {
-            Err(error) if error.code() == codes::NOT_FOUND => Ok(None),
-            report => report.map(Some),
-        }
-    }
 }

@@ -1,7 +1,7 @@
 //! `orc bridge github` and `orc bridge gitlab`: report runs as the statuses of their commits.
 //!
-//! `bridge` follows the events. `selection` and `commit` find the commit of a run, and `status` says what to
-//! show there. `queue` orders the work, a `host` sends it, and `journal` remembers it across restarts.
+//! `bridge` follows the events. `runs`, `selection` and `commit` find the commit of a run, and `status` says
+//! what to show there. `queue` orders the work, a `host` sends it, and `journal` keeps it across restarts.
 
 mod bridge;
 mod commit;
@@ -10,6 +10,7 @@ mod gitlab;
 mod host;
 mod journal;
 mod queue;
+mod runs;
 mod selection;
 mod status;
 
