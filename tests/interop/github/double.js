@@ -1,0 +1,138 @@
+// A double of the parts of GitHub's API that `orc bridge github` uses.
+//
+//   const github = await startGitHub(t);
+//   cluster.start(t, ["bridge", "github", "--api-url", github.url], { GITHUB_TOKEN: github.token });
+//   await deliver(cluster, "ci/github", secret, "push", push("acme/shop", sha));   // see deliveries.js
+//   await eventually("a green status", () => github.statuses(sha).at(-1)?.state === "success");
+//   assert.deepEqual(github.violations, []);
+
+import { generateKeyPairSync, randomUUID, verify } from "node:crypto";
+
+import { operation } from "./openapi.js";
+import { refusal, serve } from "./server.js";
+
+const APP_ID = 1234;
+const keys = generateKeyPairSync("rsa", { modulusLength: 2048 });
+
+/** Each route has the credentials that it accepts, and its handler. */
+const ROUTES = [
+  ["GET /rate_limit", ["token", "installation"], () => ({})],
+  ["GET /app", ["jwt"], () => ({ id: APP_ID })],
+  ["GET /repos/{owner}/{repo}/installation", ["jwt"], findInstallation],
+  ["POST /app/installations/{installation_id}/access_tokens", ["jwt"], createToken],
+  ["POST /repos/{owner}/{repo}/statuses/{sha}", ["token"], createStatus],
+  ["POST /repos/{owner}/{repo}/check-runs", ["installation"], createCheck],
+  ["PATCH /repos/{owner}/{repo}/check-runs/{check_run_id}", ["installation"], updateCheck],
+  ["GET /repos/{owner}/{repo}/commits/{ref}/check-runs", ["installation"], listChecks],
+].map(([route, accepted, handler]) => ({
+  pattern: new RegExp(`^${route.replaceAll(/\{(\w+)\}/g, "(?<$1>[^/]+)")}$`),
+  accepted,
+  handler,
+  ...operation(route),
+}));
+
+/** `violations` lists the requests and answers that GitHub's description or its documented limits forbid. */
+export async function startGitHub(t) {
+  const state = { statuses: [], checks: [], owners: [], tokens: new Map() };
+  const github = await serve(t, "/api/v3", (request) => answer(github, request));
+  return Object.assign(github, {
+    state,
+    token: `ghp_${randomUUID()}`,
+    app: { id: APP_ID, key: (type) => keys.privateKey.export({ type, format: "pem" }) },
+    tokenLifetimeMs: 3_600_000,
+    violations: [],
+    /** All statuses that a commit has received, oldest first. */
+    statuses: (sha) => state.statuses.filter((status) => status.sha === sha),
+    checks: (sha) => state.checks.filter((check) => check.head_sha === sha),
+  });
+}
+
+function answer(github, { method, path, query, headers, body }) {
+  const route = ROUTES.find(({ pattern }) => pattern.test(`${method} ${path}`));
+  if (!route) return refusal(404, "Not Found");
+  const parameters = route.pattern.exec(`${method} ${path}`).groups ?? {};
+  const caller = authenticate(github, headers.authorization?.split(" ")[1] ?? "");
+  if (!caller) return refusal(401, "Bad credentials");
+  if (!route.accepted.includes(caller.kind)) return refusal(403, "Resource not accessible");
+  if (caller.owner && parameters.owner && caller.owner !== parameters.owner) return refusal(404, "Not Found");
+
+  const findings = [...route.checkRequest(query, body), ...exceededLimits(body ?? {})];
+  if (!headers["user-agent"]) findings.push("no User-Agent");
+  github.violations.push(...findings.map((finding) => `${method} ${path}: ${finding}`));
+  if (findings.length > 0) return refusal(422, "Validation Failed");
+
+  const repository = `${parameters.owner}/${parameters.repo}`;
+  const fields = route.handler(github, { ...parameters, repository, query, body });
+  if (!fields) return refusal(404, "Not Found");
+  const answered = { ...route.example, ...fields };
+  github.violations.push(...route.checkAnswer(answered).map((finding) => `answer to ${path}: ${finding}`));
+  return { status: route.status, body: answered };
+}
+
+function authenticate(github, token) {
+  if (token === github.token) return { kind: "token" };
+  const installation = github.state.tokens.get(token);
+  if (installation?.expires > Date.now()) return { kind: "installation", owner: installation.owner };
+  const [header, payload, signature = ""] = token.split(".");
+  const signed = Buffer.from(`${header}.${payload}`);
+  if (!verify("RSA-SHA256", signed, keys.publicKey, Buffer.from(signature, "base64url"))) return undefined;
+  const [{ alg }, { iss, iat, exp }] = [header, payload].map((part) =>
+    JSON.parse(Buffer.from(part, "base64url")),
+  );
+  const now = Date.now() / 1000;
+  const isValid = alg === "RS256" && Number(iss) === APP_ID && iat <= now && now < exp && exp <= now + 600;
+  return isValid ? { kind: "jwt" } : undefined;
+}
+
+/** The limits that GitHub enforces, but that its description does not express. */
+function exceededLimits({ description, output, status, conclusion }) {
+  const characters = [...(description ?? "")];
+  return [
+    characters.length > 140 && "the description is too long",
+    characters.some((character) => character.length > 1) && "the description has a character of four bytes",
+    Buffer.byteLength(output?.summary ?? "") > 65_535 && "the summary is too long",
+    status === "completed" && !conclusion && "a completed check needs a conclusion",
+    ["waiting", "requested", "pending"].includes(status) && "only GitHub Actions may use this status",
+  ].filter(Boolean);
+}
+
+function findInstallation({ state }, { owner }) {
+  if (!state.owners.includes(owner)) state.owners.push(owner);
+  return { id: state.owners.indexOf(owner) + 1, app_id: APP_ID, account: null };
+}
+
+function createToken({ state, tokenLifetimeMs }, { installation_id }) {
+  const [token, expires] = [`ghs_${randomUUID()}`, Date.now() + tokenLifetimeMs];
+  state.tokens.set(token, { owner: state.owners[installation_id - 1], expires });
+  return { token, expires_at: new Date(expires).toISOString().replace(/\.\d+/, ""), repositories: [] };
+}
+
+function createStatus({ state }, { repository, sha, body }) {
+  state.statuses.push({ repository, sha, ...body });
+  return { id: state.statuses.length, ...body };
+}
+
+function createCheck({ state }, { repository, body }) {
+  const check = { id: state.checks.length + 1, repository, status: "queued", conclusion: null, ...body };
+  state.checks.push(check);
+  return checkView(check);
+}
+
+function updateCheck({ state }, { repository, check_run_id, body }) {
+  const check = state.checks[check_run_id - 1];
+  if (check?.repository !== repository) return undefined;
+  // A completed check cannot be reopened.
+  return checkView(Object.assign(check, body, check.status === "completed" && { status: "completed" }));
+}
+
+function listChecks(github, { repository, ref, query }) {
+  const isWanted = (check) => check.repository === repository && check.name === query.get("check_name");
+  const named = github.checks(ref).filter(isWanted);
+  const found = query.get("filter") === "all" ? named : named.slice(-1);
+  return { total_count: found.length, check_runs: found.map(checkView) };
+}
+
+function checkView(check) {
+  const { example } = ROUTES.find(({ handler }) => handler === createCheck);
+  return { ...example, ...check, output: { ...example.output, ...check.output } };
+}

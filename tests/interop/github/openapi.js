@@ -1,0 +1,50 @@
+// Checks requests and answers against GitHub's own OpenAPI description, and reads its examples.
+
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+
+import Ajv from "ajv";
+
+// The entry point of the package would load the descriptions of all GitHub products.
+const file = createRequire(import.meta.url).resolve("@octokit/openapi/generated/api.github.com.json");
+const document = JSON.parse(readFileSync(file, "utf8"));
+const ajv = new Ajv({ strict: false, validateFormats: false, validateSchema: false });
+
+/** Returns the operation of a route such as `GET /app`. Its checks return a list of findings. */
+export function operation(route) {
+  const [method, path] = route.split(" ");
+  const { parameters = [], requestBody, responses } = document.paths[path][method.toLowerCase()];
+  const status = Object.keys(responses).find((code) => code.startsWith("2"));
+  const answer = resolved(responses[status].content["application/json"]);
+  const request = resolved(requestBody?.content["application/json"].schema ?? { properties: {} });
+  const queries = resolved(parameters).filter((parameter) => parameter.in === "query");
+  return {
+    status: Number(status),
+    example: Object.values(answer.examples)[0].value,
+    checkAnswer: (body) => findings(answer.schema, body),
+    checkRequest: (query, body) => [
+      ...[...query.keys()].filter((name) => !queries.some((known) => known.name === name)),
+      ...Object.keys(body ?? {}).filter((name) => !(name in request.properties)),
+      ...(body === undefined ? [] : findings(request, body)),
+    ],
+  };
+}
+
+function findings(schema, value) {
+  const validate = ajv.compile(schema);
+  return validate(value) ? [] : [ajv.errorsText(validate.errors)];
+}
+
+/** Replaces references by their targets, because Ajv takes seconds to index the whole description. */
+function resolved(value) {
+  if (Array.isArray(value)) return value.map(resolved);
+  if (value === null || typeof value !== "object") return value;
+  if (value.$ref) {
+    const [, , kind, name] = value.$ref.split("/");
+    return resolved(document.components[kind][name]);
+  }
+  const { nullable, ...fields } = value;
+  const plain = Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, resolved(field)]));
+  // Ajv applies `nullable` only to a type, and GitHub also means it for lists of values and for unions.
+  return nullable ? { anyOf: [{ type: "null" }, plain] } : plain;
+}
