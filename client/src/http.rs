@@ -66,6 +66,12 @@ impl Call {
         Ok(Self { body: Some(bytes.into()), once: true, ..call })
     }
 
+    /// A `POST` whose body is a workflow file. JSON is also valid YAML.
+    pub(crate) fn post_yaml(path: impl Into<String>, text: &str) -> Self {
+        let call = Self::new(Method::POST, path).header(CONTENT_TYPE.as_str(), headers::YAML);
+        Self { body: Some(Bytes::copy_from_slice(text.as_bytes())), ..call }
+    }
+
     fn new(method: Method, path: impl Into<String>) -> Self {
         let (target, headers) = (path.into(), Vec::new());
         Self { method, target, body: None, headers, server_wait: Duration::ZERO, once: false }

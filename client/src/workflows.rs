@@ -51,6 +51,15 @@ impl Workflows {
         self.client.call(Call::post(paths::WORKFLOWS_VALIDATE, definition)?).await
     }
 
+    /// Like [`Self::validate`], but takes the text of a workflow file in YAML or JSON. Errors then have a line
+    /// and a column.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn validate_text(&self, text: &str) -> Result<WorkflowValidated, Error> {
+        self.client.call(Call::post_yaml(paths::WORKFLOWS_VALIDATE, text)).await
+    }
+
     /// Reads a workflow with the definition of its latest version.
     ///
     /// # Errors
