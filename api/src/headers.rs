@@ -33,6 +33,10 @@ pub const IF_NONE_MATCH: &str = "if-none-match";
 pub const RETRY_AFTER: &str = "retry-after";
 /// The id of the last event that the client received. The stream resumes after that event.
 pub const LAST_EVENT_ID: &str = "last-event-id";
+/// The W3C trace context of the caller. A run that the call starts continues this trace.
+pub const TRACEPARENT: &str = "traceparent";
+/// The data that tracing systems have attached to the trace of [`TRACEPARENT`].
+pub const TRACESTATE: &str = "tracestate";
 
 /// The media type of most bodies.
 pub const JSON: &str = "application/json";

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::{Raw, RunView, StepView, Timestamp, WorkspaceView};
+use super::{Raw, RunView, StepView, Timestamp, WorkspaceView, trace::TraceContext};
 
 /// A run with the details of its pipeline.
 #[derive(Clone, Debug, Serialize)]
@@ -23,13 +23,16 @@ pub struct RunReport {
     /// The start of each attempt that is running, keyed by the path of its step.
     #[serde(default, rename = "runningSince", skip_serializing_if = "BTreeMap::is_empty")]
     pub running_since: BTreeMap<String, Timestamp>,
+    /// The run's span. Absent unless the node exports traces.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<TraceContext>,
 }
 
 impl RunReport {
     /// Combines a run with the details of its pipeline.
     #[must_use]
     pub fn new(run: RunView, pipeline: Option<PipelineView>) -> Self {
-        Self { run, pipeline, url: None, running_since: BTreeMap::new() }
+        Self { run, pipeline, url: None, running_since: BTreeMap::new(), trace: None }
     }
 
     /// The steps of the run. Each block is followed by its inner steps.
@@ -57,15 +60,17 @@ impl<'de> Deserialize<'de> for RunReport {
             url: Option<String>,
             #[serde(default, rename = "runningSince")]
             running_since: BTreeMap<String, Timestamp>,
+            trace: Option<TraceContext>,
         }
         let text = Raw::deserialize(deserializer)?;
-        let Added { pipeline, url, running_since } =
+        let Added { pipeline, url, running_since, trace } =
             serde_json::from_str(text.get()).map_err(Error::custom)?;
         Ok(Self {
             run: serde_json::from_str(text.get()).map_err(Error::custom)?,
             pipeline,
             url,
             running_since,
+            trace,
         })
     }
 }

@@ -1,5 +1,5 @@
-//! Extends the messages in [`crate::session`] with optional fields: the setup and the credential of a task,
-//! workspaces and variables.
+//! Extends the messages in [`crate::session`] with optional fields: the setup, the trace and the credential
+//! of a task, workspaces and variables.
 
 use std::{fmt, sync::Arc};
 
@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use crate::{
     Problem, Raw,
     session::{ComponentMessage, NodeMessage},
+    trace::TraceContext,
 };
 
 /// The `setup` field of a task. It tells the worker how to prepare the attempt.
@@ -105,6 +106,9 @@ pub struct WithSetup<M> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(skip))]
     pub problem: Option<Box<Problem>>,
+    /// The parent for the attempt's own spans. Absent if the task is not part of a trace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<TraceContext>,
     /// The credential of a task, unless access is open.
     // This must stay the last field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,7 +118,7 @@ pub struct WithSetup<M> {
 impl<M> WithSetup<M> {
     /// Adds a setup to a message.
     pub fn new(message: M, setup: Option<Box<Setup>>) -> Self {
-        Self { message, setup, problem: None, credential: None }
+        Self { message, setup, problem: None, trace: None, credential: None }
     }
 }
 
@@ -134,13 +138,14 @@ impl WithSetup<NodeMessage> {
         struct Field {
             setup: Option<Box<Setup>>,
             problem: Option<Box<Problem>>,
+            trace: Option<TraceContext>,
         }
         let mut read = Self::from(NodeMessage::from_line(line)?);
         if matches!(read.message, NodeMessage::Task(_)) {
             read.credential = TaskCredential::at_end_of(line);
-            // Most tasks have no setup. The text search saves them a second pass of the parser.
-            if line.contains("\"setup\"") {
-                read.setup = serde_json::from_str::<Field>(line)?.setup;
+            // Most tasks have neither field. The text search saves them a second pass of the parser.
+            if line.contains("\"setup\"") || line.contains("\"traceparent\"") {
+                Field { setup: read.setup, trace: read.trace, .. } = serde_json::from_str(line)?;
             }
         } else if matches!(read.message, NodeMessage::Bye(_)) {
             read.problem = serde_json::from_str::<Field>(line)?.problem;
@@ -205,6 +210,7 @@ mod tests {
         for end in [
             "}",
             r#","setup":{},"credential":"orck_1"}"#,
+            r#","trace":{"traceparent":"00-0af7651916cd43dd8448eb211c80319c-00ad6b7169203331-01"}}"#,
             r#","setup":{"workspace":{"id":"w","create":true,"clusterId":"c"},"files":[]}}"#,
         ] {
             let line = format!("{task}{end}");

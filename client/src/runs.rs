@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::http::{BoxedCall, Call};
 use crate::logs::{self, LogFollower};
 use crate::wait::{LONG_POLL_MAX, millis, wait_until};
+use crate::wire::trace::TraceContext;
 use crate::wire::{
     self, ChildView, Explanation, ItemView, ItemsQuery, LogPage, LogsQuery, Page, PageQuery, Priority, Raw,
     Reason, RerunRun, RetryRun, RunChanged, RunGraph, RunReport, RunStarted, RunStatus, RunSummary, RunView,
@@ -76,6 +77,7 @@ impl Runs {
             dedupe: None,
             concurrency_key: None,
             trigger: None,
+            trace: None,
         }
     }
 
@@ -132,6 +134,7 @@ pub struct Start {
     dedupe: Option<String>,
     concurrency_key: Option<String>,
     trigger: Option<Result<Raw, serde_json::Error>>,
+    trace: Option<TraceContext>,
 }
 
 impl Start {
@@ -183,6 +186,12 @@ impl Start {
     /// test a workflow that is normally started by a webhook or an event.
     pub fn trigger<V: Serialize>(mut self, trigger: V) -> Self {
         self.trigger = Some(wire::raw(&trigger));
+        self
+    }
+
+    /// Makes the run continue a trace, such as that of [`TraceContext::from_env`].
+    pub fn trace(mut self, context: impl Into<Option<TraceContext>>) -> Self {
+        self.trace = context.into();
         self
     }
 
@@ -243,7 +252,9 @@ impl Start {
             concurrency_key: self.concurrency_key,
             trigger,
         };
-        Ok(Call::post(paths::RUNS, &body)?.key(self.key))
+        let call = Call::post(paths::RUNS, &body)?.key(self.key);
+        let trace = self.trace.iter().flat_map(TraceContext::headers);
+        Ok(trace.fold(call, |call, (name, value)| call.header(name, value)))
     }
 }
 
@@ -354,6 +365,15 @@ impl RunHandle {
     /// Returns an [`Error`] if the call fails.
     pub async fn retry(&self, asked: &RetryRun) -> Result<RunStarted, Error> {
         self.client.call(Call::post(paths::fill(paths::RUN_RETRY, &self.id), asked)?).await
+    }
+
+    /// Like [`Self::retry`], but repeating the call with the same idempotency key does not start a second run.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn retry_with_key(&self, asked: &RetryRun, key: &str) -> Result<RunStarted, Error> {
+        let call = Call::post(paths::fill(paths::RUN_RETRY, &self.id), asked)?;
+        self.client.call(call.key(Some(key.to_owned()))).await
     }
 
     /// Repeats this run, which must have ended. The new run starts from the beginning or from a given step.

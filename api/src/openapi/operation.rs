@@ -95,6 +95,11 @@ impl Operation {
         self.takes(Shared::Consistency).takes(Shared::MinIndex)
     }
 
+    /// The operation starts a run, which continues the caller's trace.
+    pub fn continues_trace(self) -> Self {
+        self.takes(Shared::Traceparent).takes(Shared::Tracestate)
+    }
+
     /// The operation proposes a command, so an idempotency key makes it safe to repeat.
     pub fn writes(self) -> Self {
         self.takes(Shared::IdempotencyKey).fails(&[409, 422])

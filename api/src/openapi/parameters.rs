@@ -68,6 +68,8 @@ pub enum Shared {
     LastEventId,
     User,
     Range,
+    Traceparent,
+    Tracestate,
 }
 
 impl Shared {
@@ -107,6 +109,10 @@ impl Shared {
             Self::LastEventId => ("Last-Event-ID", text, "Resumes a stream after the event with this id."),
             Self::User => ("Orc-User", text, "The person who decides, unless the body has `by`."),
             Self::Range => ("Range", text, "One range of bytes, such as `bytes=1024-`."),
+            Self::Traceparent => {
+                ("traceparent", text, "The new run continues this W3C trace. An invalid value is ignored.")
+            }
+            Self::Tracestate => ("tracestate", text, "Is passed on with `traceparent`, up to 512 bytes."),
         };
         let place = if matches!(self, Self::Consistency) { "query" } else { "header" };
         json!({"name": name, "in": place, "schema": schema, "description": description})

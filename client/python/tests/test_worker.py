@@ -192,6 +192,17 @@ def test_a_handler_calls_the_cluster_as_its_attempt(secured, name):
         assert orc.run({"name": name, "steps": [who.step("a")]}).result(PATIENCE) == ["orck_", "task"]
 
 
+def test_a_handler_receives_the_trace_of_its_run(secured, name):
+    trace = {"traceparent": f"00-{'a' * 32}-{'b' * 16}-01", "tracestate": "vendor=1"}
+
+    @task(name)
+    def show(_, ctx):
+        return ctx.trace
+
+    with Worker([show], **secured.settings), OrchestratorSync(**secured.settings) as orc:
+        assert orc.runs.start({"name": name, "steps": [show.step("a")]}, trace=trace).result(PATIENCE) == trace
+
+
 def test_the_debug_log_does_not_show_the_token(secured, caplog):
     caplog.set_level(logging.DEBUG)
     with Worker(**secured.settings), OrchestratorSync(**secured.settings) as orc:

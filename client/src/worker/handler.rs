@@ -20,6 +20,7 @@ use super::time::ClusterTime;
 use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
 use crate::wire::setup::{Setup, TaskCredential};
+use crate::wire::trace::TraceContext;
 use crate::wire::{self, ErrorBody, LogStream, Raw, codes};
 
 /// The maximum length of an error message in bytes. Longer messages are truncated.
@@ -137,6 +138,7 @@ pub struct TaskCtx {
     client: Option<Client>,
     setup: Option<Arc<Setup>>,
     credential: Option<TaskCredential>,
+    trace: Option<TraceContext>,
     report: Arc<Mutex<Report>>,
 }
 
@@ -176,6 +178,7 @@ impl TaskCtx {
                 client: None,
                 setup: None,
                 credential: None,
+                trace: None,
                 report,
             },
             StopHandle(Arc::new(sender)),
@@ -189,6 +192,18 @@ impl TaskCtx {
         credential: Option<TaskCredential>,
     ) -> Self {
         Self { client: Some(client), setup: setup.map(Arc::from), credential, ..self }
+    }
+
+    /// Makes the attempt part of a trace. A test can use this method on a [`TaskCtx::detached`] context.
+    #[must_use]
+    pub fn with_trace(self, trace: Option<TraceContext>) -> Self {
+        Self { trace, ..self }
+    }
+
+    /// The parent for the handler's own spans. `None` if the task is not part of a trace.
+    #[must_use]
+    pub fn trace(&self) -> Option<&TraceContext> {
+        self.trace.as_ref()
     }
 
     /// The worker's client, with the worker's token. `None` if the context was created by

@@ -24,15 +24,16 @@ use crate::wire::session::{
     TaskOrder, encode_frame,
 };
 use crate::wire::setup::{Setup, TaskCredential, WithSetup, WithVars};
+use crate::wire::trace::TraceContext;
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A session that ends sooner than this counts as a failed connection attempt. If a node keeps closing
 /// sessions, the worker therefore backs off and avoids a busy loop.
-const SESSION_MIN: Duration = Duration::from_secs(1);
+pub(super) const SESSION_MIN: Duration = Duration::from_secs(1);
 /// A connection is considered lost when the node has sent nothing, not even a pong, for 1.5 heartbeat
 /// intervals. This constant is the minimum for that timeout.
-const SILENCE_MIN: Duration = Duration::from_secs(2);
+pub(super) const SILENCE_MIN: Duration = Duration::from_secs(2);
 /// The capacity of the channels that carry results and replies to the main loop. Senders wait while a channel
 /// is full.
 const WAITING_MAX: usize = 64;
@@ -276,7 +277,9 @@ impl Runtime {
     /// Handles a message from the node. Returns `Some` if the message ends the session.
     fn handle_message(&mut self, received: WithSetup<NodeMessage>) -> Option<SessionEnd> {
         match received.message {
-            NodeMessage::Task(order) => self.start(order, received.setup, received.credential),
+            NodeMessage::Task(order) => {
+                self.start(order, received.setup, received.credential, received.trace)
+            }
             NodeMessage::Cancel(order) => self.cancel(order),
             NodeMessage::Message(order) => {
                 if let Some(reply) = self.worker.messages.handle(order, self.time, &self.replies.0) {
@@ -313,7 +316,13 @@ impl Runtime {
         None
     }
 
-    fn start(&mut self, order: TaskOrder, setup: Option<Box<Setup>>, credential: Option<TaskCredential>) {
+    fn start(
+        &mut self,
+        order: TaskOrder,
+        setup: Option<Box<Setup>>,
+        credential: Option<TaskCredential>,
+        trace: Option<TraceContext>,
+    ) {
         let (task_id, token) = (order.task_id.clone(), order.token);
         if !self.held.is_newer(&task_id, token) {
             return;
@@ -323,7 +332,7 @@ impl Runtime {
         let (payload, grace) = (order.payload.clone(), self.worker.cancel_grace);
         let (ctx, stop) =
             TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.heartbeats.0.clone()));
-        let ctx = ctx.in_cluster(self.worker.client.clone(), setup, credential);
+        let ctx = ctx.in_cluster(self.worker.client.clone(), setup, credential).with_trace(trace);
         let (ended, name, handle) = (self.ended.0.clone(), task_id.clone(), stop.clone());
         let work = tokio::spawn(async move {
             let message = attempt::run(handler, ctx.clone(), handle, payload, grace).await;

@@ -23,6 +23,7 @@ fn start_and_read() -> Vec<Operation> {
             .about("Starts a stored workflow, or the `definition` in the body.")
             .query::<StartQuery>()
             .adds_data()
+            .continues_trace()
             .body::<StartRun>(r#"{"workflow": "release", "inputs": {"version": "1.4.0"}}"#)
             .answers::<LinkedRun>(201, "The new run. With `wait`, the body is the whole run.")
             .or(headers::JSON, of::<RunReport>)
@@ -100,7 +101,7 @@ fn inspect() -> Vec<Operation> {
 fn control() -> Vec<Operation> {
     let changed = |operation: Operation| operation.writes().ok::<RunChanged>("The new status of the run.");
     let repeated = |operation: Operation| {
-        let operation = operation.adds_data().example_ids(&["$ENDED_RUN"]);
+        let operation = operation.adds_data().continues_trace().example_ids(&["$ENDED_RUN"]);
         operation
             .answers::<LinkedRun>(201, "The new run.")
             .ok::<LinkedRun>("A run with the same `dedupe` key is active already.")

@@ -145,6 +145,7 @@ pub fn triggers() -> Area {
                  [Hooks](/docs/guides/hooks) lists the headers and body formats of each service. Some services \
                  send the id of a delivery as `Idempotency-Key`.",
             )
+            .continues_trace()
             .option("-H \"X-Gitlab-Token: $HOOK_SECRET\"")
             .optional_body::<Raw>(r#"{"object_kind": "push", "ref": "refs/heads/main"}"#)
             .answers::<HookAnswered>(201, "A run has started.")

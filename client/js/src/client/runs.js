@@ -3,7 +3,7 @@ import { listItems, waitForEnd } from './polling.js';
 
 /** @import { ReadOptions, WaitOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
-/** @import { Priority, Run, WorkflowDefinition } from './wire.js' */
+/** @import { Priority, Run, TraceContext, WorkflowDefinition } from './wire.js' */
 
 /**
  * @typedef {object} StartOptions
@@ -13,6 +13,7 @@ import { listItems, waitForEnd } from './polling.js';
  * @property {number} [version] The version of a stored workflow. Default: the latest.
  * @property {string} [dedupe] While a run with this key is active, that run is returned.
  * @property {string} [concurrencyKey]
+ * @property {Partial<TraceContext>} [trace] The run continues this trace.
  */
 
 /** @typedef {{ status?: string[], workflow?: string, label?: string, since?: string, q?: string }} RunFilter */
@@ -31,9 +32,11 @@ export class Runs {
    * @param {StartOptions & CallOptions} [options]
    * @returns {Promise<string>} The id of the run.
    */
-  async start(workflow, { signal, idempotencyKey, ...fields } = {}) {
+  async start(workflow, { signal, idempotencyKey, trace, ...fields } = {}) {
     const body = { [typeof workflow === 'string' ? 'workflow' : 'definition']: workflow, ...fields };
-    return (await this.#transport.call('POST', '/runs', { body, signal, idempotencyKey })).runId;
+    const { traceparent, tracestate } = trace ?? {};
+    const headers = { ...(traceparent && { traceparent }), ...(tracestate && { tracestate }) };
+    return (await this.#transport.call('POST', '/runs', { body, headers, signal, idempotencyKey })).runId;
   }
 
   /**

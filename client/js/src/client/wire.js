@@ -5,6 +5,7 @@
 /** @typedef {{ code: string, message: string, retryable?: boolean }} Failure */
 /** @typedef {{ reason: string, detail?: string, on?: string[], until?: string }} WaitingFor */
 /** @typedef {'completed' | 'failed' | 'cancelled' | 'timed_out'} EndStatus */
+/** @typedef {{ traceparent: string, tracestate?: string }} TraceContext The values of the W3C headers. */
 
 /**
  * @typedef {object} RetryPolicy
@@ -40,6 +41,7 @@
  * @property {string | null} startedAt
  * @property {string | null} endedAt
  * @property {Step[]} steps
+ * @property {TraceContext} [trace] The span of the run, if the cluster exports traces.
  */
 
 /**

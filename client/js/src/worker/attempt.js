@@ -7,6 +7,7 @@ import { AttemptLog } from './log.js';
 import { describeFailure, encodeResult, withJson } from './protocol.js';
 
 /** @import { Client } from '../client/client.js' */
+/** @import { TraceContext } from '../client/wire.js' */
 /** @import { Outlet } from './outlet.js' */
 /** @import { NodeMessage } from './protocol.js' */
 
@@ -32,6 +33,7 @@ import { describeFailure, encodeResult, withJson } from './protocol.js';
  * @property {Date} deadline When the attempt times out, by the clock of this machine.
  * @property {string | undefined} credential The token of this attempt. There is none while access is open.
  * @property {Client} client Calls the cluster with that token.
+ * @property {TraceContext} [trace] The parent for the handler's own spans, if the task is part of a trace.
  */
 
 /**
@@ -137,7 +139,7 @@ export class Attempt {
    * @param {Client} client
    * @returns {TaskContext}
    */
-  #context({ attempt, attemptsMax, credential }, remaining, client) {
+  #context({ attempt, attemptsMax, credential, trace }, remaining, client) {
     const controller = this.#controller;
     /** @type {Client | undefined} */
     let own;
@@ -160,6 +162,7 @@ export class Attempt {
       attemptsMax,
       deadline: new Date(Date.now() + remaining),
       credential,
+      trace,
     };
   }
 

@@ -1,6 +1,6 @@
 import type { ReadOptions, WaitOptions } from './polling.js';
 import type { CallOptions, Transport } from './transport.js';
-import type { Priority, Run, WorkflowDefinition } from './wire.js';
+import type { Priority, Run, TraceContext, WorkflowDefinition } from './wire.js';
 export type StartOptions = {
     inputs?: Record<string, unknown>;
     labels?: Record<string, string>;
@@ -14,6 +14,10 @@ export type StartOptions = {
      */
     dedupe?: string;
     concurrencyKey?: string;
+    /**
+     * The run continues this trace.
+     */
+    trace?: Partial<TraceContext>;
 };
 export type RunFilter = {
     status?: string[];
@@ -24,7 +28,7 @@ export type RunFilter = {
 };
 /** @import { ReadOptions, WaitOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
-/** @import { Priority, Run, WorkflowDefinition } from './wire.js' */
+/** @import { Priority, Run, TraceContext, WorkflowDefinition } from './wire.js' */
 /**
  * @typedef {object} StartOptions
  * @property {Record<string, unknown>} [inputs]
@@ -33,6 +37,7 @@ export type RunFilter = {
  * @property {number} [version] The version of a stored workflow. Default: the latest.
  * @property {string} [dedupe] While a run with this key is active, that run is returned.
  * @property {string} [concurrencyKey]
+ * @property {Partial<TraceContext>} [trace] The run continues this trace.
  */
 /** @typedef {{ status?: string[], workflow?: string, label?: string, since?: string, q?: string }} RunFilter */
 /** Executions of workflows. */
@@ -45,7 +50,7 @@ export declare class Runs {
      * @param {StartOptions & CallOptions} [options]
      * @returns {Promise<string>} The id of the run.
      */
-    start(workflow: string | WorkflowDefinition, { signal, idempotencyKey, ...fields }?: StartOptions & CallOptions): Promise<string>;
+    start(workflow: string | WorkflowDefinition, { signal, idempotencyKey, trace, ...fields }?: StartOptions & CallOptions): Promise<string>;
     /**
      * @param {string} id
      * @param {ReadOptions} [options]

@@ -12,6 +12,10 @@ export type WaitingFor = {
     until?: string;
 };
 export type EndStatus = 'completed' | 'failed' | 'cancelled' | 'timed_out';
+export type TraceContext = {
+    traceparent: string;
+    tracestate?: string;
+};
 export type RetryPolicy = {
     /**
      * The number of attempts, including the first.
@@ -52,6 +56,10 @@ export type Run = {
     startedAt: string | null;
     endedAt: string | null;
     steps: Step[];
+    /**
+     * The span of the run, if the cluster exports traces.
+     */
+    trace?: TraceContext;
 };
 export type Step = {
     id: string;
@@ -194,6 +202,7 @@ export type ClusterStatus = {
 /** @typedef {{ code: string, message: string, retryable?: boolean }} Failure */
 /** @typedef {{ reason: string, detail?: string, on?: string[], until?: string }} WaitingFor */
 /** @typedef {'completed' | 'failed' | 'cancelled' | 'timed_out'} EndStatus */
+/** @typedef {{ traceparent: string, tracestate?: string }} TraceContext The values of the W3C headers. */
 /**
  * @typedef {object} RetryPolicy
  * @property {number} [limit] The number of attempts, including the first.
@@ -225,6 +234,7 @@ export type ClusterStatus = {
  * @property {string | null} startedAt
  * @property {string | null} endedAt
  * @property {Step[]} steps
+ * @property {TraceContext} [trace] The span of the run, if the cluster exports traces.
  */
 /**
  * @typedef {object} Step

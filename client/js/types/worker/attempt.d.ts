@@ -1,5 +1,6 @@
 import { TaskError } from '../errors.js';
 import type { Client } from '../client/client.js';
+import type { TraceContext } from '../client/wire.js';
 import type { Outlet } from './outlet.js';
 import type { NodeMessage } from './protocol.js';
 export type AssignedTask<Payload = any> = {
@@ -44,6 +45,10 @@ export type TaskContext = {
      * Calls the cluster with that token.
      */
     client: Client;
+    /**
+     * The parent for the handler's own spans, if the task is part of a trace.
+     */
+    trace?: TraceContext;
 };
 export type TaskHandler<Payload = any> = (task: AssignedTask<Payload>, context: TaskContext) => unknown;
 export declare class Attempt {

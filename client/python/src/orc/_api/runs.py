@@ -36,6 +36,7 @@ class Runs(Api[Mode]):
         dedupe: str | None = None,
         concurrency_key: str | None = None,
         idempotency_key: str | None = None,
+        trace: Mapping[str, str] | None = None,
     ) -> RunHandle[Mode]:
         """Starts a run.
 
@@ -48,12 +49,15 @@ class Runs(Api[Mode]):
             dedupe: While a run of the workflow with this key is active, that run is returned instead.
             concurrency_key: Replaces the `concurrency.group` of the workflow.
             idempotency_key: The same call with the same key starts only one run within 24 hours.
+            trace: The W3C `traceparent` and `tracestate` of a trace that the run continues.
         """
         options = present(
             version=version, labels=labels, priority=priority, dedupe=dedupe, concurrencyKey=concurrency_key
         )
         body = {**start_body(workflow, inputs), **options}
-        return RunHandle(self._connection, (await self._connection.post("/runs", body, idempotency_key))["runId"])
+        headers = {name: trace[name] for name in ("traceparent", "tracestate") if trace and trace.get(name)}
+        call = Call("POST", "/runs", body, headers=headers, idempotency_key=idempotency_key)
+        return RunHandle(self._connection, (await self._connection.call(call))["runId"])
 
     def handle(self, id: str) -> RunHandle[Mode]:
         """Returns the handle of an existing run, without calling the cluster."""

@@ -32,6 +32,7 @@ class Context:
         run_id: The run that the task belongs to, if any.
         step_id: The step that the task belongs to, if any.
         credential: The attempt's own secret token for the API. `None` if access to the cluster is open.
+        trace: The W3C `traceparent` and `tracestate` of this attempt. Empty if the task is not part of a trace.
         vars: New values for variables of the run. They are set when the attempt completes. Only for steps.
     """
 
@@ -48,6 +49,7 @@ class Context:
         self.run_id: str | None = order.get("runId")
         self.step_id: str | None = order.get("stepId")
         self.credential: str | None = order.get("credential")
+        self.trace: dict[str, str] = order.get("trace", {})
         self.vars: dict[str, Any] = {}
         self._outbox = outbox
         self._nodes = nodes
