@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use orc_client::{
     Client, RunStatus, Workflow,
-    wire::{LinkedRun, Priority, RunStarted, RunView, codes},
+    wire::{LinkedRun, Priority, RunStarted, RunView, codes, trace::TraceContext},
 };
 use orc_domain::Labels;
 use serde_json::{Value, json};
@@ -106,7 +106,7 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
             (args.workflow.clone(), workflow, inputs, Labels::new())
         }
     };
-    let mut start = client.runs().start(workflow).started_by("cli");
+    let mut start = client.runs().start(workflow).started_by("cli").trace(TraceContext::from_env());
     for (name, value) in inputs {
         start = start.input(name, value);
     }

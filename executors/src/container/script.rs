@@ -74,7 +74,8 @@ fn workdir(root: &Path, dir: Option<&Path>) -> Result<PathBuf, TaskError> {
 fn variables(attempt: &Attempt<'_>, root: &Path, program: &Program) -> BTreeMap<String, String> {
     let inside = |value: &OsString| if Path::new(value) == root { WORKSPACE.to_owned() } else { text(value) };
     let given = program.env.iter().map(|(name, value)| (text(name), inside(value)));
-    given
+    process::trace_variables(attempt.ctx, program)
+        .chain(given)
         .chain(process::attempt_variables(attempt.ctx).map(|(name, value)| (name.to_owned(), value)))
         .collect()
 }

@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use encoding_rs::{Encoding, UTF_8};
-use orc_client::wire::Millis;
+use orc_client::wire::{Millis, headers::TRACEPARENT};
 use orc_client::{TaskCtx, TaskError, tls};
 use reqwest::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, SET_COOKIE};
 use reqwest::redirect::Policy;
@@ -73,11 +73,15 @@ pub(crate) struct Answer {
     body: Value,
 }
 
-pub(crate) async fn http(ctx: TaskCtx, request: Request) -> Result<Answer, TaskError> {
+pub(crate) async fn http(ctx: TaskCtx, mut request: Request) -> Result<Answer, TaskError> {
     let timeout = request.timeout.map(Duration::from).or_else(|| ctx.time_left()).unwrap_or(TIMEOUT);
     let max_bytes = request.max_bytes.unwrap_or(BODY_BYTES_MAX).min(BODY_BYTES_MAX);
     let expect = request.expect.clone();
     let cutter = Cutter::new(&json!([request.url, request.headers, request.body]));
+    let sets_trace = request.headers.keys().any(|name| name.eq_ignore_ascii_case(TRACEPARENT));
+    if let Some(trace) = ctx.trace().filter(|_| !sets_trace) {
+        request.headers.extend(trace.headers().map(|(name, value)| (name.to_owned(), value)));
+    }
     let prepared = prepare(request)?;
     let exchange = async { read(send(prepared, &expect).await?, max_bytes).await };
     let answer = tokio::select! {

@@ -42,6 +42,10 @@ impl Gateway {
             self.fail_attempt(id, delivery.token, failure, false);
             return None;
         }
+        if let Err(failure) = self.check_keeps_budgets(&delivery.task).await {
+            self.fail_undeliverable(id, delivery.token, failure);
+            return None;
+        }
         let step = place
             .as_ref()
             .and_then(|(definition, run, step)| definition.block(run.block).get(usize::from(*step)));
@@ -77,7 +81,9 @@ impl Gateway {
             };
             (order.payload, setup.step) = split;
         }
-        Some(WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup))))
+        let mut order = WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup)));
+        order.trace = place.as_ref().and_then(|(_, run, _)| self.trace_of_attempt(run, &order.message));
+        Some(order)
     }
 
     /// Names the runs whose files a worker with one folder per run should reuse. A retry that reuses no result

@@ -430,6 +430,7 @@ async fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
         Order::Task(delivery) => {
             let order = gateway.task_order(&delivery).await?;
             let mut task = WithSetup::new(NodeMessage::Task(order.message), order.setup);
+            task.trace = order.trace;
             task.credential = gateway.task_credential(delivery.task.id, delivery.token);
             return Some(task);
         }

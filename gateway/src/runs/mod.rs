@@ -22,6 +22,7 @@ pub mod reuse;
 pub mod start;
 mod step_task;
 pub mod steps;
+pub mod trace;
 pub mod view;
 pub mod waiters;
 pub mod waiting_view;

@@ -23,6 +23,7 @@ use crate::{
         progress::Progress,
         reuse::{Start, uncached_steps, with_input},
         start::{created, group, resolve},
+        trace::leave_trace,
     },
 };
 use orc_workflow::definition::{Compiled, TITLE_LABEL};
@@ -61,11 +62,13 @@ fn may_reuse_approval(create: &CreateRun, definition: &Definition) -> bool {
         || (reuses_results && definition.blocks.iter().flatten().any(is_guarded))
 }
 
-/// Prepares a new run with the inputs and labels of `run`, but none of its results.
+/// Prepares a new run with the inputs and labels of `run`, but neither its results nor its trace.
 pub fn again(run: &Run, how: Repeat) -> CreateRun {
+    let mut labels = run.labels.clone();
+    leave_trace(&mut labels);
     CreateRun {
         inputs: run.inputs.clone(),
-        labels: run.labels.clone(),
+        labels,
         priority: run.priority,
         origin: Origin { by: StartedBy::Api, ..run.origin.clone() },
         earlier: Some(Earlier { run: run.id, how }),
@@ -188,6 +191,7 @@ impl Gateway {
     ) -> Result<Labels, Refusal> {
         let (compiled, trigger) = (self.compiled(definition)?, run.origin.trigger.as_ref());
         let mut labels = run.labels.clone();
+        leave_trace(&mut labels);
         if labels.get(TITLE_LABEL) == compiled.title_of_run(&run.inputs, trigger).as_ref() {
             labels.remove(TITLE_LABEL);
             let title = compiled.title_of_run(inputs, trigger);

@@ -47,6 +47,7 @@ impl Gateway {
         let parent = parent.as_ref().map(|(run, definition)| (&**run, definition.as_deref()));
         let mut report = self.read_report(run, parent, &mut reading).await?;
         report.url = Some(self.links.run(&report.run.id));
+        report.trace = self.trace_of_run(run).await?;
         if let Some((pipeline, definition)) = report.pipeline.as_mut().zip(reading.definition) {
             pipeline.truncated = reading.truncated;
             self.add_workspaces(pipeline, run, &definition).await?;

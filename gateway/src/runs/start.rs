@@ -22,7 +22,7 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
-    runs::wait_time,
+    runs::{trace::continue_trace, wait_time},
 };
 use orc_workflow::definition::{Compiled, DefinitionErrors};
 
@@ -227,7 +227,8 @@ impl Gateway {
     ) -> Result<(Accepted, RunStarted), Refusal> {
         let idempotency = call.idempotency()?;
         let wanted = match wanted {
-            Ok((create, definition)) => {
+            Ok((mut create, definition)) => {
+                continue_trace(call, &mut create.labels);
                 let stored = create.origin.workflow.as_ref().map(|stored| &stored.name);
                 let may_start = self.refuse_without_secrets(&definition, stored).await;
                 may_start.map(|()| (create, definition))

@@ -25,7 +25,7 @@ use crate::{
         reply::{Answered, Reply},
         search::Parameters,
     },
-    runs::start::RunRequest,
+    runs::{start::RunRequest, trace::continue_trace},
     secrets::Absence,
     triggers::debounce,
 };
@@ -91,6 +91,7 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
         ..RunRequest::default()
     };
     let mut create = wanted.create(&stored.compiled, &stored.definition)?;
+    continue_trace(&call, &mut create.labels);
     if let Some(debounce) = &hook.debounce {
         if gateway.cluster.definition(&create.definition).is_none() {
             create.body = Some(stored.definition.clone());
