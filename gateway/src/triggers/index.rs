@@ -13,7 +13,7 @@ use orc_domain::{
 use orc_workflow::pattern::{BadPattern, Pattern};
 use tracing::warn;
 
-use crate::{Gateway, events::view::kind, triggers::Stop};
+use crate::{Gateway, budgets::KEY_PREFIX, events::view::kind, triggers::Stop};
 use orc_workflow::definition::Compiled;
 
 /// The number of workflow versions to read at a time.
@@ -253,6 +253,14 @@ pub(super) fn has_type(event: &Event, text: &str, pattern: &Pattern) -> bool {
     // Custom events may also begin with `artifact` or `access`. Their listeners must not receive the
     // built-in events.
     if matches!(event, Event::Artifact(_) | Event::Access(_)) {
+        return false;
+    }
+    // A run that this key starts would cause the next change of the key, without end.
+    if matches!(event, Event::StateChanged(change) if change.key.as_str() == orc_api::trace::POSITION_KEY) {
+        return false;
+    }
+    // The same holds for the record of spending, if the run has an agent.
+    if matches!(event, Event::StateChanged(change) if change.key.as_str().starts_with(KEY_PREFIX)) {
         return false;
     }
     if is_slot_event(event) { text == kind(event) } else { pattern.matches(kind(event)) }
