@@ -12,6 +12,7 @@ mod messages;
 mod outage;
 mod running;
 mod runtime;
+mod session;
 mod time;
 
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ use uuid::Uuid;
 
 pub use handler::{StopHandle, TaskCtx, TaskError, TaskHandler};
 pub use running::RunningWorker;
+pub use session::Session;
 
 use crate::Client;
 use crate::wire::Problem;
@@ -244,6 +246,13 @@ impl Worker {
     /// worker.
     pub fn start(self) -> RunningWorker {
         RunningWorker::start(self)
+    }
+
+    /// Connects as this component, and leaves every message of the worker protocol to the caller. No handler
+    /// runs.
+    #[must_use]
+    pub fn into_session(self) -> Session {
+        Session::start(self)
     }
 
     /// Executes tasks until the process receives SIGINT or SIGTERM, then drains the worker.
