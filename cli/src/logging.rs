@@ -32,7 +32,9 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
         3.. => "trace".to_owned(),
     };
     // At the level `trace`, tungstenite logs whole requests and messages, with their tokens and secrets.
-    let private = ["tungstenite::handshake", "tungstenite::protocol"].map(|module| format!("{module}=off"));
+    // The AMQP libraries do the same, and repeat every error that a bridge reports.
+    let private = ["tungstenite::handshake", "tungstenite::protocol", "lapin", "amq_protocol"]
+        .map(|module| format!("{module}=off"));
     let filter = private
         .iter()
         .flat_map(|text| text.parse())
