@@ -49,7 +49,11 @@ fn describe(error: &ToolError) -> Value {
     if let Some(problem) = error.problem() {
         let errors = Some(&problem.errors).filter(|errors| !errors.is_empty());
         return json!({
-            "code": code, "message": problem.detail, "hint": problem.hint, "errors": errors, "retryable": retryable,
+            "code": code,
+            "message": problem.detail,
+            "hint": problem.hint,
+            "errors": errors,
+            "retryable": retryable,
         });
     }
     let cause = std::error::Error::source(error).map(|cause| format!(": {cause}")).unwrap_or_default();

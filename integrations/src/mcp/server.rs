@@ -74,8 +74,9 @@ impl ServerHandler for Server {
             return Ok(outcome::result(Err(ToolError::TooManyCalls)).into());
         };
         let call = Call { client: &self.client, by: self.args.by.as_deref(), context: &context };
+        let work = (tool.call)(request.arguments.unwrap_or_default(), call);
         tokio::select! {
-            outcome = (tool.call)(request.arguments.unwrap_or_default(), call) => Ok(outcome::result(outcome).into()),
+            outcome = work => Ok(outcome::result(outcome).into()),
             () = context.ct.cancelled() => Err(ErrorData::internal_error("the call was cancelled", None)),
         }
     }

@@ -71,12 +71,13 @@ mod tests {
     #[test]
     fn a_value_is_cut_only_as_far_as_necessary() {
         let cursor = "c".repeat(140);
+        let items = [vec![json!(true); 64], vec![json!("…[936 more]")]].concat();
         for (value, expected) in [
             (json!({ "a": [null, "short"] }), json!({ "a": [null, "short"] })),
             (json!(["ä".repeat(500), "b"]), json!([format!("{}…[700 more bytes]", "ä".repeat(150)), "b"])),
             (
                 json!({ "items": vec![true; 1000], "nextCursor": cursor }),
-                json!({ "items": ([vec![json!(true); 64], vec![json!("…[936 more]")]].concat()), "nextCursor": cursor }),
+                json!({ "items": items, "nextCursor": cursor }),
             ),
             (
                 (0..9).fold(json!(1), |inner, _| json!({ "k".repeat(100): inner })),

@@ -1,6 +1,6 @@
 //! One turn of the conversation: a prompt, which is sent at most once, and the agent's answer.
-//! The server accepts a prompt only while the agent is idle, and an answer ends at the next prompt. Several workers
-//! can therefore share a server without a lock in the cluster.
+//! The server accepts a prompt only while the agent is idle, and an answer ends at the next prompt.
+//! Several workers can therefore share a server without a lock in the cluster.
 
 use std::time::Duration;
 

@@ -101,9 +101,9 @@ impl JsonSchema for IdempotencyKey {
         json_schema!({
             "type": "string",
             "pattern": "^[!-~]{12,200}$",
-            "description": "Invent a new key for each run that you want, such as its purpose, the date and some \
-                random characters. If the call fails or times out, repeat it with the same key: for 24 hours, \
-                that returns the first run instead of starting another.",
+            "description": "Invent a new key for each run that you want, such as its purpose, the date and \
+                some random characters. If the call fails or times out, repeat it with the same key: for 24 \
+                hours, that returns the first run instead of starting another.",
         })
     }
 }

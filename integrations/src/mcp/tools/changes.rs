@@ -24,8 +24,8 @@ pub(super) struct StartRun {
 impl Tool for StartRun {
     const NAME: &str = "start_run";
     const TITLE: &str = "Start a run";
-    const DESCRIPTION: &str = "Starts the latest version of a stored workflow, and returns the new run at once. \
-        Its steps may change other systems. Follow it with wait_for_run.";
+    const DESCRIPTION: &str = "Starts the latest version of a stored workflow, and returns the new run at \
+        once. Its steps may change other systems. Follow it with wait_for_run.";
     const PERMISSION: Option<Permission> = Some(Permission::Start);
 
     async fn call(self, call: Call<'_>) -> Outcome {
@@ -48,8 +48,8 @@ pub(super) struct CancelRun {
 impl Tool for CancelRun {
     const NAME: &str = "cancel_run";
     const TITLE: &str = "Cancel a run";
-    const DESCRIPTION: &str = "Cancels a run that has not ended. Its running steps are stopped, and its handlers \
-        for cleanup are executed.";
+    const DESCRIPTION: &str = "Cancels a run that has not ended. Its running steps are stopped, and its \
+        handlers for cleanup are executed.";
     const PERMISSION: Option<Permission> = Some(Permission::Cancel);
 
     async fn call(self, call: Call<'_>) -> Outcome {
@@ -69,8 +69,8 @@ pub(super) struct RetryRun {
 impl Tool for RetryRun {
     const NAME: &str = "retry_run";
     const TITLE: &str = "Retry a run";
-    const DESCRIPTION: &str = "Starts a new run that keeps the results of the completed steps of an unsuccessful \
-        run, and executes the others again. Returns the new run, which has a new id.";
+    const DESCRIPTION: &str = "Starts a new run that keeps the results of the completed steps of an \
+        unsuccessful run, and executes the others again. Returns the new run, which has a new id.";
     const PERMISSION: Option<Permission> = Some(Permission::Retry);
 
     async fn call(self, call: Call<'_>) -> Outcome {

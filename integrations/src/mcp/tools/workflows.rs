@@ -1,6 +1,6 @@
 //! Tools that read and validate workflows.
 
-use orc_client::wire::WorkflowsQuery;
+use orc_client::wire::{WorkflowView, WorkflowsQuery};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -31,7 +31,9 @@ impl Tool for ListWorkflows {
         let workflows: Vec<Value> = page
             .items
             .iter()
-            .map(|item| json!({ "name": item.name, "title": item.title, "version": item.version, "paused": item.paused }))
+            .map(|WorkflowView { name, title, version, paused, .. }| {
+                json!({ "name": name, "title": title, "version": version, "paused": paused })
+            })
             .collect();
         Ok(json!({ "workflows": workflows, "nextCursor": page.next_cursor }))
     }
