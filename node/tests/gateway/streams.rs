@@ -175,3 +175,21 @@ async fn pages_of_events_have_no_gap() {
     }
     assert_eq!(values, [0, 1, 2, 3, 4]);
 }
+
+#[tokio::test]
+async fn a_stream_names_the_workflow_of_every_run_also_after_a_thousand_runs() {
+    const ITEMS: usize = 1_100;
+    let mut command = server(1, None);
+    command.args(["--bootstrap", "--preset", "testing"]);
+    let process = start(command).await;
+    let node = process.client();
+    let step = json!({ "foreach": { "items": vec![0; ITEMS] }, "emit": { "type": "item.seen" } });
+    let body = json!({ "definition": { "name": "many", "steps": [step] } });
+    let run = node.post("/runs", &body.to_string()).await.ok(201);
+    node.read(&format!("/runs/{}/wait", run["runId"].as_str().expect("an id"))).await.ok(200);
+    let mut reader = Reader::open(&node, "/events/stream?since=0&types=workflow.childCompleted", None).await;
+    for _ in 0..ITEMS {
+        let (_, event) = reader.next().await;
+        assert_eq!(event["data"]["workflow"], "many", "{event}");
+    }
+}
