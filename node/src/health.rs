@@ -31,6 +31,8 @@ pub struct Monitor {
     certificates: Option<Arc<Certificates>>,
     limits: Limits,
     reports: watch::Sender<Arc<Report>>,
+    /// The state of the projection into PostgreSQL, while this node runs it.
+    pub postgres: watch::Sender<Option<Check>>,
 }
 
 /// Limits that are derived from the Raft timers.
@@ -60,6 +62,7 @@ impl Monitor {
             certificates,
             limits: Limits { sync: config.raft.election_min / 2, leader: config.raft.election_max * 3 },
             reports: watch::Sender::default(),
+            postgres: watch::Sender::default(),
         })
     }
 
@@ -120,6 +123,7 @@ impl Monitor {
             checks::memory(&self.memory.borrow()),
         ];
         found.extend(self.certificates.as_deref().map(Certificates::check));
+        found.extend(self.postgres.borrow().clone());
         found.extend(checks::actors(&actors));
         if let Ok(actors) = &actors {
             found.push(checks::heartbeats(&actors.heartbeats));

@@ -18,6 +18,8 @@ use crate::health::{
 /// hundred commands and takes a few milliseconds to apply. A node at this limit is therefore several seconds
 /// behind.
 pub const APPLY_LAG_MAX: u64 = 1_000;
+/// The maximum age of an event that has yet to be written to PostgreSQL.
+const POSTGRES_LAG_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of components listed in a message.
 const NAMED_MAX: usize = 5;
 
@@ -44,6 +46,15 @@ pub fn nodes(silent: &[NodeId], within: Duration) -> Check {
         count => format!("{count} did not answer for {within:?}: {}", names.join(", ")),
     };
     Subject::new("nodes", 0, "nodes").at_most(silent.len() as u64, message)
+}
+
+/// Checks the projection into PostgreSQL. `error` is the reason why its last attempt failed.
+pub fn postgres(lag: Duration, error: Option<&str>) -> Check {
+    let subject = Subject::new("postgres", millis(POSTGRES_LAG_MAX), "ms");
+    match error {
+        Some(error) => subject.failed(format!("cannot write to PostgreSQL: {error}")),
+        None => subject.at_most(millis(lag), format!("PostgreSQL is {lag:?} behind")),
+    }
 }
 
 /// Checks how far the applied state is behind the committed log.

@@ -4,8 +4,8 @@
 use std::cell::RefCell;
 
 use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
-    core::Collector,
+    Gauge, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
+    Registry, core::Collector,
 };
 
 /// Buckets for response times: 0.5 ms to 10 s.
@@ -84,6 +84,10 @@ impl MetricFactory {
 
     pub(super) fn gauge(&self, name: &str, help: &str) -> IntGauge {
         self.add("gauge", IntGauge::new(name, help))
+    }
+
+    pub(super) fn fractional_gauge(&self, name: &str, help: &str) -> Gauge {
+        self.add("gauge", Gauge::new(name, help))
     }
 
     pub(super) fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> IntGaugeVec {

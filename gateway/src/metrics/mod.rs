@@ -8,6 +8,8 @@ mod counters;
 mod factory;
 mod feed;
 mod label_values;
+mod otlp;
+mod postgres;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -35,6 +37,8 @@ use crate::metrics::{
 
 pub struct Metrics {
     pub(crate) artifacts: artifacts::ArtifactMetrics,
+    pub otlp: otlp::OtlpMetrics,
+    pub postgres: postgres::PostgresMetrics,
     registry: Registry,
     http_requests: IntCounterVec,
     http_duration: HistogramVec,
@@ -95,9 +99,13 @@ impl Metrics {
         );
         let (event_counters, gauges) = (EventCounters::new(&make, actions.clone()), Gauges::new(&make));
         let artifacts = artifacts::ArtifactMetrics::new(&make);
+        let postgres = postgres::PostgresMetrics::new(&make);
+        let otlp = otlp::OtlpMetrics::new(&make);
         let (registry, _known) = make.finish();
         Metrics {
             artifacts,
+            otlp,
+            postgres,
             registry,
             http_requests,
             http_duration,

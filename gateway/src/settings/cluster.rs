@@ -271,7 +271,10 @@ pub static SETTINGS: &[Setting] = &[
     setting(
         "state",
         "storageType",
-        Kind::IgnoredChoice(&["rocksdb", "database"], "the storage is always RocksDB on each node"),
+        Kind::IgnoredChoice(
+            &["rocksdb", "database"],
+            "each node stores its data in RocksDB; for a copy in a database, set postgres.url on every node",
+        ),
     ),
 ];
 

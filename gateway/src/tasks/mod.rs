@@ -107,7 +107,7 @@ impl Gateway {
         })
     }
 
-    pub(super) async fn show_task(&self, task: &Task) -> Result<TaskView, Refusal> {
+    pub(crate) async fn show_task(&self, task: &Task) -> Result<TaskView, Refusal> {
         let wait_context = if task.status.is_terminal() { None } else { Some(self.wait_context().await?) };
         let mut view = view(task, wait_context.as_ref(), true);
         view.step_id = self.step_name(task.id);

@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 60] = [
+pub(super) const KEYS: [&str; 67] = [
     "node-id",
     "data-dir",
     "listen",
@@ -73,6 +73,13 @@ pub(super) const KEYS: [&str; 60] = [
     "artifacts.cache-bytes",
     "artifacts.repair-after",
     "artifacts",
+    "postgres.url",
+    "postgres.password-file",
+    "postgres",
+    "otlp.endpoint",
+    "otlp.headers",
+    "otlp.service-name",
+    "otlp",
 ];
 /// The name of the TOML table for cluster settings. These settings are not listed in [`KEYS`].
 pub(super) const CLUSTER: &str = "cluster";

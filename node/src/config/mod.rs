@@ -2,6 +2,10 @@
 
 mod access;
 mod layer;
+#[cfg(feature = "integrations")]
+mod otlp;
+#[cfg(feature = "integrations")]
+mod postgres;
 mod preset;
 mod reader;
 mod server;

@@ -68,6 +68,12 @@ pub struct ServerConfig {
     /// The proxies that are trusted to report the client's address in `X-Forwarded-For`.
     pub trusted_proxies: Vec<Network>,
     pub access: AccessConfig,
+    /// The database into which this node projects the cluster's history while it leads.
+    #[cfg(feature = "integrations")]
+    pub postgres: Option<orc_integrations::postgres::Database>,
+    /// The receiver to which this node sends traces while it leads.
+    #[cfg(feature = "integrations")]
+    pub otlp: Option<orc_integrations::otlp::Settings>,
 }
 
 /// How a node becomes a member of a cluster.
@@ -137,10 +143,7 @@ impl ServerConfig {
         let preset =
             reader.word("preset", &Preset::ALL.map(|(word, _)| word)).and_then(|word| Preset::of(&word));
         let preset = preset.unwrap_or_default();
-        let node_id = reader.number("node-id", 1..=u64::from(u32::MAX));
-        if node_id.is_none() && layers.get("node-id").is_none() {
-            reader.errors.push("node-id is not set: give each node its own number, --node-id 1".to_owned());
-        }
+        let node_id = reader.node_id();
         let (data_dir, ephemeral) = reader.data_dir(preset);
         let listen = reader.address("listen", ([127, 0, 0, 1], 7420).into());
         let peer_listen = reader.address("peer-listen", ([127, 0, 0, 1], 7520).into());
@@ -160,23 +163,20 @@ impl ServerConfig {
         let (task_logs, events, disk) = (reader.task_logs(), reader.events(), reader.disk());
         let artifacts = reader.artifacts();
         let memory_max = reader.size("memory.max", default_memory_max(), "128MiB", "1024GiB");
-        let log_format = match reader.word("log.format", &["text", "json"]).as_deref() {
-            Some("json") => LogFormat::Json,
-            Some(_) | None => LogFormat::Text,
-        };
+        let log_format = reader.log_format();
         let (cluster, mut notes) = reader.cluster(preset);
         notes.extend(limits.note());
-        let rules = reader.number("rules", 0..=u64::from(Rules::LATEST.number()));
-        let rules =
-            rules.and_then(|number| Rules::numbered(u32::try_from(number).ok()?)).unwrap_or(Rules::LATEST);
+        let rules = reader.rules();
         let access = reader.access(rules);
         let browsers = access.accept_names(browsers);
         let secrets_file = reader.text("secrets-file").map(PathBuf::from);
+        #[cfg(feature = "integrations")]
+        let (postgres, otlp) = (reader.postgres(&mut notes), reader.otlp());
         if !reader.errors.is_empty() {
             return Err(ConfigErrors(reader.errors));
         }
         Ok(ServerConfig {
-            node_id: NodeId(node_id.unwrap_or(1)),
+            node_id,
             data_dir,
             ephemeral,
             listen,
@@ -202,11 +202,34 @@ impl ServerConfig {
             ui_dir,
             trusted_proxies,
             access,
+            #[cfg(feature = "integrations")]
+            postgres,
+            #[cfg(feature = "integrations")]
+            otlp,
         })
     }
 }
 
 impl Reader<'_> {
+    fn node_id(&mut self) -> NodeId {
+        if self.layers.get("node-id").is_none() {
+            self.errors.push("node-id is not set: give each node its own number, --node-id 1".to_owned());
+        }
+        NodeId(self.number("node-id", 1..=u64::from(u32::MAX)).unwrap_or(1))
+    }
+
+    fn rules(&mut self) -> Rules {
+        let number = self.number("rules", 0..=u64::from(Rules::LATEST.number()));
+        number.and_then(|number| Rules::numbered(u32::try_from(number).ok()?)).unwrap_or(Rules::LATEST)
+    }
+
+    fn log_format(&mut self) -> LogFormat {
+        match self.word("log.format", &["text", "json"]).as_deref() {
+            Some("json") => LogFormat::Json,
+            Some(_) | None => LogFormat::Text,
+        }
+    }
+
     /// Reads `advertise`, and puts an IPv6 address in brackets. Host names are not resolved here, because
     /// their DNS records may not exist until the node has started.
     fn advertised_host(&mut self) -> Option<String> {

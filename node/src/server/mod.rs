@@ -6,6 +6,8 @@ mod banner;
 mod bootstrap;
 mod certificates;
 mod error;
+#[cfg(feature = "integrations")]
+mod exporters;
 mod file_limit;
 mod keys;
 mod replica_adapter;
@@ -214,7 +216,12 @@ fn gateway_settings(config: &ServerConfig, secrets: Secrets, public_url: PublicU
         ..BodyLimits::default()
     };
     let dashboard = config.ui_dir.clone().map_or_else(|| Files::embedded(orc_ui::FILES), Files::in_folder);
-    GatewaySettings { limits, browsers: config.browsers.clone(), secrets, public_url, dashboard }
+    #[cfg(feature = "integrations")]
+    let exports_traces = config.otlp.is_some();
+    #[cfg(not(feature = "integrations"))]
+    let exports_traces = false;
+    let browsers = config.browsers.clone();
+    GatewaySettings { limits, browsers, secrets, public_url, dashboard, exports_traces }
 }
 
 /// The parts of a node that are prepared before its gateway exists.
@@ -298,6 +305,8 @@ impl Node {
             .push(tokio::spawn(snapshots::run(gateway.cluster.clone(), handles.proposer.clone())));
         background_tasks.push(tokio::spawn(follow_triggers(gateway.clone())));
         background_tasks.push(tokio::spawn(monitor.clone().run(handles.proposer.clone())));
+        #[cfg(feature = "integrations")]
+        background_tasks.extend(exporters::start(config, &gateway, &monitor));
         Ok(Node { gateway, handles, monitor, http, background_tasks })
     }
 
