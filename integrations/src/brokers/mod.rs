@@ -19,7 +19,7 @@ use crate::Error;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Carry the messages of components to Redis Streams
+    /// Carries the messages of components to Redis Streams
     #[command(after_help = "Example:\n  orc bridge redis --url redis://127.0.0.1:6379 --component mailer")]
     Redis {
         /// The server, with the scheme redis or rediss. Default: ORC_REDIS_URL, or the file that
@@ -29,7 +29,7 @@ pub enum Command {
         #[command(flatten)]
         carried: Carried,
     },
-    /// Carry the messages of components to queues of RabbitMQ
+    /// Carries the messages of components to queues of RabbitMQ
     #[command(after_help = "Example:\n  orc bridge rabbitmq --url amqp://127.0.0.1:5672 --component mailer")]
     Rabbitmq {
         /// The server, with the scheme amqp or amqps. Default: ORC_RABBITMQ_URL, or the file that

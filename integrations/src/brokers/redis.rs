@@ -170,16 +170,16 @@ fn position(id: &str) -> Option<(u64, u64)> {
 
 impl From<RedisError> for BrokerError {
     fn from(error: RedisError) -> Self {
-        let denied = || Self::Denied(format!("{error}: check the user, its password and its permissions"));
+        let text = error.detail().map_or_else(|| error.to_string(), |text| text.trim_end_matches('.').into());
+        let denied = || Self::Denied(format!("{text}: check the user, its password and its permissions"));
         match error.code() {
             Some("LOCKED") => Self::Locked,
+            Some("EXPIRED") => Self::Outage("Redis has lost its data, or the lease has expired".to_owned()),
             Some("NOAUTH" | "WRONGPASS" | "NOPERM") => denied(),
-            Some("WRONGTYPE") => Self::Unusable(format!("{error}: delete the key, or use another database")),
+            Some("WRONGTYPE") => Self::Unusable(format!("{text}: delete the key, or use another database")),
             Some("MOVED" | "CROSSSLOT") => Self::Unusable("Redis Cluster is not supported".to_owned()),
             // An unknown database, or a command of the script that the server or the user lacks.
-            Some("ERR") if !error.to_string().contains("max number of clients") => {
-                Self::Unusable(error.to_string())
-            }
+            Some("ERR") if !text.contains("max number of clients") => Self::Unusable(text),
             _ if error.kind() == ErrorKind::AuthenticationFailed => denied(),
             _ => Self::of_connection(&error),
         }
