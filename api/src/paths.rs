@@ -145,6 +145,8 @@ pub const TASK_COMPLETE: &str = "/api/v1/tasks/{id}/complete";
 pub const TASK_FAIL: &str = "/api/v1/tasks/{id}/fail";
 /// `POST` reports that an attempt is alive.
 pub const TASK_HEARTBEAT: &str = "/api/v1/tasks/{id}/heartbeat";
+/// `POST` reports what an attempt has spent, and reads its budgets.
+pub const TASK_SPENDING: &str = "/api/v1/tasks/{id}/spending";
 /// `POST` uploads log lines of an attempt. `GET` reads a page of the task's log.
 pub const TASK_LOGS: &str = "/api/v1/tasks/{id}/logs";
 /// `GET` streams the log lines of a task until the task ends.

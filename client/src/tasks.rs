@@ -148,6 +148,16 @@ impl Tasks {
         self.client.call(Call::post(paths::fill(paths::TASK_HEARTBEAT, id), heartbeat)?).await
     }
 
+    /// Reports what an attempt has spent so far, in US dollars. The answer lists the attempt's budgets.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Tasks::heartbeat`]. Nodes of a release without budgets answer `NOT_FOUND`.
+    pub async fn report_spending(&self, id: &str, token: u64, usd: f64) -> Result<wire::Spending, Error> {
+        let mut report = wire::ReportSpending::default();
+        (report.token, report.cost_usd) = (token, usd);
+        self.client.call(Call::post(paths::fill(paths::TASK_SPENDING, id), &report)?).await
+    }
+
     /// Sends lines that an attempt has logged.
     ///
     /// # Errors

@@ -4,6 +4,7 @@
 pub mod access;
 pub mod artifacts;
 pub mod dashboard;
+pub mod export;
 pub mod health;
 pub mod metrics;
 pub mod replica;
@@ -11,6 +12,7 @@ pub mod secrets;
 pub mod settings;
 pub mod task_logs;
 
+mod budgets;
 mod cluster;
 mod components;
 mod events;
@@ -88,6 +90,7 @@ pub struct Gateway {
     task_signer: access::task::TaskSigner,
     secrets: secrets::SecretStore,
     batches: Batches,
+    exports_traces: bool,
     actors: OnceLock<Actors>,
     phase: tokio_watch::Sender<Phase>,
     started: Instant,
@@ -101,6 +104,8 @@ pub struct GatewaySettings {
     pub secrets: Secrets,
     pub public_url: PublicUrl,
     pub dashboard: dashboard::Files,
+    /// Whether the node sends spans to an OTLP receiver while it leads.
+    pub exports_traces: bool,
 }
 
 /// The handles of the actors, which exist once the node has started.
@@ -161,6 +166,7 @@ impl Gateway {
             catalog,
             secrets,
             batches: Batches::default(),
+            exports_traces: settings.exports_traces,
             actors: OnceLock::new(),
             phase: tokio_watch::Sender::new(Phase::Starting),
             started: Instant::now(),

@@ -27,7 +27,7 @@ fn numbers(nodes: &[NodeId]) -> Vec<u64> {
 }
 
 /// Returns the path of a live task's step, such as `matrix[2].build`. All rounds of a block have one path.
-pub(super) fn step_path(cluster: &Cluster, task: TaskId) -> String {
+pub(crate) fn step_path(cluster: &Cluster, task: TaskId) -> String {
     let name = |run: RunId, step: StepIx| {
         let found = cluster.run(&run).and_then(|run| {
             Some(cluster.definition(&run.definition)?.block(run.block).get(usize::from(step))?.id.to_string())

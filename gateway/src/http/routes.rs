@@ -10,7 +10,7 @@ use crate::{
     Gateway,
     access::{Need, Scope, session as browser},
     access::{identity, invitations, mode, rotation, tokens},
-    artifacts,
+    artifacts, budgets,
     cluster::{self, backup, config, nodes, system},
     components::{self, attempts, durable, messages, poll, session},
     dashboard, events,
@@ -111,6 +111,7 @@ pub static ROUTES: &[Route] = routes! {
     paths::TASK_COMPLETE => POST [Work] attempts::complete;
     paths::TASK_FAIL => POST [Work] attempts::fail;
     paths::TASK_HEARTBEAT => POST [Work, Attempt] attempts::heartbeat;
+    paths::TASK_SPENDING => POST [Work] budgets::report;
     paths::TASK_LOGS => GET [Read] logs::of_task, POST [Work, Attempt] logs_take::post;
     paths::TASK_LOGS_STREAM => GET [Read] logs_stream::of_task;
     paths::COMPONENTS => GET [Read] components::list;

@@ -12,7 +12,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::{http::problem::Refusal, runs::pipeline_view::SETUP_FIELD};
-use orc_workflow::definition::suggest::did_you_mean;
+use orc_workflow::definition::{BUDGET_FIELD, suggest::did_you_mean};
 
 /// Where a new run begins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -226,16 +226,18 @@ pub fn with_input(
         serde_json::from_str::<Value>(text).map_err(|error| Refusal::bad_request(error.to_string()))
     };
     let mut value = parse(input.get())?;
-    if step.options.has_setup {
-        let detail = "`stepInput` must be an object, because the step has files, a cache or an image";
+    let keeps_fields = step.options.has_setup || step.labels.contains_key(BUDGET_FIELD);
+    if keeps_fields {
+        let detail =
+            "`stepInput` must be an object, because the step has files, a cache, an image or a budget";
         let fields = value.as_object_mut().ok_or_else(|| Refusal::invalid("/stepInput", detail))?;
-        fields.extend(
-            parse(config.as_str())?.get(SETUP_FIELD).map(|setup| (SETUP_FIELD.to_owned(), setup.clone())),
-        );
+        let written = parse(config.as_str())?;
+        let kept = |name: &str| Some((name.to_owned(), written.get(name)?.clone()));
+        fields.extend([SETUP_FIELD, BUDGET_FIELD].into_iter().filter_map(kept));
     }
     *templated = check_templates(&value)
         .map_err(|(pointer, error)| Refusal::invalid(format!("/stepInput{pointer}"), error.to_string()))?;
-    *config = if step.options.has_setup { Json::from(value.to_string()) } else { Json::from(input.get()) };
+    *config = if keeps_fields { Json::from(value.to_string()) } else { Json::from(input.get()) };
     let mut hash = Sha256::new();
     hash.update(definition.id.0);
     hash.update(step_index.to_be_bytes());

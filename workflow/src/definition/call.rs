@@ -241,6 +241,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults<'_
         "outputSchema",
         "allowDenials",
         "projectSettings",
+        "budget",
     ];
     let Some(agent) = reader.required(node, "agent", "an agent step") else {
         return task_kind("agent", Map::new(), false);
@@ -265,6 +266,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults<'_
     }
     let templated = reader.task_templates(agent);
     let mut json = fields_of(agent);
+    json.remove("budget");
     let with_env = merge_env(reader, node, defaults, &mut json);
     task_kind("agent", json, templated || with_env)
 }

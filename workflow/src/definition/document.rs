@@ -6,7 +6,7 @@ use orc_domain::{Definition, DefinitionId, Json, Text, WorkflowOptions};
 use sha2::{Digest, Sha256};
 
 use super::{
-    Compiled, DOCUMENT_MAX, Mode,
+    Compiled, DOCUMENT_MAX, Mode, budget,
     error::{DefinitionErrors, code},
     graph::{Linker, STEPS_MAX},
     handlers::{self, HandlerDrafts},
@@ -22,7 +22,7 @@ use super::{
     triggers, uses, vars,
 };
 
-const FIELDS: [&str; 22] = [
+const FIELDS: [&str; 23] = [
     "name",
     "title",
     "id",
@@ -45,6 +45,7 @@ const FIELDS: [&str; 22] = [
     "finally",
     "priority",
     "retention",
+    "budget",
 ];
 
 /// The fields that need version 3 of the rules, or a later one.
@@ -62,6 +63,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     let secrets = triggers::secrets(&mut reader, root);
     reader.inputs = inputs.clone();
     reader.secrets = secrets.clone();
+    reader.has_budget = budget::read(&mut reader, root);
     let labels = reader.labels(root, "labels");
     let (vars, permissions) = (vars::read(&mut reader, root), permissions::read(&mut reader, root));
     let defaults = Defaults::of_workflow(&mut reader, root, &workflow);

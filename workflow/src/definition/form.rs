@@ -5,7 +5,7 @@ use orc_domain::{ActionName, Cache, Json, OnFalse, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
 
 use super::{
-    block, call,
+    block, budget, call,
     error::code,
     fields::Form,
     inherit::Defaults,
@@ -59,6 +59,9 @@ pub(super) fn read_body<'n>(
     };
     if let Body::Single(StepKind::Task { action, .. }) = &draft.body {
         setup::read(reader, node, action, defaults, &mut draft.options);
+    }
+    if let Body::Single(kind) = &mut draft.body {
+        budget::apply(reader, node, kind, &mut draft.options);
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod artifacts;
 mod block;
+mod budget;
 mod bundle;
 mod cache;
 mod call;
@@ -52,6 +53,7 @@ use std::{
 use crate::expression;
 use orc_domain::{ClusterConfig, Definition, Labels, Text};
 
+pub use budget::{BUDGET_FIELD, Budgets};
 use bundle::Bundler;
 pub use cache::Definitions;
 pub use call::custom_event_type;
@@ -190,6 +192,7 @@ impl<'c> Compiler<'c> {
             within: None,
             revisions: BTreeSet::new(),
             uses_pipeline_forms: false,
+            has_budget: false,
             vars: Vec::new(),
             is_in_loop: false,
             marks: 0,

@@ -72,6 +72,8 @@ pub(super) struct Reader<'c> {
     pub(super) revisions: BTreeSet<&'static str>,
     /// Whether the document needs version 3 of the rules, or a later one.
     pub(super) uses_pipeline_forms: bool,
+    /// Whether the workflow has a `budget` at its top.
+    pub(super) has_budget: bool,
     /// The declared variables. Without any, `vars` is an ordinary name.
     pub(super) vars: Vec<String>,
     /// Whether expressions can use `repeat`. Outside a loop, it is an ordinary name.

@@ -10,6 +10,7 @@ use super::{Compiled, Compiler, DefinitionErrors, Mode};
 
 mod access;
 mod blocks;
+mod budgets;
 mod examples;
 mod forms;
 mod mistakes;

@@ -70,6 +70,10 @@ fn attempts() -> Vec<Operation> {
             .reads()
             .body::<AttemptHeartbeat>(r#"{"token": $FENCING_TOKEN}"#)
             .ok::<AttemptPulse>("Whether the attempt should stop."),
+        post(TASK_SPENDING, "reportSpending", "Report what an agent has spent")
+            .about("Report 0 before the agent starts, to learn its [budgets](/docs/integrations/claude-code#budgets).")
+            .body::<ReportSpending>(r#"{"token": $FENCING_TOKEN, "costUsd": 0}"#)
+            .ok::<Spending>("The amount is recorded."),
         post(TASK_LOGS, "appendLogs", "Write to the log")
             .about("Each line of the body is a `LogEntry`.")
             .query::<LogToken>()

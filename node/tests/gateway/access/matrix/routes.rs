@@ -60,7 +60,7 @@ own          -   PUT        components/:component
 own          -   POST       components/:component/poll components/:component/heartbeat
 own          t   POST       tasks/:task/heartbeat
 work         t   POST       tasks/:task/logs
-own          -   POST       tasks/:task/complete tasks/:task/fail
+own          -   POST       tasks/:task/complete tasks/:task/fail tasks/:task/spending
 work         -   POST       tasks/:task/artifacts tasks/:task/caches tasks/:task/caches/find
 work         -   POST       messages/:none/reply messages/:none/ack messages/:none/nack
 operate|own  -   POST       components/:component/drain
@@ -130,6 +130,7 @@ impl Route {
             "tasks" => r#"{"name": "idle", "action": "idle"}"#,
             "tasks/:task" => r#"{"priority": "high"}"#,
             "tasks/:task/complete" | "tasks/:task/heartbeat" => r#"{"token": :fence}"#,
+            "tasks/:task/spending" => r#"{"token": :fence, "costUsd": 0.5}"#,
             "tasks/:task/fail" => r#"{"token": :fence, "error": {"code": "X", "message": "x"}}"#,
             "components/:component/poll" => r#"{"wait": 0}"#,
             "actions/:none/limit" => r#"{"limit": 1, "per": "1s"}"#,

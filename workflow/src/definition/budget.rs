@@ -1,0 +1,107 @@
+//! Reads the budgets of coding agents: `budget` at the top of a workflow, and `agent.budget` of a step.
+
+use std::time::Duration;
+
+use orc_domain::{Definition, Json, StepKind, Text};
+use serde_json::{Value as JsonValue, json};
+
+use super::{
+    duration::{duration_of_number, parse_duration},
+    error::code,
+    read::Reader,
+    step::Options,
+    tree::{Node, Value},
+};
+
+/// The field of an agent's config that says that its file sets a budget. `step` in it is the step's own
+/// budget. The workers that keep to budgets have a label of the same name.
+pub const BUDGET_FIELD: &str = "orc.budget";
+
+const USD_MIN: f64 = 0.01;
+const USD_MAX: f64 = 1_000_000.0;
+const PERIOD_MIN: Duration = Duration::from_secs(1);
+const PERIOD_MAX: Duration = Duration::from_hours(366 * 24);
+
+/// The `budget` at the top of a workflow, in US dollars.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Budgets {
+    /// The limit of each run.
+    pub run: Option<f64>,
+    /// The limit of all runs together, and its period.
+    pub workflow: Option<(f64, Duration)>,
+}
+
+impl Budgets {
+    /// Reads the budgets from the source of a compiled workflow. They cannot be part of its steps, because
+    /// they also apply to the steps of the workflows that it calls.
+    pub fn of(definition: &Definition) -> Budgets {
+        let source = definition.source.as_str();
+        if !source.contains(r#""budget""#) {
+            return Budgets::default();
+        }
+        let document: JsonValue = serde_json::from_str(source).unwrap_or_default();
+        let budget = &document["budget"];
+        let period = match &budget["per"] {
+            JsonValue::Number(number) => duration_of_number(number).ok(),
+            other => other.as_str().and_then(|text| parse_duration(text).ok()),
+        };
+        Budgets { run: budget["run"].as_f64(), workflow: budget["workflow"].as_f64().zip(period) }
+    }
+}
+
+/// Checks the `budget` of a workflow. Returns whether it has one.
+pub(super) fn read(reader: &mut Reader<'_>, root: &Node) -> bool {
+    let Some(node) = root.get("budget") else { return false };
+    let is_map = reader.fields(node, "`budget`", &["run", "workflow", "per"], &[]);
+    let is_empty = node.get("run").or(node.get("workflow")).is_none();
+    if is_map && is_empty {
+        reader.report.at(node, code::MISSING_FIELD, "`budget` needs `run` or `workflow`");
+    }
+    if is_empty {
+        reader.report.hint("write `budget: { run: 5, workflow: 100, per: 1d }`, in US dollars");
+        return false;
+    }
+    amount(reader, node, "run");
+    amount(reader, node, "workflow");
+    reader.duration_within(node, "per", PERIOD_MIN..=PERIOD_MAX);
+    match (node.get("workflow"), node.get("per")) {
+        (Some(_), None) => {
+            reader.report.at(
+                node,
+                code::MISSING_FIELD,
+                "`budget.workflow` needs a period, such as `per: 1d`",
+            );
+        }
+        (None, Some(per)) => reader.report.at(per, code::CONFLICT, "`per` applies only to `budget.workflow`"),
+        _ => {}
+    }
+    true
+}
+
+/// Marks the task of an agent that has a budget, and keeps it from workers that would ignore the budget.
+pub(super) fn apply(reader: &mut Reader<'_>, step: &Node, kind: &mut StepKind, options: &mut Options) {
+    let StepKind::Task { action, config, .. } = kind else { return };
+    let own = step.get("agent").and_then(|agent| amount(reader, agent, "budget"));
+    if &**action != "agent" || (own.is_none() && !reader.has_budget) {
+        return;
+    }
+    let mut fields: JsonValue =
+        serde_json::from_str(config.as_str()).expect("the compiler wrote this object");
+    fields[BUDGET_FIELD] = own.map_or_else(|| json!({}), |usd| json!({ "step": usd }));
+    *config = Json::from(fields.to_string());
+    options.labels.insert(Text::from(BUDGET_FIELD), Text::from("1"));
+}
+
+fn amount(reader: &mut Reader<'_>, parent: &Node, key: &str) -> Option<f64> {
+    let node = parent.get(key)?;
+    let Value::Number(number) = &node.value else {
+        reader.wrong_type(node, &format!("`{key}`"), "a number of US dollars, such as 2.50");
+        return None;
+    };
+    let usd = number.as_f64().filter(|usd| (USD_MIN..=USD_MAX).contains(usd));
+    if usd.is_none() {
+        let message = format!("`{key}` must be from {USD_MIN} to {USD_MAX} US dollars, not {number}");
+        reader.report.at(node, code::BAD_VALUE, message);
+    }
+    usd
+}
