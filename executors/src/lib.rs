@@ -26,7 +26,7 @@ use orc_client::{TaskError, TaskHandler, Worker};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-pub use agent::{Agents, agent_handler};
+pub use agent::{Agents, InvalidAgentApiUrl, agent_handler};
 pub use container::{ContainerEngine, NoContainerEngine};
 pub use exec::{exec_handler, exec_handler_in};
 pub use files::{UnpackError, remove_tree, unpack_artifact};

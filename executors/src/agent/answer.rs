@@ -5,6 +5,7 @@ use orc_client::TaskError;
 use orc_client::wire::codes;
 use serde_json::{Map, Value, json};
 
+use super::account::Account;
 use super::stream::ResultMessage;
 use crate::cut::Cutter;
 use crate::process::Finished;
@@ -58,6 +59,18 @@ impl Answer {
         let text = result.map_or_else(|| finished.stdout.text().trim_end().to_owned(), ResultMessage::text);
         let truncated = result.is_none() && finished.stdout.is_longer_than(usize::MAX);
         Self { text, truncated, metadata: result.map(ResultMessage::metadata).unwrap_or_default(), cutter }
+    }
+
+    /// An answer from an agent that reports nothing but its text.
+    pub(super) fn from_text(text: String, cutter: Cutter) -> Self {
+        Self { text, truncated: false, metadata: Map::new(), cutter }
+    }
+
+    /// Adds the cost of the attempt, and that of all attempts, as far as they are known.
+    pub(super) fn set_costs(&mut self, account: &Account) {
+        for (field, usd) in [("costUsd", account.cost_usd()), ("totalCostUsd", account.total_usd())] {
+            self.metadata.extend(usd.map(|usd| (field.to_owned(), usd.into())));
+        }
     }
 
     /// Adds the cost to an error. The cluster records the error of every attempt, but only the last output.

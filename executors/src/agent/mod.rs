@@ -1,9 +1,13 @@
 //! The `agent` action runs a coding agent on a prompt. The agent's final answer becomes the output, either as
 //! text or as JSON that matches a schema.
 
+mod account;
+mod agentapi;
 mod answer;
+mod meter;
 mod providers;
 mod request;
+mod session;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -18,17 +22,21 @@ use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde_json::{Map, Value};
 
 use crate::cut::Cutter;
-use crate::process::{self, Folder, OutputLog, Program};
+use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped};
 use crate::setup::StepSetup;
+use account::{Account, BUDGET_UNSUPPORTED};
 use answer::{Answer, OutputSchema};
 use request::Request;
 use stream::ResultMessage;
 
+pub use agentapi::InvalidAgentApiUrl;
 pub use providers::Agents;
 
 /// How many bytes of an agent's output are kept. The limit must be large enough for the final `result`
 /// message, which contains the agent's JSON-encoded answer.
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
+/// The label of a worker that never runs an agent without its budget.
+const BUDGET_LABEL: (&str, &str) = ("orc.budget", "1");
 
 /// Returns a handler that runs one of `agents` for every attempt. The payload is
 /// `{prompt, provider?, workdir?, allowedTools?, allowDenials?, projectSettings?, maxTurns?, model?,
@@ -46,14 +54,18 @@ const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// log shows the agent's messages and tool calls. The answer is then the `result` field of the last `result`
 /// message. For any other format, the answer is the whole standard output.
 ///
-/// The task's output is `{text, agent: {costUsd, turns, usage, sessionId}}`. Values that the agent does not
-/// report are omitted. With an `outputSchema`, the output is instead a JSON object, parsed from the whole
-/// answer or from its last fenced `json` block. An `agent` field is added unless the object already has one.
-/// A value that is not an object is returned as `{value, agent}`.
+/// The task's output is `{text, agent: {costUsd, totalCostUsd, turns, usage, sessionId}}`. Values that the
+/// agent does not report are omitted. With an `outputSchema`, the output is instead a JSON object, parsed from
+/// the whole answer or from its last fenced `json` block. An `agent` field is added unless the object already
+/// has one. A value that is not an object is returned as `{value, agent}`.
 ///
 /// An attempt fails with `UNKNOWN_PROVIDER` if the provider is not configured, and with `AGENT_FAILED` if the
 /// agent reports a failure. A non-zero exit status gives `EXIT_<n>`. An answer that does not match the schema
 /// gives `INVALID_OUTPUT`. A denied tool gives `AGENT_DENIED`, unless `allowDenials` is set.
+///
+/// The built-in provider `claude-code` keeps to the budgets of a workflow, and fails with `BUDGET_EXCEEDED`
+/// when one is used up. It also continues the session of a lost attempt. With any other provider, a step that
+/// has a budget fails with `BUDGET_UNSUPPORTED`.
 ///
 /// ```no_run
 /// # fn example(orc: orc_client::Client) {
@@ -77,8 +89,9 @@ impl TaskHandler for Handler {
     }
 
     fn worker_labels(&self) -> Vec<(String, String)> {
-        let (name, value) = crate::SETUP_LABEL;
-        self.agents.labels().chain([(name.to_owned(), value.to_owned())]).collect()
+        let fixed =
+            [crate::SETUP_LABEL, BUDGET_LABEL].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        self.agents.labels().chain(fixed).collect()
     }
 }
 
@@ -89,6 +102,10 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
             format!("the payload is not a valid agent request: {error}"),
         )
     })?;
+    let mut account = open_account(&agents, &ctx, &request).await?;
+    if let Some(server) = agents.servers.get(request.provider()) {
+        return agentapi::run(Arc::clone(server), ctx, payload).await;
+    }
     let provider = agents.find(request.provider())?;
     let schema = request.output_schema.as_ref().map(OutputSchema::new).transpose()?;
     let folder = Folder::new()?;
@@ -106,19 +123,20 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         input: request.full_prompt().into_bytes(),
         timeout: request.timeout.map(Duration::from),
         output_bytes: OUTPUT_BYTES_MAX,
-        output_log: OutputLog::Formatted(stream::readable),
+        output_log: OutputLog::Formatted(Arc::new(|line| Some(stream::readable(line)))),
         cutter: cutter.clone(),
     };
     program.add_access(&ctx, &folder)?;
-    let finished = process::run(program, &ctx, &folder).await?;
-    let result = ResultMessage::of(&finished.stdout.text());
-    // The agent's own report explains a failure better than its exit status does.
-    let failure = result
-        .as_ref()
-        .and_then(|result| result.failure(&cutter))
-        .or_else(|| finished.failure())
-        .or_else(|| result.as_ref()?.denial().filter(|_| !request.allow_denials));
-    let answer = Answer::of(&finished, result.as_ref(), cutter);
+    if provider.is_claude_code {
+        session::prepare(&mut program, &ctx, account.lost_attempts()).await;
+    }
+    let Ended { finished, result, failure } = execute(program, &ctx, &folder, &mut account, &request).await?;
+    let mut answer = match (&result, account.cost_usd()) {
+        // An agent that was stopped at its budget has printed only a stream of messages.
+        (None, Some(_)) => Answer::from_text(String::new(), cutter),
+        _ => Answer::of(&finished, result.as_ref(), cutter),
+    };
+    answer.set_costs(&account);
     let output = match (failure, schema) {
         (Some(failure), _) => Err(failure),
         (None, Some(schema)) => answer.to_json_output(&schema),
@@ -133,13 +151,72 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         }
         output
     };
-    if output.is_err()
-        && (result.is_some() || !files.is_empty())
-        && let Ok(left) = answer.to_text_output()
-    {
-        ctx.leave(&with_files(left));
+    if output.is_err() {
+        account.close().await;
+        let has_report = result.is_some() || account.cost_usd().is_some() || !files.is_empty();
+        if let Some(left) = answer.to_text_output().ok().filter(|_| has_report) {
+            ctx.leave(&with_files(left));
+        }
     }
     let output = output.map_err(|error| answer.with_cost(error))?;
     wire::raw(&with_files(output))
         .map_err(|error| TaskError::permanent(codes::INVALID_OUTPUT, error.to_string()))
+}
+
+/// Asks the cluster for the attempt's budgets, and checks that the provider can keep to them.
+async fn open_account(agents: &Agents, ctx: &TaskCtx, request: &Request) -> Result<Account, TaskError> {
+    let (account, name) = (Account::open(ctx, request.budget.is_some()).await?, request.provider());
+    if account.left_usd().is_none()
+        || (!agents.servers.contains_key(name) && agents.find(name)?.is_claude_code)
+    {
+        return Ok(account);
+    }
+    let message = format!(
+        "the step has a budget, but the provider {name} does not tell its cost while it works: remove the \
+         budget, or use the built-in provider claude-code"
+    );
+    Err(TaskError::permanent(BUDGET_UNSUPPORTED, message))
+}
+
+/// An agent that has ended.
+struct Ended {
+    finished: Finished,
+    result: Option<ResultMessage>,
+    failure: Option<TaskError>,
+}
+
+/// Runs the agent's program, and notes its cost in `account`. Without a budget, the cost is reported later
+/// and only if the attempt fails, so that most steps need no state key.
+async fn execute(
+    program: Program,
+    ctx: &TaskCtx,
+    folder: &Folder,
+    account: &mut Account,
+    request: &Request,
+) -> Result<Ended, TaskError> {
+    let (has_budget, cutter) = (account.left_usd().is_some(), program.cutter.clone());
+    let ended = if has_budget {
+        let ended = meter::run(program, ctx, folder, account).await;
+        account.close().await;
+        ended
+    } else {
+        process::run(program, ctx, folder).await
+    };
+    let (finished, stop) = match ended {
+        Ok(finished) => (finished, None),
+        Err(Stopped { error, partial: Some(finished) }) if has_budget => (finished, Some(error)),
+        Err(stopped) => return Err(stopped.error),
+    };
+    let result = ResultMessage::of(&finished.stdout.text());
+    if let Some(usd) = result.as_ref().and_then(ResultMessage::cost_usd).filter(|_| !has_budget) {
+        account.set_cost(usd);
+    }
+    let over_budget = || result.as_ref().filter(|result| result.is_over_budget()).and(account.exceeded());
+    // The agent's own report explains a failure better than its exit status does.
+    let failure = stop
+        .or_else(over_budget)
+        .or_else(|| result.as_ref()?.failure(&cutter))
+        .or_else(|| finished.failure())
+        .or_else(|| result.as_ref()?.denial().filter(|_| !request.allow_denials));
+    Ok(Ended { finished, result, failure })
 }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::sync::Arc;
 
 use orc_client::TaskError;
 
+use super::agentapi::{InvalidAgentApiUrl, Server};
 use super::request::{Request, Setting};
 use crate::Workdir;
 
@@ -16,13 +18,15 @@ pub(super) const CLAUDE_CODE: &str = "claude-code";
 #[derive(Clone, Debug)]
 pub struct Agents {
     providers: BTreeMap<String, Provider>,
+    /// The providers that are AgentAPI servers. No name is in both maps.
+    pub(super) servers: BTreeMap<String, Arc<Server>>,
     pub(super) workdir: Workdir,
 }
 
 impl Default for Agents {
     fn default() -> Self {
         let providers = BTreeMap::from([(CLAUDE_CODE.to_owned(), Provider::claude_code())]);
-        Self { providers, workdir: Workdir::default() }
+        Self { providers, servers: BTreeMap::new(), workdir: Workdir::default() }
     }
 }
 
@@ -33,8 +37,23 @@ impl Agents {
     #[must_use]
     pub fn with(mut self, name: impl Into<String>, command: Vec<String>) -> Self {
         let arguments = command.into_iter().map(|text| Argument::Text(text.into())).collect();
-        self.providers.insert(name.into(), Provider(arguments));
+        let name = name.into();
+        self.servers.remove(&name);
+        self.providers.insert(name, Provider { arguments, is_claude_code: false });
         self
+    }
+
+    /// Adds the AgentAPI server at `url` as an agent, replacing any agent with the same name. The server works
+    /// on one step at a time. It cannot enforce a budget or options such as `allowedTools`, so steps that have
+    /// them fail with `INVALID_PAYLOAD`.
+    ///
+    /// # Errors
+    /// [`InvalidAgentApiUrl`] if `url` is not an HTTP or HTTPS address.
+    pub fn with_agentapi(mut self, name: impl Into<String>, url: &str) -> Result<Self, InvalidAgentApiUrl> {
+        let name = name.into();
+        self.providers.remove(&name);
+        self.servers.insert(name.clone(), Arc::new(Server::new(&name, url)?));
+        Ok(self)
     }
 
     /// Sets the working directory of the agents.
@@ -49,17 +68,19 @@ impl Agents {
     pub(super) fn labels(&self) -> impl Iterator<Item = (String, String)> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let has_claude = std::env::split_paths(&path).any(|folder| folder.join("claude").is_file());
-        self.providers.iter().map(move |(name, provider)| {
+        let servers = self.servers.keys().map(|name| (format!("orc.provider.{name}"), "true".to_owned()));
+        servers.chain(self.providers.iter().map(move |(name, provider)| {
             let needs_claude =
-                matches!(provider.0.first(), Some(Argument::Text(program)) if program == "claude");
+                matches!(provider.arguments.first(), Some(Argument::Text(program)) if program == "claude");
             let value = if needs_claude && !has_claude { "fallback" } else { "true" };
             (format!("orc.provider.{name}"), value.to_owned())
-        })
+        }))
     }
 
     pub(super) fn find(&self, name: &str) -> Result<&Provider, TaskError> {
         self.providers.get(name).ok_or_else(|| {
-            let known: Vec<&str> = self.providers.keys().map(String::as_str).collect();
+            let known: Vec<&str> =
+                self.providers.keys().chain(self.servers.keys()).map(String::as_str).collect();
             let message = format!("there is no provider {name}, only {}", known.join(", "));
             TaskError::permanent("UNKNOWN_PROVIDER", message)
         })
@@ -67,7 +88,11 @@ impl Agents {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Provider(Vec<Argument>);
+pub(super) struct Provider {
+    arguments: Vec<Argument>,
+    /// Whether this is the built-in provider. Only that one keeps to budgets and continues sessions.
+    pub(super) is_claude_code: bool,
+}
 
 #[derive(Clone, Debug)]
 enum Argument {
@@ -90,16 +115,17 @@ impl Provider {
             Argument::Flag("--max-turns", Setting::MaxTurns),
             Argument::Flag("--model", Setting::Model),
         ];
-        Self(fixed.into_iter().map(|text| Argument::Text(text.into())).chain(flags).collect())
+        let arguments = fixed.into_iter().map(|text| Argument::Text(text.into())).chain(flags).collect();
+        Self { arguments, is_claude_code: true }
     }
 
     /// Returns the command line that runs the agent for `request`.
     pub(super) fn argv(&self, request: &Request) -> Result<Vec<OsString>, TaskError> {
-        if self.0.is_empty() {
+        if self.arguments.is_empty() {
             return Err(TaskError::permanent("SPAWN_FAILED", "the command is empty"));
         }
         let mut argv = Vec::new();
-        for argument in &self.0 {
+        for argument in &self.arguments {
             match argument {
                 Argument::Text(text) => argv.push(text.clone()),
                 Argument::When(applies, words) => {

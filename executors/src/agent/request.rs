@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use orc_client::wire::Millis;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::providers::CLAUDE_CODE;
@@ -56,6 +57,9 @@ pub(super) struct Request {
     #[serde(default, deserialize_with = "crate::texts")]
     env: BTreeMap<String, String>,
     pub(super) timeout: Option<Millis>,
+    /// Present if the step's file sets a budget. The cluster tells the amounts.
+    #[serde(rename = "orc.budget")]
+    pub(super) budget: Option<IgnoredAny>,
 }
 
 impl Request {

@@ -42,7 +42,7 @@ fn block(block: &Value) -> String {
 }
 
 /// Parses a line of `stream-json` output. Returns `None` unless the line is a message of type `kind`.
-fn message(line: &str, kind: &str) -> Option<Map<String, Value>> {
+pub(super) fn message(line: &str, kind: &str) -> Option<Map<String, Value>> {
     if !line.trim_start().starts_with('{') {
         return None;
     }
@@ -78,6 +78,15 @@ impl ResultMessage {
         METADATA_FIELDS.into_iter().filter_map(field).chain(denied).collect()
     }
 
+    pub(super) fn cost_usd(&self) -> Option<f64> {
+        self.0.get("total_cost_usd")?.as_f64()
+    }
+
+    /// Whether Claude Code stopped because it had spent the amount that it was given.
+    pub(super) fn is_over_budget(&self) -> bool {
+        self.0.get("subtype").is_some_and(|subtype| subtype == "error_max_budget_usd")
+    }
+
     /// Returns an error if the agent failed. An agent that reached its `maxTurns` limit may report the
     /// failure only in the message's `subtype` field.
     pub(super) fn failure(&self, cutter: &Cutter) -> Option<TaskError> {
@@ -90,7 +99,7 @@ impl ResultMessage {
             let status = self.0.get("api_error_status").and_then(Value::as_u64);
             let is_rejected =
                 matches!(status, Some(400..=404 | 413 | 422)) || text.starts_with("Not logged in");
-            let is_at_limit = matches!(subtype, "error_max_turns" | "error_max_budget_usd");
+            let is_at_limit = subtype == "error_max_turns" || self.is_over_budget();
             TaskError { retryable: !is_rejected && !is_at_limit, ..TaskError::new("AGENT_FAILED", message) }
         })
     }

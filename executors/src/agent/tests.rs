@@ -179,7 +179,9 @@ async fn claude_code_gets_its_settings_as_arguments() {
     let path = format!("{}:/usr/bin:/bin", folder.path().display());
     let payload = json!({ "prompt": "Hi", "model": "m", "env": { "PATH": path } });
     let output = run_handler(context().0, Agents::default(), payload).await.expect("a result");
-    assert_eq!(output["text"], json!("-p --output-format stream-json --verbose --model m < Hi"));
+    let text = output["text"].as_str().expect("text");
+    assert!(text.starts_with("-p --output-format stream-json --verbose --model m --session-id "), "{text}");
+    assert!(text.ends_with(" < Hi"), "{text}");
 
     let payload = json!({ "prompt": "Hi", "env": { "PATH": "/nonexistent" } });
     let failure = run_handler(context().0, Agents::default(), payload).await.expect_err("not installed");
@@ -233,4 +235,10 @@ async fn lasting_agent_failures_are_final_and_show_their_cost() {
         assert!(failure.message.contains("cost 0.2500 USD"), "{failure}");
         assert!(ctx.left().expect("an output").get().contains(r#""costUsd":0.25"#));
     }
+}
+
+#[tokio::test]
+async fn an_agent_does_not_start_if_no_cluster_records_its_budget() {
+    let failure = outcome("true", json!({ "prompt": "p", "orc.budget": {} })).await.expect_err("refused");
+    assert_eq!((failure.code.as_str(), failure.retryable), ("BUDGET_UNSUPPORTED", true));
 }

@@ -43,7 +43,7 @@ impl Program {
         Ok(())
     }
 
-    fn sets(&self, name: &str) -> bool {
+    pub(super) fn sets(&self, name: &str) -> bool {
         self.env.iter().any(|(own, _)| own == name)
     }
 
@@ -70,6 +70,8 @@ pub(super) fn withhold_credentials(command: &mut Command, ctx: &TaskCtx) {
     for name in IDENTITY {
         command.env_remove(name);
     }
+    // The worker of `orc dev` shares its environment with the nodes.
+    command.env_remove("ORC_POSTGRES_URL");
     // The programs of a worker without a token may rely on these variables.
     if ctx.client().is_some_and(Client::has_token) {
         for (name, _) in

@@ -1,13 +1,15 @@
 //! Splits a running program's output into lines for the attempt's log.
 
+use std::sync::Arc;
+
 use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream};
 
 /// Lines are truncated to this many bytes before they are passed to a [`LineFormatter`].
 const FORMATTER_INPUT_BYTES_MAX: usize = 1024 * 1024;
 
-/// Converts a machine-readable line to human-readable text.
-pub(crate) type LineFormatter = fn(&str) -> String;
+/// Converts a machine-readable line to human-readable text. `None` leaves the line out of the log.
+pub(crate) type LineFormatter = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 /// How the standard output of a program is logged.
 pub(crate) enum OutputLog {
@@ -35,7 +37,7 @@ impl Lines {
         match log {
             OutputLog::Nothing => None,
             OutputLog::Lines => Some(lines),
-            OutputLog::Formatted(formatter) => Some(Self { formatter: Some(*formatter), ..lines }),
+            OutputLog::Formatted(formatter) => Some(Self { formatter: Some(Arc::clone(formatter)), ..lines }),
         }
     }
 
@@ -47,7 +49,7 @@ impl Lines {
             }
             // Keep one byte more than the maximum length of a log line, so that the logger marks the line as
             // truncated.
-            let max = self.formatter.map_or(LOG_LINE_BYTES_MAX + 1, |_| FORMATTER_INPUT_BYTES_MAX);
+            let max = self.formatter.as_ref().map_or(LOG_LINE_BYTES_MAX + 1, |_| FORMATTER_INPUT_BYTES_MAX);
             let room = max.saturating_sub(self.line.len());
             self.line.extend(&piece[..piece.len().min(room)]);
         }
@@ -62,9 +64,12 @@ impl Lines {
 
     async fn log(&mut self) {
         let line = String::from_utf8_lossy(&self.line);
-        match self.formatter {
-            Some(formatter) => self.ctx.log_in_turn(&self.stream, formatter(&line)).await,
-            None => self.ctx.log_in_turn(&self.stream, line).await,
+        let text = match &self.formatter {
+            Some(formatter) => formatter(&line).map(Into::into),
+            None => Some(line),
+        };
+        if let Some(text) = text {
+            self.ctx.log_in_turn(&self.stream, text).await;
         }
         self.line.clear();
     }

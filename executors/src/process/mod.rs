@@ -10,7 +10,6 @@ mod tail;
 mod tree;
 mod watchdog;
 
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -18,10 +17,10 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use orc_client::wire::{LogStream, codes};
+use orc_client::wire::{LogStream, codes, trace::TraceContext};
 use orc_client::{TaskCtx, TaskError};
 use tokio::io::AsyncWriteExt;
-use tokio::process::{Child, Command};
+use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::{sleep, timeout, timeout_at};
 
 pub(crate) use folder::{Folder, remove_abandoned, remove_unused};
@@ -123,6 +122,26 @@ pub(crate) async fn run_with_stop(
     folder: &Folder,
     stop: impl Future<Output = bool>,
 ) -> Result<Finished, Stopped> {
+    supervise(program, ctx, folder, stop, |_closed| std::future::ready(Ok(()))).await
+}
+
+/// Like [`run`], but `dialogue` takes over the program's standard input. Its error stops the program.
+pub(crate) async fn run_in_dialogue<D: Future<Output = Result<(), TaskError>>>(
+    program: Program,
+    ctx: &TaskCtx,
+    folder: &Folder,
+    dialogue: impl FnOnce(ChildStdin) -> D,
+) -> Result<Finished, Stopped> {
+    supervise(program, ctx, folder, std::future::ready(false), dialogue).await
+}
+
+async fn supervise<D: Future<Output = Result<(), TaskError>>>(
+    program: Program,
+    ctx: &TaskCtx,
+    folder: &Folder,
+    stop: impl Future<Output = bool>,
+    dialogue: impl FnOnce(ChildStdin) -> D,
+) -> Result<Finished, Stopped> {
     let marker = format!("{}.{}.{}", ctx.task_id(), ctx.token(), folder.name());
     let mut watchdog = folder.watchdog.lock().await;
     watchdog.watch(&marker, None).await;
@@ -138,8 +157,7 @@ pub(crate) async fn run_with_stop(
     let feed = async move {
         // Ignore write errors, because a program does not have to read its input.
         stdin.write_all(&program.input).await.ok();
-        drop(stdin);
-        std::future::pending::<Infallible>().await
+        dialogue(stdin).await
     };
     let too_long = async {
         match program.timeout {
@@ -149,7 +167,7 @@ pub(crate) async fn run_with_stop(
     };
     let ended = ctx.alive_while(async { tokio::select! {
         status = child.wait() => Ok(status),
-        never = feed => match never {},
+        Err(error) = feed => Err(error),
         () = ctx.cancelled() => Err(TaskError::cancelled("the program was stopped")),
         () = too_long => Err(TaskError::new(codes::TASK_TIMEOUT, "the program took too long and was stopped")),
     } }).await;
@@ -199,6 +217,7 @@ fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskEr
     } else {
         access::withhold_credentials(&mut command, ctx);
     }
+    command.envs(trace_variables(ctx, program));
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
     command.envs(attempt_variables(ctx)).env(tree::MARKER, marker);
     command.spawn().map_err(|error| TaskError::permanent("SPAWN_FAILED", why_not_started(program, &error)))
@@ -212,6 +231,12 @@ pub(crate) fn attempt_variables(ctx: &TaskCtx) -> [(&'static str, String); 4] {
         ("ORC_ATTEMPT", ctx.attempt().to_string()),
         ("ORC_ATTEMPT_TOKEN", ctx.token().to_string()),
     ]
+}
+
+/// `TRACEPARENT` and `TRACESTATE`, if the task is part of a trace and the step sets no `TRACEPARENT` itself.
+pub(crate) fn trace_variables(ctx: &TaskCtx, program: &Program) -> impl Iterator<Item = (String, String)> {
+    let trace = ctx.trace().filter(|_| !program.sets("TRACEPARENT"));
+    trace.into_iter().flat_map(TraceContext::headers).map(|(name, value)| (name.to_ascii_uppercase(), value))
 }
 
 /// Writes `input` to a child whose three streams are piped, and waits until it exits. Nothing is logged.
