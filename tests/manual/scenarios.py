@@ -228,6 +228,20 @@ def workflows(session: Session) -> None:
     session.start_dev()
 
 
+@page("docs/integrations/github.md")
+@page("docs/integrations/gitlab.md")
+def git_host(session: Session) -> None:
+    session.start_dev()
+
+
+@page("docs/integrations/opentelemetry.md")
+def opentelemetry(session: Session) -> None:
+    requests = start_mock_service(session.sandbox)
+    session.sandbox.addresses["127.0.0.1:4318"] = session.sandbox.addresses["localhost:9000"]
+    session.follow()
+    eventually(lambda: require("application/x-protobuf" in "".join(requests), "no spans have arrived"))
+
+
 @page("docs/integrations/prometheus.md")
 def prometheus(session: Session) -> None:
     session.sandbox.copy_examples()
@@ -436,6 +450,14 @@ def templates(session: Session) -> None:
     session.start_dev()
     session.follow()
     session.run("orc runs get @last", "smoke passed")
+
+
+@page("docs/integrations/claude-code.md")
+def claude_code(session: Session) -> None:
+    session.sandbox.stub("claude", "npm", "git")
+    session.start_dev()
+    session.follow()
+    session.run("orc state get orc.budget.workflow.Review", "0.25")
 
 
 @page("docs/reference/workflow-file.md")

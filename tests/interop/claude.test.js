@@ -1,0 +1,219 @@
+// Runs the unmodified Claude Code CLI in workers, against a stand-in for its API. The cluster requires HTTPS and
+// tokens, and the workers have only the role `worker`.
+
+import assert from "node:assert/strict";
+import { readFileSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+
+import { USD_PER_ANSWER, claudeEnvironment, startClaudeApi } from "./claude/api.js";
+import { eventually, scope, startCluster } from "./cluster.js";
+
+const NEVER = new Promise(() => {});
+const SCHEMA = { type: "object", required: ["bugs"], properties: { bugs: { type: "integer" } } };
+
+const file = scope();
+let cluster;
+let workerToken;
+before(async () => {
+  cluster = await startCluster(file, { access: true });
+  workerToken = await cluster.token("worker");
+});
+after(() => file.close());
+
+test("an agent reads a file of its workspace, and its answer becomes the output", async (t) => {
+  const { api } = await startAgents(t, ({ turn, toolResults }) =>
+    turn === 0 ? bash("cat report") : { json: { bugs: parseInt(toolResults[0]) } },
+  );
+  const steps = [{ run: "echo 7 > report" }, agent("review", { outputSchema: SCHEMA })];
+  const run = await runToEnd({ workspace: true, steps });
+
+  assert.equal(run.status, "completed", run.error?.message);
+  const { bugs, agent: report } = run.outputs;
+  assert.deepEqual([bugs, report.turns, report.costUsd, report.totalCostUsd], [7, 2, usd(2), usd(2)]);
+  assert.equal(api.requests.length, 2);
+  assert.deepEqual(await balances(run.id), {}, "a step without a budget needs no state key");
+});
+
+test("a denied tool fails the step, and the result names it", async (t) => {
+  const { env } = await startAgents(t, ({ turn }) =>
+    turn === 0 ? { tool: "Write", input: { file_path: join(env.HOME, "x"), content: "" } } : { text: "Done." },
+  );
+  const [step] = (await runToEnd({ steps: [{ ...agent("edit", { budget: 1 }), retry: 3 }] })).steps;
+
+  assert.deepEqual([step.error.code, step.attempts], ["AGENT_DENIED", 1]);
+  assert.deepEqual([step.output.agent.deniedTools, step.output.agent.costUsd], [["Write"], usd(2)]);
+  assert.ok(!readdirSync(env.HOME).includes("x"));
+});
+
+test("no retry resets the budget of a step, but an operator can", async (t) => {
+  const { api } = await startAgents(t, () => ({ json: { bugs: api.requests.length > 2 ? 0 : "many" } }));
+  const step = { ...agent("review", { budget: 0.1, outputSchema: SCHEMA }), retry: { limit: 5, delay: 1 } };
+  const run = await runToEnd({ steps: [{ id: "block", steps: [step], retry: { limit: 2, delay: 1 } }] });
+  const key = `orc.budget.${run.id}.step.block.review`;
+  const retry = async ({ id }) => cluster.ended((await cluster.call("POST", `/runs/${id}/retry`, {})).runId);
+
+  assertExceeded(run, "the step `block.review` is used up, with 0.1200 of 0.1 USD spent");
+  const retried = await retry(await retry(run));
+  assertExceeded(retried, `orc state delete ${key}`);
+  assert.equal(api.requests.length, 2);
+
+  assert.equal((await cluster.orc(["state", "delete", key, "--yes"])).code, 0);
+  assert.equal((await retry(retried)).status, "completed");
+});
+
+test("items and called workflows count towards the budget of their run", async (t) => {
+  const { api } = await startAgents(t, () => ({ text: "Done." }));
+  const foreach = { items: [1, 2, 3], maxParallel: 1 };
+  await cluster.call("POST", "/workflows", { name: "each", steps: [{ ...agent("item"), foreach }] });
+  const steps = [agent("first"), { id: "call", workflow: "each" }];
+  const run = await runToEnd({ name: "caller", budget: { run: 0.15 }, steps });
+
+  assertExceeded(run, "this run of `caller` is used up, with 0.1800 of 0.15 USD spent");
+  assert.equal(api.requests.length, 3);
+  const [one, all] = [usd(1), usd(3)];
+  const expected = { run: all, "step.first": one, "step.call.item:0": one, "step.call.item:1": one };
+  assert.deepEqual(await balances(run.id), expected);
+});
+
+test("agents that work at the same time share the budget of their workflow", async (t) => {
+  // Each agent starts with the whole budget left and spends half of it, so only the cluster can stop them.
+  const { api } = await startAgents(t, async ({ turn }) => {
+    await eventually("both agents work", () => api.requests.length >= 2);
+    return turn < 2 ? bash("true") : NEVER;
+  });
+  const definition = { name: "shared", budget: { workflow: usd(4), per: "1h" }, steps: [agent("work")] };
+  const runs = await Promise.all([runToEnd(definition), runToEnd(definition)]);
+
+  for (const run of runs) {
+    assertExceeded(run, "the workflow `shared` is used up, with 0.2400 of 0.24 USD spent: wait until 2");
+    assert.equal(run.steps[0].output.agent.costUsd, usd(2));
+  }
+  await Promise.all(api.requests.map(({ closed }) => closed));
+  const requests = api.requests.length;
+  assertExceeded(await runToEnd(definition), "the workflow `shared`");
+  assert.equal(api.requests.length, requests);
+});
+
+test("an agent dies with its worker, and the next attempt continues its session", async (t) => {
+  let isKilled = false;
+  const { api, env, worker } = await startAgents(t, ({ turn, text }) => {
+    if (isKilled) return { text: "Done." };
+    return turn === 0 && text.includes("Do kept") ? bash("echo once >> notes; echo first-turn") : NEVER;
+  });
+  const steps = [{ ...agent("kept", { budget: 1 }), workspace: true }, agent("temporary")];
+  const runId = await startRun({ mode: "graph", steps });
+  await eventually("both agents await an answer", () => api.requests.length === 3);
+  await eventually("the first turn is paid", async () => (await balances(runId))["step.kept"] === usd(1));
+  await eventually("the first turn is saved", () => transcripts(env).includes('"content":"first-turn"'));
+
+  await worker.kill("SIGKILL");
+  await Promise.all(api.requests.map(({ closed }) => closed));
+  isKilled = true;
+  startWorker(t, env);
+  const run = await cluster.ended(runId);
+
+  assert.equal(run.status, "completed", run.error?.message);
+  const resent = (id) => api.requests.slice(3).find(({ text }) => text.includes(`Do ${id}`));
+  assert.match(resent("kept").toolResults[0], /^first-turn/);
+  assert.deepEqual([resent("temporary").turn, api.requests.length], [0, 5]);
+  const { attempts, output } = run.steps[0];
+  assert.deepEqual([attempts, output.agent.costUsd, output.agent.totalCostUsd], [2, usd(1), usd(2)]);
+  assert.match(await log(runId, "kept"), /continuing the session of attempt 1/);
+  assert.match(await log(runId, "temporary"), /starting a new session/);
+  assert.doesNotMatch(await log(runId, "kept"), /control_response/);
+});
+
+test("a provider that cannot tell its cost gets no step with a budget", async (t) => {
+  startWorker(t, {}, ["--agent=other=cat"]);
+  const run = await runToEnd({ steps: [agent("a", { provider: "other", budget: 1 })] });
+  assert.deepEqual([run.steps[0].error.code, run.steps[0].attempts], ["BUDGET_UNSUPPORTED", 1]);
+});
+
+test("a worker that does not know budgets gets no step with a budget", async (t) => {
+  startWorker(t, {}, ["--exec=agent=cat"]);
+  await cluster.call("POST", "/workflows", { name: "plain", steps: [{ ...agent("a"), retry: 1 }] });
+  const steps = [{ id: "call", workflow: "plain" }];
+  assert.equal((await runToEnd({ steps })).status, "completed");
+  assert.match((await runToEnd({ budget: { run: 1 }, steps })).error.message, /would ignore/);
+
+  const runId = await startRun({ steps: [agent("a", { budget: 1 })] });
+  assert.match((await cluster.orc(["runs", "explain", runId])).output, /keeps to budgets/);
+  await cluster.call("POST", `/runs/${runId}/terminate`, {});
+});
+
+test("concurrent and repeated reports count once, and only while their attempt runs", async () => {
+  const count = 12;
+  const labels = { "orc.budget": "1", own: "1" };
+  await cluster.call("PUT", "/components/own", { type: "worker", capabilities: ["agent"], slots: count, labels });
+  const foreach = { items: [...Array(count).keys()], maxParallel: count };
+  const runId = await startRun({ budget: { run: 100 }, steps: [{ ...agent("a"), foreach, labels }] });
+  const tasks = [];
+  await eventually("all items run", async () => {
+    const polled = await cluster.call("POST", "/components/own/poll", { max: count, wait: 1000 });
+    return tasks.push(...polled.tasks) === count;
+  });
+  const report = ({ taskId, token }, costUsd) =>
+    cluster.request("POST", `/tasks/${taskId}/spending`, { token, costUsd });
+
+  const answers = await Promise.all(tasks.flatMap((task) => [0.1, 0.3, 0.3].map((cost) => report(task, cost))));
+  assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set([200]));
+  assert.equal((await balances(runId)).run, 3.6);
+  assert.equal((await report(tasks[0], -1)).status, 422);
+  await cluster.call("POST", `/tasks/${tasks[0].taskId}/complete`, { token: tasks[0].token });
+  assert.equal((await report(tasks[0], 5)).body.code, "STALE_ATTEMPT");
+});
+
+/** Starts the API with the function `answer`, and a worker whose `claude` calls it. */
+async function startAgents(t, answer) {
+  const api = await startClaudeApi(t, answer);
+  const env = claudeEnvironment(api);
+  return { api, env, worker: startWorker(t, env) };
+}
+
+/** All workers have the same name, so the cluster gives up the attempts of a killed one when the next connects. */
+function startWorker(t, env, flags = ["--allow=agent,run"]) {
+  return cluster.start(t, ["worker", "--name=agents", "--slots=2", ...flags], { ...env, ORC_TOKEN: workerToken });
+}
+
+function agent(id, fields = {}) {
+  return { id, agent: { provider: "claude-code", prompt: `Do ${id}`, allowedTools: ["Bash"], ...fields } };
+}
+
+function bash(command) {
+  return { tool: "Bash", input: { command } };
+}
+
+function usd(answers) {
+  return Number((answers * USD_PER_ANSWER).toFixed(6));
+}
+
+async function startRun(definition) {
+  return (await cluster.call("POST", "/runs", { definition: { name: "test", ...definition } })).runId;
+}
+
+async function runToEnd(definition) {
+  return cluster.ended(await startRun(definition));
+}
+
+function assertExceeded({ error }, part) {
+  assert.ok(error?.message.includes(part), JSON.stringify(error));
+}
+
+/** Returns what a run has spent, by the rest of each state key. */
+async function balances(runId) {
+  const prefix = `orc.budget.${runId}.`;
+  const { items } = await cluster.call("GET", `/state/keys?prefix=${prefix}`);
+  return Object.fromEntries(items.map(({ key, value }) => [key.slice(prefix.length), value.spentUsd]));
+}
+
+async function log(runId, step) {
+  const { items } = await cluster.call("GET", `/runs/${runId}/logs?step=${step}`);
+  return items.map(({ text }) => text).join("\n");
+}
+
+function transcripts(env) {
+  const folder = join(env.HOME, ".claude/projects");
+  const names = readdirSync(folder, { recursive: true }).filter((name) => name.endsWith(".jsonl"));
+  return names.map((name) => readFileSync(join(folder, name), "utf8")).join("");
+}
