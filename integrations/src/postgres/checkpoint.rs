@@ -1,4 +1,4 @@
-//! The row that says how far the tables have been written, and by the leader of which term.
+//! The row that holds the position of the tables and the term of their writer.
 
 use std::time::SystemTime;
 
