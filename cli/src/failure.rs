@@ -53,7 +53,7 @@ pub enum Failure {
     /// A worker stopped unexpectedly.
     #[error(transparent)]
     Worker(#[from] WorkerError),
-    /// A node stopped with an error, or a backup cannot be used.
+    /// A node or a bridge stopped with an error, or a backup cannot be used.
     #[error(transparent)]
     Node(NodeError),
     /// An error with additional advice.

@@ -7,6 +7,8 @@ mod args;
 mod artifacts;
 mod batch;
 mod bench;
+#[cfg(feature = "integrations")]
+mod bridge;
 mod cluster;
 mod component;
 mod confirm;
@@ -163,6 +165,13 @@ pub enum Command {
     Component(component::ComponentCommand),
     /// Runs a worker with the built-in actions and your programs
     Worker(worker::WorkerArgs),
+    /// Connects the cluster to GitHub, GitLab, Linear, Redis or RabbitMQ
+    #[cfg(feature = "integrations")]
+    #[command(subcommand)]
+    Bridge(bridge::BridgeCommand),
+    /// Lets an AI agent use the cluster through the Model Context Protocol
+    #[cfg(feature = "integrations")]
+    Mcp(orc_integrations::mcp::Args),
     /// Reads and writes state keys
     #[command(subcommand)]
     State(state::StateCommand),
@@ -241,6 +250,10 @@ pub async fn dispatch(
         Command::Task(command) => task::run(&global, &out, command).await,
         Command::Component(command) => component::run(&global, &out, command).await,
         Command::Worker(args) => worker::run(&global, args).await,
+        #[cfg(feature = "integrations")]
+        Command::Bridge(command) => bridge::run(&global, command).await,
+        #[cfg(feature = "integrations")]
+        Command::Mcp(args) => bridge::serve_mcp(&global, args).await,
         Command::State(command) => state::run(&global, &out, command).await,
         Command::Status(args) => status::run(&global, &out, args).await,
         Command::Ui(args) => ui::run(&global, &out, args).await,

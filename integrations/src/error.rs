@@ -3,7 +3,6 @@
 use orc_client::WorkerError;
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// A flag, a variable or a file is wrong.
     #[error("{0}")]

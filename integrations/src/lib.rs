@@ -2,8 +2,15 @@
 //! through the types of its API.
 
 mod backoff;
+pub mod brokers;
 mod credential;
 mod error;
+pub mod git_hosts;
 mod http;
+pub mod linear;
+pub mod mcp;
+pub mod otlp;
+pub mod postgres;
+pub mod source;
 
 pub use error::Error;
