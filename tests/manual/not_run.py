@@ -1,6 +1,7 @@
 """The examples that this test cannot run, each with the reason and with a weaker check."""
 
 import configparser
+import json
 import re
 import shlex
 import tomllib
@@ -72,6 +73,10 @@ def check_unit(session: Session, text: str) -> None:
     check_orc(session, shlex.split(unit["Service"]["ExecStart"])[1:])
 
 
+def check_mcp_settings(session: Session, text: str) -> None:
+    check_orc(session, json.loads(text)["mcpServers"]["orc"]["args"])
+
+
 def check_rust(_session: Session, text: str) -> None:
     library = source("client/src/**/*.rs")
     for function in re.findall(r"[.:](\w+)\(", text):
@@ -103,6 +108,11 @@ class NotRun:
 
 RUST = NotRun("use orc_client", "compiled as a doc test of the client library", check_rust)
 API_CALL = NotRun("curl ", "is run by tests/contract", None)
+BROKER = [
+    NotRun("docker compose|orc component", "needs Docker and a bridge"),
+    NotRun("orc bridge", "names a broker; tests/interop runs such commands", None),
+    NotRun("import ", "is run by tests/interop", None),
+]
 # The page of the types has no examples.
 API_PAGES = [name for name in page_names() if name.startswith("docs/api/") and name != "docs/api/types.md"]
 
@@ -118,11 +128,40 @@ NOT_RUN = {
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
     "docs/guides/messages.md": [RUST],
     "docs/guides/workers.md": [RUST],
+    "docs/integrations/postgresql.md": [
+        NotRun("docker compose", "needs an image from a registry"),
+        NotRun("orc dev|psql ", "needs PostgreSQL; tests/interop uses the same setting and view", None),
+        NotRun("SELECT |DELETE ", "needs PostgreSQL; tests/interop runs it", None),
+    ],
     "docs/integrations/prometheus.md": [
         NotRun("docker compose", "needs Docker and images from a registry"),
         NotRun("prometheus |scrape_configs:", "needs Prometheus; tests/interop uses the same jobs", None),
     ],
     "docs/integrations/opentelemetry.md": [NotRun("docker compose", "needs an image from a registry")],
+    "docs/integrations/agentapi.md": [
+        NotRun("agentapi |orc worker", "needs an AgentAPI server; tests/interop uses a double", None),
+        NotRun("orc run", "needs AgentAPI and an agent"),
+        NotRun("name: ", "needs AgentAPI and an agent", check_workflow),
+    ],
+    "docs/integrations/mcp.md": [
+        NotRun("claude mcp", "needs Claude Code"),
+        NotRun("{", "needs a host; tests/interop starts the server in the same way", check_mcp_settings),
+    ],
+    "docs/integrations/github.md": [
+        NotRun("orc bridge", "needs GitHub; tests/interop runs it against a double"),
+        NotRun("orc run nightly", "needs a bridge to have an effect"),
+    ],
+    "docs/integrations/gitlab.md": [NotRun("orc bridge", "needs GitLab; tests/interop runs it against a double")],
+    "docs/integrations/linear.md": [
+        NotRun("orc bridge", "needs a key for Linear"),
+        NotRun("name: ", "is run by tests/interop against a double of Linear", check_workflow),
+    ],
+    "docs/integrations/pull-request.md": [
+        NotRun("orc ", "needs the other systems; tests/interop runs it"),
+        NotRun("name: ", "is run by tests/interop", check_workflow),
+    ],
+    "docs/integrations/rabbitmq.md": BROKER,
+    "docs/integrations/redis.md": BROKER,
     "docs/internals/architecture.md": [NotRun(r"\s*HTTP ─", "is a diagram", None)],
     "docs/internals/checker.md": [NotRun("cargo run", "builds the checker and needs a recording of `make chaos`")],
     "docs/internals/testing.md": [
