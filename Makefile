@@ -205,10 +205,10 @@ chaos-pipelines: setup ## a cancel, killed workers and a killed leader in the mi
 	$(BUILD_FOR_TESTS)
 	tools/with_docker.sh timeout 15m $(TARGET_DIR)/debug/chaos pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
 
-interop: test-programs ## a node behind real nginx, and hooks signed by their senders' libraries; needs nginx and npm; ORC_BIN=path skips the build
+interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL, brokers, Claude Code and more; ONLY=postgres for one
 	npm --prefix tests/interop ci --prefer-offline --no-audit --no-fund
 	npm --prefix tests/interop run lint
-	$(WITH_ORC) timeout 5m npm --prefix tests/interop test
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m npm --prefix tests/interop test -- $(ONLY:%=%.test.js)
 
 fuzz: setup ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
 	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)
