@@ -122,6 +122,13 @@ impl Ledger {
 
     /// Voids the deliveries of a session. The cluster has already failed its requests.
     pub(super) fn end_session(&mut self) {
+        // Later messages may be dead or settled before the next session, which delivers the others again.
+        let mut is_first = true;
+        self.durable.retain(|_, message| {
+            let is_kept = is_first || message.stage != Stage::Unpublished;
+            is_first &= message.stage == Stage::Succeeded;
+            is_kept
+        });
         self.durable.values_mut().for_each(|message| message.awaits_answer = false);
         self.withdrawn.extend(self.requests.drain(..).map(|request| request.order.message_id));
         self.answers.clear();

@@ -128,6 +128,18 @@ async fn an_absent_consumer_and_many_outages_cost_one_delivery() {
     play(1, &history).await;
 }
 
+/// They may have become dead letters in the meantime, or another bridge may have carried them.
+#[tokio::test(start_paused = true)]
+async fn later_messages_of_an_ended_session_are_not_published() {
+    let history = [
+        ("deliver 1 0 1, deliver 2 0 1, deliver 3 0 1", "publish 1"),
+        ("wait 3", "disconnect"),
+        ("ok 1", "connect"),
+        ("deliver 4 1 1", "withdraw 1, publish 4"),
+    ];
+    play(1, &history).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_late_success_counts_and_a_late_failure_does_not() {
     let history = [
