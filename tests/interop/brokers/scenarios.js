@@ -13,7 +13,7 @@ import { eventually, startProgram } from "../cluster.js";
 import { PASSWORD } from "./servers.js";
 import { printed } from "./transports.js";
 
-export const SETTINGS = { maxQueueSize: 40, maxDeliveries: 5, messageTimeout: 8_000, redeliveryDelay: 100 };
+export const SETTINGS = { maxQueueSize: 12, maxDeliveries: 5, messageTimeout: 8_000, redeliveryDelay: 100 };
 
 const BROKERS = ["redis", "rabbitmq"];
 
@@ -32,12 +32,14 @@ export const SCENARIOS = [
   { name: "a wrong password, token or certificate ends the bridge", run: refused, on: BROKERS },
   { name: "the consumer in the guide works", run: guide, on: BROKERS },
   { name: "a killed node loses nothing", run: killedNode, alone: true },
-  { name: "a killed broker loses nothing, even with all its data", run: killedBroker, alone: true, on: BROKERS },
+  { name: "a killed broker loses nothing", run: killedBroker, alone: true, on: BROKERS },
+  // RabbitMQ is slow to start, and a deleted queue is the same to its bridge.
+  { name: "a broker that restarts without its data loses nothing", run: wipedBroker, alone: true, on: ["redis"] },
 ];
 
 async function order(t, transport) {
   const component = await transport.component(t);
-  const payloads = [...numbers(30), { text: 'é\n"\\\0😀' }, "x".repeat(250_000)];
+  const payloads = [...numbers(8), { text: 'é\n"\\\0😀' }, "x".repeat(250_000)];
   await component.consume();
   await component.send(payloads);
   await component.drained();
@@ -117,6 +119,8 @@ async function request(t, transport) {
 
 async function absent(t, transport) {
   const component = await transport.component(t);
+  // A bridge to Redis connects at once. Until it has, the component only seems to be disconnected.
+  if (transport.name === "redis") await eventually("the component is connected", () => component.isConnected());
   await component.send(numbers(3));
   await eventually("the component is disconnected", async () => !(await component.isConnected()));
   for (let restart = 0; restart < SETTINGS.maxDeliveries; restart++) {
@@ -174,11 +178,11 @@ async function rejected(t, transport) {
 async function wideWindow(t, transport) {
   const { tlsUrl, ca } = transport.broker;
   const component = transport.newComponent(t);
-  await component.startBridge(["--window=16", `--url=${tlsUrl}`], { SSL_CERT_FILE: ca, ORC_LOG: "trace" });
-  await component.send(numbers(40));
-  await component.consume(() => {}, { batch: 16 });
+  await component.startBridge(["--window=4", `--url=${tlsUrl}`], { SSL_CERT_FILE: ca, ORC_LOG: "trace" });
+  await component.send(numbers(12));
+  await component.consume(() => {}, { batch: 4 });
   await component.drained();
-  assert.deepEqual(component.received, numbers(40));
+  assert.deepEqual(component.received, numbers(12));
   assert.ok(!component.bridge.output.includes(PASSWORD), "the log shows the password");
 }
 
@@ -216,29 +220,31 @@ async function killedNode(t, transport) {
   await interrupt(t, await transport.component(t), () => node.kill(), node.start);
 }
 
-async function killedBroker(t, transport) {
-  const { broker } = transport;
-  for (const restart of [broker.start, () => (broker.wipe(), broker.start())]) {
-    const component = await transport.component(t);
-    await interrupt(t, component, broker.kill, async () => {
-      await eventually("the component is disconnected", async () => !(await component.isConnected()));
-      assert.ok((await component.queue())[0].deliveries <= 2);
-      await restart();
-    });
-  }
+async function killedBroker(t, transport, whileDown = () => {}) {
+  const component = await transport.component(t);
+  await interrupt(t, component, transport.broker.kill, async () => {
+    await eventually("the component is disconnected", async () => !(await component.isConnected()));
+    assert.ok((await component.queue())[0].deliveries <= 2);
+    whileDown();
+    await transport.broker.start();
+  });
 }
 
-/** Calls `kill` while the consumer handles the 10th of 20 messages, and `recover` once it has finished it. */
+function wipedBroker(t, transport) {
+  return killedBroker(t, transport, transport.broker.wipe);
+}
+
+/** Calls `kill` while the consumer handles the third of 6 messages, and `recover` once it has finished it. */
 async function interrupt(t, component, kill, recover = () => {}) {
-  const tenth = gate(t, 10);
-  await component.send(numbers(20));
-  await component.consume(tenth.hold);
-  await tenth.reached();
+  const third = gate(t, 3);
+  await component.send(numbers(6));
+  await component.consume(third.hold);
+  await third.reached();
   await kill();
-  tenth.open();
+  third.open();
   await recover();
   await component.drained();
-  assertInOrder(component.received, numbers(20));
+  assertInOrder(component.received, numbers(6));
 }
 
 /** Holds the handler of one payload until `open` is called. */

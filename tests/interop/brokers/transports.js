@@ -84,8 +84,8 @@ class Component {
     }
   }
 
-  async queue() {
-    return (await this.cluster.call("GET", `${this.path}/messages?limit=500`)).items;
+  async queue(limit = 500) {
+    return (await this.cluster.call("GET", `${this.path}/messages?limit=${limit}`)).items;
   }
 
   async dead() {
@@ -99,7 +99,7 @@ class Component {
   /** Waits until the cluster has no message for the component, and checks that none is dead. */
   async drained() {
     await eventually(`the queue of ${this.id} is empty`, async () => {
-      assert.equal((await this.queue()).length, 0, `received ${this.received}\n${this.bridge?.output}`);
+      assert.equal((await this.queue(1)).length, 0, `received ${this.received}\n${this.bridge?.output}`);
       return true;
     });
     assert.deepEqual(await this.dead(), []);
