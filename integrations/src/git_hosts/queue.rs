@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use reqwest::StatusCode;
 use tokio::time::Instant;
 
 use super::{host::Failure, selection::Target};
@@ -25,11 +26,18 @@ pub(super) struct Queue {
 
 struct Lane {
     fresh: VecDeque<Target>,
-    /// These come last, so that a protected branch cannot hold up the other branches.
+    /// These come last.
     failed: VecDeque<Target>,
     is_busy: bool,
-    ready_at: Instant,
+    fresh_at: Instant,
+    retry_at: Instant,
     backoff: Backoff,
+}
+
+impl Lane {
+    fn ready_at(&self) -> Instant {
+        if self.fresh.is_empty() { self.retry_at } else { self.fresh_at }
+    }
 }
 
 impl Queue {
@@ -48,9 +56,9 @@ impl Queue {
         let now = Instant::now();
         self.due.filter(|due| *due <= now)?;
         self.lanes.retain(|_, lane| lane.is_busy || !lane.fresh.is_empty() || !lane.failed.is_empty());
-        let lane = self.lanes.values_mut().filter(|lane| !lane.is_busy).min_by_key(|lane| lane.ready_at);
-        self.due = lane.as_ref().map(|lane| lane.ready_at);
-        let lane = lane.filter(|lane| lane.ready_at <= now)?;
+        let lane = self.lanes.values_mut().filter(|lane| !lane.is_busy).min_by_key(|lane| lane.ready_at());
+        self.due = lane.as_ref().map(|lane| lane.ready_at());
+        let lane = lane.filter(|lane| lane.ready_at() <= now)?;
         let target = lane.fresh.pop_front().or_else(|| lane.failed.pop_front())?;
         lane.is_busy = true;
         self.queued.remove(&target);
@@ -58,8 +66,8 @@ impl Queue {
     }
 
     pub(super) fn release(&mut self, target: &Target) {
-        let lane = self.lane(target);
-        (lane.is_busy, lane.ready_at) = (false, Instant::now());
+        let (lane, now) = (self.lane(target), Instant::now());
+        (lane.is_busy, lane.fresh_at, lane.retry_at) = (false, now, now);
         lane.backoff.reset();
     }
 
@@ -71,7 +79,11 @@ impl Queue {
             Some(Failure::Limited(pause)) => *pause,
             _ => lane.backoff.next_pause(),
         };
-        (lane.is_busy, lane.ready_at) = (false, Instant::now() + pause);
+        let now = Instant::now();
+        (lane.is_busy, lane.retry_at) = (false, now + pause);
+        // A protected branch must not hold up the other branches.
+        let is_forbidden = matches!(failure, Some(Failure::Denied { status: StatusCode::FORBIDDEN, .. }));
+        lane.fresh_at = if is_forbidden { now } else { lane.retry_at };
         lane.failed.extend(is_new.then(|| target.clone()));
     }
 
@@ -89,7 +101,8 @@ impl Queue {
             fresh: VecDeque::new(),
             failed: VecDeque::new(),
             is_busy: false,
-            ready_at: now,
+            fresh_at: now,
+            retry_at: now,
             backoff: Backoff::up_to(PAUSE_MAX),
         })
     }
@@ -135,6 +148,18 @@ mod tests {
         assert_eq!(queue.pop(), Some(later.clone()));
         queue.release(&later);
         assert_eq!(queue.pop(), Some(failing));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_protected_branch_does_not_delay_new_commits() {
+        let (mut queue, protected, later) = (Queue::default(), target("a/a", "1"), target("a/a", "2"));
+        let forbidden = Failure::Denied { status: StatusCode::FORBIDDEN, message: String::new() };
+        queue.push(&protected);
+        assert_eq!(queue.pop(), Some(protected.clone()));
+        queue.retry(&protected, Some(&forbidden));
+        assert_eq!(queue.pop(), None);
+        queue.push(&later);
+        assert_eq!(queue.pop(), Some(later));
     }
 
     #[tokio::test]
