@@ -25,9 +25,9 @@ before(async () => {
 });
 after(() => file.close());
 
-async function startBridge() {
+async function startBridge(...flags) {
   const env = { GITLAB_TOKEN: gitlab.token, ORC_TOKEN: developerToken };
-  bridge = cluster.start(file, ["bridge", "gitlab", `--api-url=${gitlab.url}/`], env);
+  bridge = cluster.start(file, ["bridge", "gitlab", `--api-url=${gitlab.url}/`, ...flags], env);
   await eventually("the bridge starts", () => bridge.output.includes("Reporting runs to GitLab"));
 }
 
@@ -114,6 +114,29 @@ test("a transition that is repeated after a lost response counts as done", async
   assert.equal(await bridge.kill("SIGTERM"), 0);
   assert.doesNotMatch(bridge.output, /Cannot transition/);
   await decide(cluster, runId, true);
+  await startBridge();
+  await shows(sha, "main success");
+});
+
+test("a newer run replaces a green status that the bridge does not remember", async () => {
+  const older = await push("ci");
+  // A bridge that crashes just after it has sent the end of a run leaves this state behind.
+  (await shows(older.sha, "main running")).status = "success";
+  await push("ci", older);
+  await shows(older.sha, "main success", "main running");
+});
+
+test("narrower flags also apply to the statuses that were open before a restart", async () => {
+  const { sha, runId } = await push("ci");
+  await shows(sha, "main running");
+  await bridge.kill();
+  await decide(cluster, runId, true);
+  await cluster.ended(runId);
+  await startBridge("--workflow=quick");
+  // A project is served in order, so the older status would have been sent before this one.
+  await shows((await push("quick")).sha, "main success");
+  assert.equal(gitlab.statuses(sha).at(-1).status, "running");
+  await bridge.kill();
   await startBridge();
   await shows(sha, "main success");
 });

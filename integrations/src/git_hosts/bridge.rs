@@ -199,12 +199,13 @@ impl<H: Host> Bridge<H> {
         }
     }
 
-    /// Queues every open record of the journal.
+    /// Queues every open record of the journal that the flags select.
     async fn load(&mut self) -> ClusterResult<()> {
         self.has_shed = false;
         let mut page = None;
         loop {
-            let (records, next) = self.journal.open_records(page).await?;
+            let (mut records, next) = self.journal.open_records(page).await?;
+            records.retain(|record| self.runs.selection.includes(&record.target));
             for record in records {
                 // Memory knows better what the host shows. The journal knows better which run is the newest.
                 let shown = self.open.get(&record.target).map_or(&record.shown, |known| &known.shown).clone();
@@ -246,15 +247,15 @@ impl<H: Host> Bridge<H> {
     }
 
     /// Gives a target to a run, unless that run or a newer one already has it.
-    async fn claim(&mut self, mut record: Record) -> ClusterResult<()> {
+    /// The run does not inherit `shown`, which a crash may have left behind the host.
+    async fn claim(&mut self, record: Record) -> ClusterResult<()> {
         let current = match self.open.get(&record.target) {
             Some(current) => Some(current.clone()),
             None => self.journal.record(&record.target).await?,
         };
-        if current.as_ref().is_some_and(|current| !record.is_newer_than(current)) {
+        if current.is_some_and(|current| !record.is_newer_than(&current)) {
             return Ok(());
         }
-        record.shown = current.and_then(|current| current.shown);
         self.journal.save(&record).await?;
         self.track(record);
         Ok(())

@@ -15,10 +15,10 @@ const NAME_LENGTH_MAX: usize = 32;
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Selection {
     /// Report only the stored workflows with this id; * matches any text. Can be repeated
-    #[arg(long = "workflow", value_name = "PATTERN", value_delimiter = ',')]
+    #[arg(long = "workflow", value_name = "PATTERN", value_delimiter = ',', value_parser = parse_workflow)]
     workflows: Vec<String>,
     /// Write only to the repositories with this path; * matches any text. Can be repeated
-    #[arg(long = "repo", value_name = "PATTERN", value_delimiter = ',')]
+    #[arg(long = "repo", value_name = "PATTERN", value_delimiter = ',', value_parser = parse_repository)]
     repositories: Vec<String>,
     /// Also report runs whose labels name a commit. Every caller who can start a run can then choose its commit
     #[arg(long)]
@@ -60,7 +60,14 @@ impl Selection {
         let delivered = trigger.and_then(|trigger| Commit::of_trigger(service, &trigger));
         let commit = delivered.or_else(|| self.labelled(service, run))?;
         let context = format!("{}/{workflow}", self.name);
-        allows(&self.repositories, &commit.repository).then_some(Target { commit, context })
+        Some(Target { commit, context }).filter(|target| self.includes(target))
+    }
+
+    /// A stored target needs this check too, because an earlier bridge may have had other flags.
+    pub(super) fn includes(&self, Target { commit, context }: &Target) -> bool {
+        let workflow = context.strip_prefix(&self.name).and_then(|rest| rest.strip_prefix('/'));
+        workflow.is_some_and(|workflow| allows(&self.workflows, workflow))
+            && allows(&self.repositories, &commit.repository)
     }
 
     fn labelled(&self, service: Service, run: &RunView) -> Option<Commit> {
@@ -77,6 +84,21 @@ impl Selection {
         }
         commit
     }
+}
+
+/// A pattern that can match nothing is an error, because the bridge would run and never report.
+fn parse_workflow(text: &str) -> Result<String, &'static str> {
+    let hint = "write the id of a stored workflow, such as pr-pipeline, and not its name";
+    is_pattern(text).then(|| text.to_owned()).ok_or(hint)
+}
+
+fn parse_repository(text: &str) -> Result<String, &'static str> {
+    let is_path = text.contains(['/', '*']) && text.split('/').all(is_pattern);
+    is_path.then(|| text.to_owned()).ok_or("write a path, such as acme/shop or 'acme/*'")
+}
+
+fn is_pattern(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.*".contains(&byte))
 }
 
 fn parse_name(text: &str) -> Result<String, String> {
@@ -103,6 +125,17 @@ fn matches(pattern: &str, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pattern_that_can_match_nothing_is_rejected() {
+        for text in ["", "shop", "acme/", "https://github.com/acme/shop", "git@github.com:acme/shop"] {
+            assert!(parse_repository(text).is_err(), "{text}");
+        }
+        for text in ["*", "Acme/*", "acme/web/.shop"] {
+            assert!(parse_repository(text).is_ok(), "{text}");
+        }
+        assert!(parse_workflow("PR pipeline").is_err() && parse_workflow("pr-*").is_ok());
+    }
 
     #[test]
     fn a_star_matches_any_text() {
