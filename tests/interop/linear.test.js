@@ -129,7 +129,7 @@ test("actions", async (t) => {
     const expected = { ...text, priority: 2, state: "In Review", labels: ["Triaged", "CI"], assignee: "ann" };
     assert.deepEqual(summary(issues[0]), expected);
     const changes = { title: "New", description: "Short", priority: 0 };
-    await act("update_issue", { issue: issues[0].id, ...changes, assignee: "none", state: null });
+    await act("update_issue", { issue: issues[0].id, ...changes, assignee: "None", state: null });
     assert.deepEqual(summary(issues[0]), { ...expected, ...changes, assignee: undefined });
     const lookups = ["teams", "workflowStates", "issueLabels"].map((field) => requestCount(linear, field));
     assert.deepEqual(lookups, [1, 1, 1]);
@@ -185,6 +185,12 @@ test("actions", async (t) => {
     assert.deepEqual(nested.comments.map(({ body }) => body).sort(), ["a", "b"]);
     assert.deepEqual([nested.attachments.length, nested.attachments[0].url], [1, url]);
     assert.ok(called.attachments[0].url.endsWith(steps[1].childRunId));
+  });
+
+  await t.test("a report names a step that timed out", async () => {
+    const steps = [{ id: "build", wait: { signal: "never", timeout: "1ms" } }];
+    await run({ name: "Slow", steps, onFailure: [{ action: "linear.report_failure" }] });
+    assert.match(issues.at(-1).description, /^Failed steps: `build`$/m);
   });
 
   await t.test("a task without a run creates an issue without a link", async () => {
@@ -300,8 +306,8 @@ test("keys", async (t) => {
     const [{ title, description, priority, comments, attachments }] = issues;
     assert.deepEqual([issues.length, title, priority, comments.length], [1, "Nightly failed", 2, 1]);
     assert.ok(description.includes(`](${first.url})`), description);
-    assert.ok(description.includes("Failed steps: test\n\n````\nEXIT_3: exit code 3: ``` [a](b)\n````"), description);
-    assert.match(comments[0].body, /^Reported again: Nightly failed\n[^]*EXIT_4/);
+    assert.ok(description.includes("Failed steps: `test`\n\n````\nEXIT_3: exit code 3: ``` [a](b)\n````"), description);
+    assert.match(comments[0].body, /^Reported again: `Nightly failed`\n[^]*EXIT_4/);
     assert.deepEqual([attachments[0].url, attachments[1].url], [first.url, second.url]);
     await nightly("true");
     await nightly("exit 5");
@@ -393,7 +399,9 @@ test("the guide's webhook starts runs, except for the bridge's own changes", asy
 
 test("a wrong key or flag ends the bridge at once, and no message shows the key", async (t) => {
   const linear = await startLinear(t);
+  linear.disturb("viewer", { status: 404, body: "no such page" });
   const cases = [
+    [linear.keys.bot, [], /404 Not Found\. Check --api-url/],
     ["", [], /set LINEAR_API_KEY or LINEAR_API_KEY_FILE/],
     ["lin_api_wrong", [], /Linear did not accept the key/],
     [linear.keys.bot, ["--team=WEB"], /--team: .* the keys are: ENG, OPS/],

@@ -96,7 +96,7 @@ impl Job<'_> {
         }));
         if let Some(Line(key)) = &new.key {
             let description = new.description.as_deref().unwrap_or_default();
-            let comment = format!("Reported again: {}\n\n{description}", markdown::escape(title));
+            let comment = format!("Reported again: {}\n\n{description}", markdown::code_span(title));
             let report = Report { origin: self.origin, input, comment };
             return Key { team_id: &team_id, name: key }.file(&self.caller, report).await;
         }
@@ -179,7 +179,10 @@ impl Job<'_> {
     }
 
     async fn assignee_id(&self, email: Option<&str>) -> Result<Option<String>, Failure> {
-        let Some(email) = email.map(str::trim).filter(|email| *email != NO_ASSIGNEE) else { return Ok(None) };
+        let Some(email) = email.map(str::trim).filter(|email| !email.eq_ignore_ascii_case(NO_ASSIGNEE))
+        else {
+            return Ok(None);
+        };
         self.bridge.names.user(&self.caller, email).await.map(Some)
     }
 

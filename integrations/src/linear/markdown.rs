@@ -1,22 +1,21 @@
 //! Puts text into Markdown so that it stays text.
 
-/// Returns one line in which no character starts markup.
-pub(super) fn escape(text: &str) -> String {
-    let mut escaped = String::new();
-    for character in text.chars() {
-        if "\\`*_~[]<>&!#|".contains(character) {
-            escaped.push('\\');
-        }
-        escaped.push(if character.is_control() { ' ' } else { character });
-    }
-    escaped
+/// Returns one line. Escapes would not do, because Linear turns a bare URL into a link or a mention.
+pub(super) fn code_span(text: &str) -> String {
+    let (text, fence) = (text.replace(char::is_control, " "), fence(text, 1));
+    let padding = if fence.len() > 1 { " " } else { "" };
+    format!("{fence}{padding}{text}{padding}{fence}")
 }
 
-/// The fence is longer than any run of backticks in the text, so the text cannot end the block.
 pub(super) fn code_block(text: &str) -> String {
-    let longest = text.split(|character| character != '`').map(str::len).max().unwrap_or(0);
-    let fence = "`".repeat(longest.max(2) + 1);
+    let fence = fence(text, 3);
     format!("{fence}\n{text}\n{fence}")
+}
+
+/// The fence is longer than any run of backticks in the text, so the text cannot end the code.
+fn fence(text: &str, length_min: usize) -> String {
+    let longest = text.split(|character| character != '`').map(str::len).max().unwrap_or(0);
+    "`".repeat(length_min.max(longest + 1))
 }
 
 #[cfg(test)]
@@ -25,7 +24,11 @@ mod tests {
 
     #[test]
     fn text_cannot_start_markup() {
-        assert_eq!(escape("![a](b)\n# *c*"), r"\!\[a\](b) \# \*c\*");
+        assert_eq!(
+            code_span("@ann\n\nhttps://linear.app/a/profiles/b"),
+            "`@ann  https://linear.app/a/profiles/b`"
+        );
+        assert_eq!(code_span("`a`` *b*"), "``` `a`` *b* ```");
         assert_eq!(code_block("plain"), "```\nplain\n```");
         assert_eq!(code_block("a\n````\n[b](c)"), "`````\na\n````\n[b](c)\n`````");
     }

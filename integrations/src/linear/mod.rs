@@ -88,7 +88,9 @@ pub async fn run(
         }
         Err(failure @ Failure::Unauthorized(_)) => return Err(Error::Denied(failure.to_string())),
         Err(failure @ Failure::NotFound(_)) => return Err(Error::Usage(format!("--team: {failure}"))),
-        Err(failure) => return Err(Error::Remote(failure.to_string())),
+        Err(failure) => {
+            return Err(Error::Remote(format!("{failure}. Check --api-url and the permissions of the key")));
+        }
     };
     eprintln!("Bridge {name} works in Linear {account} · ends on Ctrl-C");
 

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::{
     failure::Failure,
-    markdown::{code_block, escape},
+    markdown::{code_block, code_span},
     payloads::{Line, NewIssue},
 };
 
@@ -49,13 +49,16 @@ impl Run {
         let title = shorten(&format!("{} failed{detail}", run.workflow), TITLE_CHARS_MAX);
         issue.title.get_or_insert(Line(title));
 
-        let link =
-            url.as_ref().map_or_else(|| escape(&run.id), |url| format!("[{}]({url})", escape(&run.id)));
+        let link = url.as_ref().map_or_else(|| run.id.clone(), |url| format!("[{}]({url})", run.id));
         let mut paragraphs = Vec::from_iter(issue.description);
-        paragraphs.push(format!("The run {link} of {} failed.", escape(&run.workflow)));
-        let failed: Vec<_> = self.0.steps().filter(|step| step.status == StepStatus::Failed).collect();
+        paragraphs.push(format!("The run {link} of {} failed.", code_span(&run.workflow)));
+        let failed: Vec<_> = self
+            .0
+            .steps()
+            .filter(|step| matches!(step.status, StepStatus::Failed | StepStatus::TimedOut))
+            .collect();
         if !failed.is_empty() {
-            let ids: Vec<String> = failed.iter().take(STEPS_MAX).map(|step| escape(&step.id)).collect();
+            let ids: Vec<String> = failed.iter().take(STEPS_MAX).map(|step| code_span(&step.id)).collect();
             let more = if failed.len() > STEPS_MAX { ", …" } else { "" };
             paragraphs.push(format!("Failed steps: {}{more}", ids.join(", ")));
         }
