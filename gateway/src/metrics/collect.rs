@@ -81,7 +81,7 @@ impl Gauges {
                 "Messages without a reply, by component connected to this node.",
                 &["component"],
             ),
-            state_keys: make.gauge("orc_state_keys", "State keys, deleted ones included."),
+            state_keys: make.gauge("orc_state_keys", "State keys that have a value."),
             events: make.gauge("orc_events_last_seq", "Number of the last event."),
             sse_clients: make.gauge("orc_sse_clients", "Readers of streams on this node."),
             is_leader: make.gauge("orc_raft_is_leader", "1 if this node is the leader."),
