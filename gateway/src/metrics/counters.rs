@@ -6,13 +6,14 @@ use orc_domain::{RunStatus, StepOutcome};
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec};
 
-use crate::metrics::{activity::ActivityCounts, factory::MetricFactory, label_values::LabelValues};
+use crate::metrics::{
+    activity::ActivityCounts, ended_runs::EndedRuns, factory::MetricFactory, label_values::LabelValues,
+};
 
 pub(super) struct EventCounters {
     pub(super) activity: Mutex<ActivityCounts>,
-    workflows: LabelValues,
     actions: LabelValues,
-    runs: IntCounterVec,
+    runs: EndedRuns,
     run_duration: Histogram,
     step_duration: HistogramVec,
     tasks: IntCounterVec,
@@ -28,9 +29,8 @@ impl EventCounters {
     pub(super) fn new(make: &MetricFactory, actions: LabelValues) -> Self {
         EventCounters {
             activity: Mutex::default(),
-            workflows: LabelValues::default(),
             actions,
-            runs: make.counters("orc_workflow_runs_total", "Ended runs.", &["workflow", "status"]),
+            runs: EndedRuns::new(make),
             run_duration: make
                 .work("orc_workflow_run_duration_seconds", "Time from a run's start to its end."),
             step_duration: make.work_by(
@@ -63,9 +63,12 @@ impl EventCounters {
         }
     }
 
+    pub(super) fn run_created(&self, workflow: &str) {
+        self.runs.create_series(workflow);
+    }
+
     pub(super) fn run_ended(&self, workflow: Option<&str>, status: RunStatus, took: Option<Duration>) {
-        let workflow = self.workflows.label(workflow.unwrap_or("unknown"));
-        self.runs.with_label_values(&[workflow, status.name()]).inc();
+        self.runs.count(workflow.unwrap_or("unknown"), status);
         if let Some(took) = took {
             self.run_duration.observe(took.as_secs_f64());
         }

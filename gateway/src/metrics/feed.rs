@@ -53,7 +53,7 @@ pub(super) fn count_event(
 ) {
     let at = recorded.at;
     match &recorded.event {
-        Event::RunCreated(create) => tracker.created(create, rows),
+        Event::RunCreated(create) => tracker.created(create, rows, event_counters),
         Event::RunStarted { run } => {
             if let Some(run) = tracker.run(*run, rows) {
                 run.started = run.started.or(Some(at));

@@ -5,6 +5,7 @@ pub(crate) mod activity;
 mod artifacts;
 mod collect;
 mod counters;
+mod ended_runs;
 mod factory;
 mod feed;
 mod label_values;

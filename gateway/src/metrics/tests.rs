@@ -69,6 +69,10 @@ fn metrics_after(fixture: &Fixture, events: Vec<Event>) -> BTreeSet<String> {
         count_event(&recorded, &mut tracker, fixture, &metrics.event_counters);
     }
     assert_eq!(tracker.tracked_count(), 0, "ended work is forgotten");
+    lines_of(&metrics)
+}
+
+fn lines_of(metrics: &Metrics) -> BTreeSet<String> {
     let text = TextEncoder::new().encode_to_string(&metrics.registry.gather()).expect("text");
     text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
 }
@@ -198,6 +202,33 @@ fn runs_that_started_earlier_are_loaded_from_the_state() {
     check(
         &metrics_after(&Fixture { run: None, ..fixture }, vec![ended()]),
         &[r#"orc_workflow_runs_total{status="completed",workflow="unknown"} 1"#],
+    );
+}
+
+#[test]
+fn the_series_of_a_workflow_are_at_zero_before_its_first_run_ends() {
+    let metrics = Metrics::new(PathBuf::new());
+    let recorded = Recorded { seq: 1, rev: 1, at: Timestamp(0), event: created(None) };
+    count_event(&recorded, &mut Tracker::default(), &fixture(), &metrics.event_counters);
+    for status in ["completed", "failed", "cancelled", "timed_out"] {
+        let series = format!(r#"orc_workflow_runs_total{{status="{status}",workflow="train"}} 0"#);
+        check(&lines_of(&metrics), &[&series]);
+    }
+}
+
+#[test]
+fn workflows_beyond_the_first_hundred_share_their_series() {
+    let metrics = Metrics::new(PathBuf::new());
+    for number in 0..102 {
+        metrics.event_counters.run_ended(Some(&format!("w{number}")), RunStatus::Failed, None);
+    }
+    check(
+        &lines_of(&metrics),
+        &[
+            r#"orc_workflow_runs_total{status="failed",workflow="w99"} 1"#,
+            r#"orc_workflow_runs_total{status="failed",workflow="other"} 2"#,
+            r#"orc_workflow_runs_total{status="completed",workflow="other"} 0"#,
+        ],
     );
 }
 

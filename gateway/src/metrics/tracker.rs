@@ -182,7 +182,7 @@ impl Tracker {
         self.tasks.clear();
     }
 
-    pub(super) fn created(&mut self, create: &CreateRun, rows: &impl Rows) {
+    pub(super) fn created(&mut self, create: &CreateRun, rows: &impl Rows, event_counters: &EventCounters) {
         if self.runs.len() < TRACKED_MAX {
             let seen = TrackedRun {
                 definition: rows.definition(&create.definition),
@@ -191,6 +191,9 @@ impl Tracker {
                 started: None,
                 steps: Vec::new(),
             };
+            if let Some(workflow) = seen.workflow().filter(|_| seen.counts) {
+                event_counters.run_created(workflow);
+            }
             self.runs.insert(create.id, seen);
         }
     }
