@@ -44,8 +44,8 @@ impl Agents {
     }
 
     /// Adds the AgentAPI server at `url` as an agent, replacing any agent with the same name. The server works
-    /// on one step at a time. It cannot enforce a budget or options such as `allowedTools`, so steps that have
-    /// them fail with `INVALID_PAYLOAD`.
+    /// on one step at a time. Steps with a budget fail with `BUDGET_UNSUPPORTED`, and steps with options such
+    /// as `allowedTools` fail with `INVALID_PAYLOAD`.
     ///
     /// # Errors
     /// [`InvalidAgentApiUrl`] if `url` is not an HTTP or HTTPS address.

@@ -38,8 +38,8 @@ impl Request {
             return Ok(request);
         }
         Err(invalid(format!(
-            "the provider {provider} cannot honour `{}`: AgentAPI reports no cost, and its agent's tools, \
-             model and folder are fixed when the server starts. Remove that, or use another provider",
+            "the provider {provider} cannot honour `{}`: the tools, model and folder of an AgentAPI agent \
+             are fixed when its server starts. Remove that, or use another provider",
             refused.join("`, `")
         )))
     }
