@@ -5,6 +5,7 @@ import { after, before, describe, test } from "node:test";
 
 import { startAgentApi } from "./agentapi/server.js";
 import { eventually, scope, startCluster } from "./cluster.js";
+import { HOST, startRelay } from "./servers.js";
 
 const ESCAPE = "\u001b";
 const TWO_TRIES = { retry: { limit: 2, delay: 10 } };
@@ -22,17 +23,17 @@ describe("AgentAPI", { concurrency: 4 }, () => {
   after(() => shared.close());
 
   /** Starts a server and a worker for it. `ask` starts a run whose only step goes to that server. */
-  async function setUp(t, agent, options) {
+  async function setUp(t, agent, { workerEnv, ...options } = {}) {
     const server = await startAgentApi(t, agent, options);
     const provider = `agent-${++providers}`;
     const url = server.url.replace("//", "//ann:secret-word@");
-    const startWorker = () =>
-      cluster.start(t, ["worker", "--slots=4", `--agentapi=${provider}=${url}`], { ORC_TOKEN: workerToken });
+    const startWorker = (env) =>
+      cluster.start(t, ["worker", "--slots=4", `--agentapi=${provider}=${url}`], { ORC_TOKEN: workerToken, ...env });
     const ask = async (request, step) => {
       const steps = [{ id: "ask", agent: { provider, ...request }, retry: { limit: 1 }, ...step }];
       return (await cluster.call("POST", "/runs", { definition: { name: "Ask", steps } })).runId;
     };
-    return { server, ask, startWorker, worker: startWorker() };
+    return { server, ask, startWorker, worker: startWorker(workerEnv) };
   }
 
   const ended = async (runId) => (await cluster.ended(await runId)).steps[0];
@@ -122,6 +123,22 @@ describe("AgentAPI", { concurrency: 4 }, () => {
     const step = await ended(runId);
     assert.deepEqual([step.output.text, step.attempts], ["● One\n  Two\n  Three", 2]);
     assert.deepEqual([server.prompts.length, server.keys], [1, []]);
+  });
+
+  test("a worker that was cut off does not interrupt the turn of the next attempt", async (t) => {
+    const relay = await startRelay(t, cluster.nodes[0].port, 0);
+    const workerEnv = { ORC_ADDR: `https://${HOST}:${relay.port}`, ORC_LOG: "info" };
+    const { agent, finish } = slowAgent();
+    const { server, ask, worker, startWorker } = await setUp(t, agent, { workerEnv });
+    const runId = await ask({ prompt: "Count" });
+    await logs(runId, "● One");
+    const mend = relay.cut();
+    startWorker();
+    await logs(runId, "The agent has the prompt of a lost attempt, so it is not sent again");
+    mend();
+    await eventually("the lost attempt has ended", () => worker.output.includes("result refused"));
+    finish();
+    assert.deepEqual([(await ended(runId)).output.text, server.keys], ["● One\n  Two\n  Three", []]);
   });
 
   test("cancelling a run interrupts the agent, but only in that run's turn", async (t) => {

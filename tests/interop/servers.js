@@ -60,16 +60,28 @@ export async function startNginx(t, upstreamPort) {
   return start(t, { program: "nginx", args, env: { PATH: `${process.env.PATH}:/usr/sbin` }, folder, port });
 }
 
-/** Starts a TCP relay that delays data and the end of a connection by `delayMs` in each direction. */
+/**
+ * Starts a TCP relay that delays data and the end of a connection by `delayMs` in each direction.
+ * `cut()` breaks all connections, also new ones, until the function that it returns is called.
+ */
 export async function startRelay(t, upstreamPort, delayMs) {
   const relay = { port: 0, connections: 0, closedByUpstream: 0 };
+  const sockets = [];
+  let isCut = false;
+  relay.cut = () => {
+    isCut = true;
+    for (const socket of sockets.splice(0)) socket.destroy();
+    return () => (isCut = false);
+  };
   const forward = (from, to) => {
     from.on("data", (data) => setTimeout(() => to.write(data), delayMs));
     from.on("end", () => setTimeout(() => to.end(), delayMs));
     from.on("error", () => setTimeout(() => to.destroy(), delayMs));
   };
   const server = createServer({ noDelay: true }, (client) => {
+    if (isCut) return client.destroy();
     const upstream = connect({ host: HOST, port: upstreamPort, noDelay: true });
+    sockets.push(client, upstream);
     relay.connections += 1;
     upstream.on("close", () => {
       if (!client.readableEnded) relay.closedByUpstream += 1;

@@ -81,6 +81,9 @@ impl TaskError {
     }
 }
 
+/// The reason with which a node cancels the lost attempts of a worker that has reconnected.
+const REASON_LOST: &str = "the attempt is no longer assigned to this component";
+
 /// The reason why an attempt should stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum StopReason {
@@ -397,6 +400,13 @@ impl TaskCtx {
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
         self.stop.borrow().is_some()
+    }
+
+    /// Whether the attempt should stop because the cluster gave it up while the worker was disconnected.
+    /// Another attempt may be continuing its work.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        matches!(&*self.stop.borrow(), Some(StopReason::Cancelled(reason)) if reason == REASON_LOST)
     }
 }
 

@@ -40,8 +40,8 @@ pub(super) async fn run(server: Arc<Server>, ctx: TaskCtx, payload: Raw) -> Resu
     wire::raw(&output).map_err(|error| TaskError::permanent(codes::INVALID_OUTPUT, error.to_string()))
 }
 
-/// Returns the agent's answer. If the attempt ends without one, the agent is interrupted. A superseded attempt
-/// is dropped instead, which leaves the agent working for the next attempt.
+/// Returns the agent's answer. If the attempt ends without one, the agent is interrupted. A lost attempt
+/// leaves the agent working, because the next attempt would take an interrupted answer for a complete one.
 async fn ask(server: Arc<Server>, ctx: &TaskCtx, request: &Request) -> Result<String, TaskError> {
     let marker = prompt::marker(ctx);
     let turn = Turn { server: &server, ctx, marker: &marker };
@@ -57,7 +57,7 @@ async fn ask(server: Arc<Server>, ctx: &TaskCtx, request: &Request) -> Result<St
         }),
         () = ctx.cancelled() => Err(TaskError::cancelled("the agent was interrupted")),
     };
-    if answer.is_err() && reservation.is_some() {
+    if answer.is_err() && reservation.is_some() && !ctx.is_lost() {
         // The server delays all calls while it types a prompt, which can outlast the attempt's grace period.
         let ctx = ctx.clone();
         let interruption = tokio::spawn(async move {
