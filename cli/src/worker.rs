@@ -8,7 +8,7 @@ use std::{
 
 use clap::Args;
 use orc_client::{Client, Worker};
-use orc_executors::{ContainerEngine, Workdir, Workspaces};
+use orc_executors::{Agents, ContainerEngine, Workdir, Workspaces};
 
 use crate::{Failure, Global, args::values, connect::retrying_client, output::note, stop_requested};
 
@@ -40,6 +40,9 @@ pub struct WorkerArgs {
     /// ORC_AGENT_* variables, and prints its answer
     #[arg(long, value_name = "NAME=COMMAND", value_parser = values::pair)]
     agent: Vec<(String, String)>,
+    /// Adds an AgentAPI server as a provider for the `agent` action
+    #[arg(long, value_name = "NAME=URL")]
+    agentapi: Vec<String>,
     /// Working directory of scripts and agents; {run} stands for the run's id [default: a new folder for
     /// each]
     #[arg(long, env = "ORC_WORKER_WORKDIR", value_name = "FOLDER")]
@@ -91,6 +94,7 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     let mut workdir = args.workdir.map(Workdir::at).unwrap_or_default().keep(args.keep_workdir);
     let runs_programs = !args.exec.is_empty()
         || !args.agent.is_empty()
+        || !args.agentapi.is_empty()
         || ["run", "agent", CONTAINER].iter().any(|action| actions.contains(action));
     if runs_programs || args.workspaces.is_some() {
         workdir = add_workspaces(workdir, args.workspaces.as_deref(), args.name.as_deref(), client).await?;
@@ -100,13 +104,8 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
         worker = worker.handler(action, orc_executors::exec_handler_in(shell(command), workdir.clone()));
         actions.push(action);
     }
-    if !args.agent.is_empty() {
-        let agents = args
-            .agent
-            .iter()
-            .fold(orc_executors::Agents::default().working_in(workdir), |agents, (name, command)| {
-                agents.with(name, shell(command))
-            });
+    if !args.agent.is_empty() || !args.agentapi.is_empty() {
+        let agents = providers(&args.agent, &args.agentapi)?.working_in(workdir);
         worker = worker.handler("agent", orc_executors::agent_handler(agents));
         if !actions.contains(&"agent") {
             actions.push("agent");
@@ -143,6 +142,19 @@ async fn offer(
     let Some(engine) = engine else { return Ok(worker) };
     Ok(worker
         .handler("run", orc_executors::container_handler(engine, workdir.clone(), allow.contains(&"run"))))
+}
+
+/// An address may contain a password, so `--agentapi` is parsed here: an error of `clap` would repeat it.
+fn providers(commands: &[(String, String)], servers: &[String]) -> Result<Agents, Failure> {
+    let agents =
+        commands.iter().fold(Agents::default(), |agents, (name, command)| agents.with(name, shell(command)));
+    servers.iter().try_fold(agents, |agents, server| {
+        let pair = values::pair(server).ok().filter(|(name, _)| !name.contains("://"));
+        let (name, url) = pair.ok_or_else(|| Failure::Usage("--agentapi: write NAME=URL".to_owned()))?;
+        agents
+            .with_agentapi(&name, &url)
+            .map_err(|error| Failure::Usage(format!("--agentapi {name}: {error}")))
+    })
 }
 
 pub(crate) async fn connect_engine(program: Option<&str>) -> Result<ContainerEngine, Failure> {
