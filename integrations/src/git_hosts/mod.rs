@@ -27,7 +27,7 @@ use selection::Selection;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Report runs to GitHub as commit statuses or checks
+    /// Reports runs to GitHub as commit statuses or checks
     ///
     /// With a token in GITHUB_TOKEN or in the file GITHUB_TOKEN_FILE, runs appear as commit statuses. With
     /// --app-id, they appear as checks that list the steps.
@@ -35,7 +35,7 @@ pub enum Command {
   orc bridge github --repo 'acme/*'
   orc bridge github --app-id 1234 --app-key app.pem --workflow ci")]
     Github(GitHubArgs),
-    /// Report runs to GitLab as commit statuses
+    /// Reports runs to GitLab as commit statuses
     ///
     /// The token is read from GITLAB_TOKEN or from the file GITLAB_TOKEN_FILE.
     #[command(after_help = "Examples:
