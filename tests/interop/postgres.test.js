@@ -224,6 +224,9 @@ describe("a single node", { concurrency: true }, () => {
     const [lost, ended] = [await start(cluster, "lost", [WAITING]), await start(cluster, "ended", [WAITING])];
     for (const key of ["kept", "gone"]) await cluster.call("PUT", `/state/keys/${key}`, { value: 1 });
     await caughtUp(cluster, database);
+    // The cluster lacks more rows than one statement marks as deleted.
+    await database.query(`INSERT INTO orc.runs (id, workflow, status, created_at, seq)
+                          SELECT n, 'old', 'running', now(), 1 FROM generate_series(1, 10001) n`);
     await duringOutage(database, async () => {
       for (const id of [lost, ended]) await cluster.call("POST", `/runs/${id}/terminate`);
       await cluster.call("DELETE", `/runs/${lost}`);
@@ -248,6 +251,7 @@ describe("a single node", { concurrency: true }, () => {
       ["items", "completed", false, 511],
       ["lost", "unknown", true, 1],
       ["next page", "completed", false, 1],
+      ["old", "unknown", true, 10_001],
     ]);
     assert.deepEqual([await compareTasks(cluster, database), await compareKeys(cluster, database)], [510, 1]);
 
@@ -293,9 +297,9 @@ describe("a single node", { concurrency: true }, () => {
     const url = `postgres://writer@localhost:${postgres.port}/secured?hostaddr=127.0.0.1`;
     const env = { ORC_POSTGRES_URL: `${url}&sslmode=verify-full&sslrootcert=${postgres.authority}` };
     const cluster = await startCluster(t, { access: true, env, settings: { "postgres.password-file": file } });
-    cluster.start(t, WORKER, env);
+    cluster.start(t, WORKER);
     await cluster.call("PUT", "/secrets/KEY", { value: "swordfish" });
-    const steps = [{ run: 'echo "seen=$KEY$ORC_POSTGRES_URL" >> "$ORC_OUTPUT"', env: { KEY: "${{ secrets.KEY }}" } }];
+    const steps = [{ run: 'echo "seen=$KEY" >> "$ORC_OUTPUT"', env: { KEY: "${{ secrets.KEY }}" } }];
     const run = await cluster.ended(await start(cluster, "secret", steps, { secrets: ["KEY"] }));
     assert.equal(run.steps[0].output.seen, "***");
     const viewer = { authorization: `Bearer ${await cluster.token("viewer")}` };

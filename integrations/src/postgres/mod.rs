@@ -30,7 +30,8 @@ use batch::Batch;
 use error::ProjectionError;
 use writer::Writer;
 
-/// The time limit for connecting, and for one transaction.
+/// The time limit for connecting, and for one statement. A transaction has no limit, because a batch of large
+/// runs would exceed it at every attempt.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How long events are collected for the next batch. A short run is then written once, not at every event.
@@ -118,7 +119,7 @@ impl Projection {
         let mut batch = Batch::read(source, &checkpoint).await?;
         loop {
             let write = async {
-                in_time(writer.write(&checkpoint, &batch)).await?;
+                writer.write(&checkpoint, &batch).await?;
                 self.record(&batch);
                 Ok::<_, ProjectionError>(())
             };
@@ -169,6 +170,9 @@ async fn batch_after(batch: &Batch, source: &impl Source) -> Result<Batch, Proje
     Ok(Batch::read(source, &batch.checkpoint).await?)
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, ProjectionError>>) -> Result<T, ProjectionError> {
-    timeout(ANSWER_WITHIN, work).await.unwrap_or(Err(ProjectionError::Silent(ANSWER_WITHIN)))
+async fn in_time<T>(
+    work: impl Future<Output = Result<T, impl Into<ProjectionError>>>,
+) -> Result<T, ProjectionError> {
+    let answer = timeout(ANSWER_WITHIN, work).await.map_err(|_| ProjectionError::Silent(ANSWER_WITHIN))?;
+    answer.map_err(Into::into)
 }

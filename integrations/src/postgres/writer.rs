@@ -15,7 +15,7 @@ use super::{
     batch::Batch,
     checkpoint::Checkpoint,
     error::ProjectionError,
-    json,
+    in_time, json,
     rows::{KeyRow, Row, RunRow, StepRow, TaskRow, system_time},
 };
 use crate::source::{Recorded, Run, Source};
@@ -49,10 +49,11 @@ impl<'s, S: Source> Writer<'s, S> {
     }
 
     pub async fn write(&mut self, from: &Checkpoint, batch: &Batch) -> Result<(), ProjectionError> {
-        let transaction = self.client.transaction().await?;
-        from.advance(&transaction, &batch.checkpoint, batch.complete_until).await?;
+        let transaction = in_time(self.client.transaction()).await?;
+        in_time(from.advance(&transaction, &batch.checkpoint, batch.complete_until)).await?;
         if let Some(gap) = &batch.gap {
-            transaction.execute(INSERT_GAP, &[&gap.start().cast_signed(), &gap.end().cast_signed()]).await?;
+            let (first, last) = (gap.start().cast_signed(), gap.end().cast_signed());
+            in_time(transaction.execute(INSERT_GAP, &[&first, &last])).await?;
         }
         let tables = Tables { transaction, source: self.source, seq: batch.checkpoint.seq };
         let changes = &batch.changes;
@@ -63,9 +64,9 @@ impl<'s, S: Source> Writer<'s, S> {
         tables.mark_deleted(MARK_DELETED_RUNS, &changes.deleted_runs).await?;
         tables.mark_deleted(MARK_DELETED_TASKS, &changes.deleted_tasks).await?;
         if batch.ends_reload {
-            tables.transaction.batch_execute(END_RELOAD).await?;
+            tables.end_reload().await?;
         }
-        Ok(tables.transaction.commit().await?)
+        in_time(tables.transaction.commit()).await
     }
 }
 
@@ -98,7 +99,7 @@ impl<S: Source> Tables<'_, S> {
             (&runs as _, Type::TEXT_ARRAY),
             (&data as _, Type::TEXT_ARRAY),
         ];
-        self.transaction.execute_typed(INSERT_EVENTS, &columns).await?;
+        in_time(self.transaction.execute_typed(INSERT_EVENTS, &columns)).await?;
         Ok(())
     }
 
@@ -147,7 +148,7 @@ impl<S: Source> Tables<'_, S> {
             }
         }
         if !deleted.is_empty() {
-            self.transaction.execute(DELETE_KEYS, &[&deleted]).await?;
+            in_time(self.transaction.execute(DELETE_KEYS, &[&deleted])).await?;
         }
         keys.flush().await
     }
@@ -164,7 +165,14 @@ impl<S: Source> Tables<'_, S> {
         let (ids, times): (Vec<_>, Vec<_>) = deleted.iter().map(|(id, at)| (id, system_time(*at))).unzip();
         let parameters = [(&ids as _, Type::TEXT_ARRAY), (&times as _, Type::TIMESTAMPTZ_ARRAY)];
         for statement in script.split_terminator(";\n") {
-            self.transaction.execute_typed(statement, &parameters).await?;
+            in_time(self.transaction.execute_typed(statement, &parameters)).await?;
+        }
+        Ok(())
+    }
+
+    async fn end_reload(&self) -> Result<(), ProjectionError> {
+        for statement in END_RELOAD.split_terminator(";\n") {
+            while in_time(self.transaction.execute(statement, &[])).await? > 0 {}
         }
         Ok(())
     }
@@ -200,7 +208,7 @@ impl<R: Row> Upsert<'_, R> {
              SELECT {key}, {columns} FROM jsonb_populate_recordset(NULL::{table}, $1::jsonb)
              ON CONFLICT ({key}) DO UPDATE SET ({columns}) = (excluded.{new})"
         );
-        self.transaction.execute_typed(&statement, &[(&self.pending, Type::TEXT)]).await?;
+        in_time(self.transaction.execute_typed(&statement, &[(&self.pending, Type::TEXT)])).await?;
         self.pending.clear();
         Ok(())
     }
