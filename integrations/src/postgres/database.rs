@@ -31,9 +31,10 @@ impl Database {
         if !["postgres://", "postgresql://"].iter().any(|scheme| url.starts_with(scheme)) {
             return Err(Error::Usage("must be a URL such as postgres://USER@HOST:5432/DATABASE".into()));
         }
-        // The rest of the password would be taken for the host, and appear in the log.
-        if url.matches('@').count() > 1 {
-            return Err(Error::Usage("write an `@` in the user or the password as `%40`".into()));
+        if has_unescaped_at(url) {
+            return Err(Error::Usage(
+                "in a user, password or parameter, write `@` as `%40` and `?` as `%3F`".into(),
+            ));
         }
         let (url, [mode, root_file]) = take_parameters(url, ["sslmode", "sslrootcert"]);
         let mut config: Config = url.parse().map_err(|error| Error::Usage(with_causes(&error)))?;
@@ -75,6 +76,13 @@ impl fmt::Display for Database {
     }
 }
 
+/// The driver ends the user and the password at the first `@`, even inside a parameter. It would then take a part
+/// of the password for the host or the user, which appear in the log.
+fn has_unescaped_at(url: &str) -> bool {
+    let Some((before, after)) = url.split_once('@') else { return false };
+    after.contains('@') || before.split_once('?').is_some_and(|(_, parameters)| parameters.contains('='))
+}
+
 /// Removes parameters that the driver does not understand from the URL, and returns their decoded values.
 fn take_parameters<const N: usize>(url: &str, names: [&str; N]) -> (String, [Option<String>; N]) {
     let mut values = [const { None }; N];
@@ -112,6 +120,8 @@ mod tests {
             ("postgres:///runs?host=/run/postgresql", "/run/postgresql/runs"),
             ("host=db password=hunter2", "must be a URL"),
             ("postgres://ann:a@hunter2@db/runs", "as `%40`"),
+            ("postgres://db/runs?password=hunter2@a", "as `%40`"),
+            ("postgres://db:1/runs?user=ann@corp&password=hunter2", "as `%40`"),
             ("postgres://ann:hunter2/runs", "invalid value for option `port`"),
             ("postgres://ann:hunter2@/runs", "names no host"),
             ("postgres://ann:hunter2@db/runs?colour=red", "unknown option `colour`"),
