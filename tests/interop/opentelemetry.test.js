@@ -273,6 +273,16 @@ test("without otlp.endpoint, a node exports nothing and passes on only the calle
   assert.equal((await plain.request("GET", POSITION)).status, 404);
 });
 
+test("a program of `--exec` receives its trace, but no setting of a node that can hold a password", async (t) => {
+  writeFileSync(join(cluster.folder, "show.js"), "console.log(JSON.stringify(process.env))");
+  const env = { ORC_OTLP_ENDPOINT: API_KEY, ORC_OTLP_HEADERS: API_KEY, ORC_POSTGRES_URL: API_KEY, KEPT: "yes" };
+  cluster.start(t, ["worker", "--exec=environment=node show.js"], env);
+  const { trace, traceparent } = caller();
+  const [{ output }] = (await run({ name: "exec", steps: [{ action: "environment" }] }, { traceparent })).steps;
+  assert.deepEqual([output.KEPT, output.TRACEPARENT.split("-")[1]], ["yes", trace]);
+  assert.ok(!Object.values(output).includes(API_KEY));
+});
+
 test("a wrong setting stops the node, and its value is not shown", async () => {
   const args = ["server", "--bootstrap", "--node-id=1", "--data-dir=unused", "--listen=127.0.0.1:0"];
   for (const [env, message] of [

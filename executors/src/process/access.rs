@@ -10,6 +10,8 @@ use super::{Folder, Program};
 
 /// The variables that select a token.
 const IDENTITY: [&str; 4] = ["ORC_TOKEN", "ORC_TOKEN_FILE", "ORC_LOCAL", "ORC_CONTEXT"];
+/// The settings of a node that can hold a password. A worker may share its environment with a node.
+const NODE_SECRETS: [&str; 3] = ["ORC_POSTGRES_URL", "ORC_OTLP_ENDPOINT", "ORC_OTLP_HEADERS"];
 
 impl Program {
     /// Adds `ORC_TOKEN`, `ORC_ADDR` and `ORC_CA`. Values that the step sets take precedence.
@@ -67,11 +69,9 @@ fn without_password(address: &str) -> String {
 
 /// Removes the worker's credentials from a command that inherits the worker's environment.
 pub(super) fn withhold_credentials(command: &mut Command, ctx: &TaskCtx) {
-    for name in IDENTITY {
+    for name in IDENTITY.into_iter().chain(NODE_SECRETS) {
         command.env_remove(name);
     }
-    // The worker of `orc dev` shares its environment with the nodes.
-    command.env_remove("ORC_POSTGRES_URL");
     // The programs of a worker without a token may rely on these variables.
     if ctx.client().is_some_and(Client::has_token) {
         for (name, _) in
