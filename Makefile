@@ -206,7 +206,7 @@ chaos-pipelines: setup ## a cancel, killed workers and a killed leader in the mi
 	tools/with_docker.sh timeout 15m $(TARGET_DIR)/debug/chaos pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
 
 interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL, brokers, Claude Code and more; ONLY=postgres for one
-	npm --prefix tests/interop ci --prefer-offline --no-audit --no-fund
+	npm --prefix tests/interop ci --no-audit --no-fund
 	npm --prefix tests/interop run lint
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m npm --prefix tests/interop test -- $(ONLY:%=%.test.js)
 
