@@ -122,7 +122,11 @@ async function absent(t, transport) {
   // A bridge to Redis connects at once. Until it has, the component only seems to be disconnected.
   if (transport.name === "redis") await eventually("the component is connected", () => component.isConnected());
   await component.send(numbers(3));
-  await eventually("the component is disconnected", async () => !(await component.isConnected()));
+  // The deliveries of a lost component return to the queue only after its grace time.
+  await eventually("the component is disconnected", async () => {
+    const { status } = await transport.cluster.call("GET", component.path);
+    return status !== "connected" && status !== "lost";
+  });
   for (let restart = 0; restart < SETTINGS.maxDeliveries; restart++) {
     assert.equal(await component.bridge.kill("SIGTERM"), 0, component.bridge.output);
     await component.startBridge();
