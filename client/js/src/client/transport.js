@@ -2,10 +2,11 @@
 // idempotency key, so the call takes effect once.
 
 import { messageOf, OrcError, usage } from '../errors.js';
-import { environment, loadPlatform, randomId } from '../platform/index.js';
+import { environment, isNode, loadPlatform, randomId } from '../platform/index.js';
 import { backoff, sleep, TimeLimit } from '../time.js';
 import { mayReceiveToken, parseNodes, writeQuery } from './address.js';
 import { Credential } from './credential.js';
+import { LeaderFinder } from './leader.js';
 import { decodeBody, readBytes, refusal, unreachable } from './response.js';
 import { Slots } from './slots.js';
 
@@ -21,6 +22,8 @@ import { Slots } from './slots.js';
  * @property {string} [ca] A further certificate authority, as PEM text or a path. Default: `ORC_CA`.
  * @property {number} [timeout] The time limit of a call with all its retries. Default: 30,000 ms.
  * @property {number} [attemptTimeout] How long one node may be silent. Default: 5,000 ms.
+ * @property {boolean} [followLeader] With several addresses, calls and workers go to the leader. Default: true.
+ *   It has no effect in a browser.
  */
 
 /**
@@ -53,6 +56,7 @@ export class Transport {
   #tokenReceivers;
   #slots = new Slots(CALLS_MAX);
   #hasAnswer = false;
+  #preference = { position: 0 };
   /** The nodes whose certificates were rejected. @type {Set<string>} */
   #untrusted = new Set();
   /** @type {Promise<Http> | undefined} */
@@ -63,13 +67,20 @@ export class Transport {
     this.nodes = parseNodes(options.url ?? environment('ORC_ADDR') ?? '127.0.0.1:7420');
     this.timeout = positive('timeout', options.timeout ?? 30_000);
     this.attemptTimeout = positive('attemptTimeout', options.attemptTimeout ?? 5000);
-    /** The position of the node that is tried first. */
-    this.preferred = 0;
     /** The highest log index that a write has returned. Reads wait for it, on any node. */
     this.writtenIndex = 0;
     this.#options = { ...options, url: this.nodes, ca: options.ca ?? environment('ORC_CA') };
     this.#credential = new Credential(options);
     this.#tokenReceivers = new Set(this.nodes.filter(mayReceiveToken));
+    const followsLeader = isNode && this.nodes.length > 1 && (options.followLeader ?? true);
+    const prefer = (/** @type {number} */ position) => this.#prefer(position);
+    /** Present if the client follows the leader. */
+    this.finder = followsLeader ? new LeaderFinder(this.nodes, () => this.#connections(), prefer) : undefined;
+  }
+
+  /** The position of the node that is tried first. */
+  get preferred() {
+    return this.#preference.position;
   }
 
   /**
@@ -79,7 +90,9 @@ export class Transport {
   withToken(token) {
     const other = new Transport({ ...this.#options, token });
     other.#http = this.#connections();
-    other.preferred = this.preferred;
+    // Each attempt of a task has a transport of its own, and must not search again.
+    other.finder = this.finder;
+    other.#preference = this.finder ? this.#preference : { ...this.#preference };
     other.writtenIndex = this.writtenIndex;
     return other;
   }
@@ -105,7 +118,8 @@ export class Transport {
       const attempt = () => this.#attempt(position, request, { deadline, wait, signal });
       const outcome = await (wait > 0 ? attempt() : this.#slots.run(attempt, signal));
       if (!outcome.error) {
-        this.preferred = position % this.nodes.length;
+        // A call that was in flight during a search must not undo it.
+        if (failures > 1 || !this.finder) this.#prefer(position);
         return outcome.value;
       }
       signal?.throwIfAborted();
@@ -114,8 +128,7 @@ export class Transport {
       if (mayHaveExecuted) error.executed = undefined;
       if (!error.retryable) throw error;
       // Even a call that cannot be repeated spares the next call this node.
-      if (this.preferred === position % this.nodes.length)
-        this.preferred = (position + 1) % this.nodes.length;
+      if (this.preferred === position % this.nodes.length) this.#prefer(position + 1);
       const pause = retryAfter ?? backoff(failures, this.nodes.length);
       if ((once && mayHaveExecuted) || performance.now() + pause >= deadline) throw error;
       if (pause > 0) await sleep(pause, signal);
@@ -133,6 +146,11 @@ export class Transport {
     const { response, error } = await this.#exchange(this.node(position), request, signal);
     if (error) throw error;
     return response;
+  }
+
+  /** @param {number} position */
+  #prefer(position) {
+    this.#preference.position = position % this.nodes.length;
   }
 
   /**
@@ -202,6 +220,7 @@ export class Transport {
         const response = await http({ ...request, url: node + request.target, headers, signal });
         const { status } = response;
         this.#hasAnswer = true;
+        if (!request.isUpgrade) this.finder?.notice(response);
         if (response.socket || (status >= 200 && status < 300)) return { response };
         const bytes = await readBytes(response);
         if (status !== 401 || !token) return { response, error: refusal(status, bytes) };

@@ -58,7 +58,16 @@ export const DEFAULTS = {
 };
 
 const GROUPS = ['workflow', 'components', 'tasks', 'state'];
-const CONNECTION_OPTIONS = ['url', 'token', 'tokenFile', 'ca', 'timeout', 'attemptTimeout', 'onWarning'];
+const CONNECTION_OPTIONS = [
+  'url',
+  'token',
+  'tokenFile',
+  'ca',
+  'timeout',
+  'attemptTimeout',
+  'followLeader',
+  'onWarning',
+];
 const STORAGE_TYPES = ['memory', 'file', 'database'];
 
 /** Settings that only the cluster as a whole can have. */

@@ -10,6 +10,7 @@ import * as browser from './browser.js';
  * @property {string | Uint8Array} [body]
  * @property {AbortSignal} signal
  * @property {boolean} [isUpgrade] Asks for a WebSocket.
+ * @property {boolean} [isBackground] The process may end before the answer. Only `signal` limits the time.
  */
 
 /**

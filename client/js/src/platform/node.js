@@ -55,7 +55,7 @@ async function createSecureAgent(ca) {
  * @param {http.Agent} agent
  * @returns {Promise<HttpResponse>}
  */
-function send({ url, method, headers, body, signal, isUpgrade }, agent) {
+function send({ url, method, headers, body, signal, isUpgrade, isBackground }, agent) {
   return new Promise((resolve, reject) => {
     const upgrade = isUpgrade ? upgradeHeaders() : undefined;
     const length = body === undefined ? undefined : { 'content-length': Buffer.byteLength(body) };
@@ -68,6 +68,7 @@ function send({ url, method, headers, body, signal, isUpgrade }, agent) {
 
     outgoing.on('error', fail);
     outgoing.on('socket', (socket) => {
+      if (isBackground) return void socket.unref();
       unsent = socket.connecting;
       if (!unsent) return;
       const cancel = after(CONNECT_TIMEOUT, () => outgoing.destroy(new Error('connecting timed out')));

@@ -2,6 +2,8 @@
 
 import { messageOf, TaskError } from '../errors.js';
 
+/** @import { Query } from '../client/address.js' */
+
 /**
  * @typedef {object} Registration
  * @property {string} name
@@ -21,6 +23,7 @@ import { messageOf, TaskError } from '../errors.js';
  * @typedef {object} LinkOptions
  * @property {string} id The id of the component.
  * @property {number} position The node to connect to.
+ * @property {Query} query The parameters of the upgrade to WebSocket.
  * @property {Registration} registration
  * @property {() => AttemptRef[]} held
  * @property {(message: NodeMessage) => void} receive Gets `welcome` first.

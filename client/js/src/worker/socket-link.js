@@ -1,6 +1,6 @@
 // A session over a WebSocket. The cluster notices within seconds that such a worker has died.
 
-import { path } from '../client/address.js';
+import { path, writeQuery } from '../client/address.js';
 import { notFromNode, unreachable } from '../client/response.js';
 import { OrcError } from '../errors.js';
 import { after, onAbort, TimeLimit } from '../time.js';
@@ -12,6 +12,8 @@ import { after, onAbort, TimeLimit } from '../time.js';
 /** In UTF-16 units, so that a frame stays below the node's limit of 1 MiB. */
 const FRAME_LENGTH_MAX = 256 * 1024;
 const SILENCE_MIN = 2000;
+/** A node that has been silent for this long will hardly confirm a close. */
+const FROZEN_AFTER = 1500;
 
 export class SocketLink {
   #transport;
@@ -33,6 +35,11 @@ export class SocketLink {
 
   get backlog() {
     return this.#socket?.backlog ?? 0;
+  }
+
+  /** Milliseconds since bytes last arrived. */
+  get silence() {
+    return this.#socket?.silence ?? 0;
   }
 
   async run() {
@@ -64,12 +71,23 @@ export class SocketLink {
     this.#frame = '';
   }
 
+  ping() {
+    this.#socket?.ping();
+  }
+
+  /** Sends what is waiting, and ends the session. */
+  leave() {
+    this.flush();
+    this.#socket?.close();
+    if (this.silence > FROZEN_AFTER) this.#socket?.destroy();
+  }
+
   async #connect() {
-    const { id, position, signal } = this.#options;
+    const { id, position, query, signal } = this.#options;
     const limit = new TimeLimit(this.#transport.attemptTimeout, signal);
     const request = {
       method: 'GET',
-      target: path`/api/v1/components/${id}/connect`,
+      target: path`/api/v1/components/${id}/connect` + writeQuery(query),
       headers: {},
       isUpgrade: true,
     };

@@ -8,11 +8,13 @@ import { isNode, onTermination, randomId } from '../platform/index.js';
 import { after, backoff, Latch, onAbort, sleep, within } from '../time.js';
 import { Attempt, cancellation } from './attempt.js';
 import { Inbox } from './inbox.js';
+import { LeaderWatch } from './leader-watch.js';
 import { Outlet } from './outlet.js';
 import { PollLink } from './poll-link.js';
 import { SocketLink } from './socket-link.js';
 
 /** @import { Client } from '../client/client.js' */
+/** @import { Leader } from '../client/leader.js' */
 /** @import { TaskHandler } from './attempt.js' */
 /** @import { MessageHandler } from './inbox.js' */
 /** @import { Link, NodeMessage, Registration } from './protocol.js' */
@@ -39,6 +41,8 @@ const FAREWELL_TIMEOUT = 2000;
 const SESSION_MIN = 1000;
 /** A shorter outage, such as a failover, causes no warning. */
 const QUIET_OUTAGE = 3000;
+/** After a failed move to the leader, a node that is ready is not left for this long. */
+const MOVE_PAUSE = 30_000;
 /** The cluster refuses a whole registration because of one longer action. */
 const ACTION_BYTES_MAX = 256;
 
@@ -61,6 +65,14 @@ export class Worker {
   #obstacle;
   /** How many actions the cluster knows of. */
   #offeredCount = 0;
+  /** The id of the last session. @type {string | undefined} */
+  #sessionId;
+  /** @type {LeaderWatch | undefined} */
+  #leaderWatch;
+  /** The leader for which the last session was left. @type {Leader | undefined} */
+  #destination;
+  #stayUntil = 0;
+  #hasMessageHandlers = false;
   #isOffering = false;
   #isDraining = false;
   #isDrainSent = false;
@@ -106,6 +118,7 @@ export class Worker {
   onMessage(type, handler) {
     checkHandler(type, handler);
     this.#inbox.handlers.set(type, handler);
+    this.#hasMessageHandlers = true;
     return this;
   }
 
@@ -162,18 +175,32 @@ export class Worker {
     const { signal } = this.#life;
     const transport = transportOf(this.#client);
     let warnAt = performance.now() + QUIET_OUTAGE;
-    for (let position = transport.preferred, failures = 1; !signal.aborted; position++, failures++) {
+    let position = await this.#leaderOr(transport.preferred);
+    for (let failures = 1; !signal.aborted; failures++) {
       const begun = performance.now();
       const wasOpen = await this.#session(position);
       const now = performance.now();
       if (wasOpen) warnAt = now + QUIET_OUTAGE;
+      if (wasOpen && this.#destination) {
+        position = this.#destination.position;
+        failures = 0;
+        continue;
+      }
       if (wasOpen && now - begun > SESSION_MIN) failures = 1;
       if (now > warnAt && !signal.aborted) {
         this.#warn(`cannot connect and keeps trying: ${messageOf(this.#obstacle)}`);
         warnAt = Number.POSITIVE_INFINITY;
       }
       await sleep(backoff(failures, transport.nodes.length), signal);
+      position = wasOpen ? await this.#leaderOr(position + 1) : position + 1;
     }
+  }
+
+  /** @param {number} position Where to connect if no leader is found. */
+  async #leaderOr(position) {
+    const { signal } = this.#life;
+    const result = signal.aborted ? undefined : await transportOf(this.#client).finder?.find(signal);
+    return result?.leader?.position ?? position;
   }
 
   /**
@@ -182,16 +209,21 @@ export class Worker {
    */
   async #session(position) {
     const offeredCount = this.#handlers.size;
+    const transport = transportOf(this.#client);
+    let wasOpen = false;
     /** @type {Link} */
-    const link = new (isNode ? SocketLink : PollLink)(transportOf(this.#client), {
+    const link = new (isNode ? SocketLink : PollLink)(transport, {
       id: this.id,
       position,
+      query: transport.finder ? { follow: 'leader', resume: this.#sessionId } : {},
       registration: this.#registration(),
       held: () => Array.from(this.#attempts.values(), (attempt) => attempt.ref),
       receive: (message) => {
         if (this.#life.signal.aborted) return;
-        if (message.type === 'welcome') this.#open(link, message.time, offeredCount);
-        else this.#receive(message);
+        if (message.type !== 'welcome') return this.#receive(message);
+        wasOpen = true;
+        this.#open(link, message.time, offeredCount);
+        if (link instanceof SocketLink) this.#followLeader(link, position % transport.nodes.length, message);
       },
       signal: this.#life.signal,
     });
@@ -200,10 +232,8 @@ export class Worker {
       this.#obstacle = error;
       if (isFinal(error)) this.#end(error);
     });
-    if (this.#outlet.link !== link) return false;
-    this.#outlet.link = undefined;
-    this.#connected = new Latch();
-    this.#inbox.endSession();
+    if (!wasOpen) return false;
+    this.#detach();
     this.#continueDrain();
     return true;
   }
@@ -229,6 +259,43 @@ export class Worker {
     for (const attempt of this.#attempts.values()) attempt.report();
     this.#offerActions();
     this.#connected.open();
+  }
+
+  /**
+   * @param {SocketLink} link
+   * @param {number} position
+   * @param {NodeMessage} welcome
+   */
+  #followLeader(link, position, { node, session }) {
+    const { finder } = transportOf(this.#client);
+    if (!finder) return;
+    if (this.#destination && this.#destination.name !== node)
+      this.#stayUntil = performance.now() + MOVE_PAUSE;
+    this.#destination = undefined;
+    this.#sessionId = session;
+    this.#leaderWatch?.stop();
+    this.#leaderWatch = new LeaderWatch(finder, {
+      link,
+      position,
+      node,
+      // A move fails the requests that are being handled.
+      prefersToStay: () => this.#isDraining || this.#hasMessageHandlers,
+      stayUntil: this.#stayUntil,
+      move: (leader) => {
+        this.#destination = leader;
+        this.#detach();
+        link.leave();
+      },
+    });
+  }
+
+  /** From here on, results and log lines wait for the next session. */
+  #detach() {
+    if (!this.#outlet.link) return;
+    this.#leaderWatch?.stop();
+    this.#outlet.link = undefined;
+    this.#connected = new Latch();
+    this.#inbox.endSession();
   }
 
   /** @param {NodeMessage} message */
@@ -258,9 +325,12 @@ export class Worker {
       case 'message':
         return this.#inbox.answer(message);
       case 'durable':
-        return this.#inbox.enqueue(message);
+        // During a move, the next session gets the message again.
+        return this.#outlet.link && this.#inbox.enqueue(message);
       case 'settled':
         return this.#inbox.settle(message);
+      case 'not_leader':
+        return this.#leaderWatch?.onNotLeader();
       case 'bye':
         return this.#onBye(message);
     }
@@ -352,6 +422,7 @@ export class Worker {
     this.#failure = failure;
     this.#cancelDrainTimeout();
     this.#cancelFarewell();
+    this.#leaderWatch?.stop();
     for (const attempt of this.#attempts.values()) attempt.forget();
     this.#life.abort();
     this.#connected.open();

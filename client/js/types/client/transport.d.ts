@@ -1,3 +1,4 @@
+import { LeaderFinder } from './leader.js';
 import type { HttpRequest } from '../platform/index.js';
 import type { Query } from './address.js';
 export type ClientOptions = {
@@ -26,6 +27,11 @@ export type ClientOptions = {
      * How long one node may be silent. Default: 5,000 ms.
      */
     attemptTimeout?: number;
+    /**
+     * With several addresses, calls and workers go to the leader. Default: true.
+     * It has no effect in a browser.
+     */
+    followLeader?: boolean;
 };
 export type CallOptions = {
     /**
@@ -63,12 +69,14 @@ export declare class Transport {
     nodes: string[];
     timeout: number;
     attemptTimeout: number;
-    /** The position of the node that is tried first. */
-    preferred: number;
     /** The highest log index that a write has returned. Reads wait for it, on any node. */
     writtenIndex: number;
+    /** Present if the client follows the leader. */
+    finder: LeaderFinder | undefined;
     /** @param {ClientOptions} options */
     constructor(options: ClientOptions);
+    /** The position of the node that is tried first. */
+    get preferred(): number;
     /**
      * A transport with the same nodes and connections, but another token.
      * @param {string} token

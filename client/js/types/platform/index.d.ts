@@ -8,6 +8,10 @@ export type HttpRequest = {
      * Asks for a WebSocket.
      */
     isUpgrade?: boolean;
+    /**
+     * The process may end before the answer. Only `signal` limits the time.
+     */
+    isBackground?: boolean;
 };
 export type HttpResponse = {
     status: number;
@@ -60,6 +64,7 @@ export type Platform = {
  * @property {string | Uint8Array} [body]
  * @property {AbortSignal} signal
  * @property {boolean} [isUpgrade] Asks for a WebSocket.
+ * @property {boolean} [isBackground] The process may end before the answer. Only `signal` limits the time.
  */
 /**
  * @typedef {object} HttpResponse

@@ -1,3 +1,4 @@
+import type { Query } from '../client/address.js';
 export type Registration = {
     name: string;
     type: string;
@@ -24,6 +25,10 @@ export type LinkOptions = {
      * The node to connect to.
      */
     position: number;
+    /**
+     * The parameters of the upgrade to WebSocket.
+     */
+    query: Query;
     registration: Registration;
     held: () => AttemptRef[];
     /**

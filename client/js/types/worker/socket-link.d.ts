@@ -8,8 +8,13 @@ export declare class SocketLink {
      */
     constructor(transport: Transport, options: LinkOptions);
     get backlog(): number;
+    /** Milliseconds since bytes last arrived. */
+    get silence(): number;
     run(): Promise<void>;
     /** @param {string} line */
     send(line: string): void;
     flush(): void;
+    ping(): void;
+    /** Sends what is waiting, and ends the session. */
+    leave(): void;
 }
